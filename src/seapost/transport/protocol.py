@@ -45,11 +45,16 @@ class IncomingDelivery(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class DeliveryRequest:
-    """A batch for one consumer of one destination."""
+    """A batch for one consumer of one destination.
+
+    Attributes:
+        timeout_seconds: the consumer answers within this time, with whatever it has finished; None sets no deadline.
+    """
 
     destination: str
     consumer_name: str
     deliveries: tuple[IncomingDelivery, ...]
+    timeout_seconds: float | None = None
 
 
 Receiver = Callable[[DeliveryRequest], Awaitable[Sequence[Outcome]]]
