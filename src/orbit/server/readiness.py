@@ -22,7 +22,7 @@ FRESH_SECONDS: Final = READINESS_KEPT_SECONDS / 2
 CHECK_SECONDS_MAX: Final = 3.0
 UNREACHABLE: Final = "the database cannot be reached"
 
-_log: Final = get_logger("orbit.server")
+_log: Final = get_logger("orbit.server", database_messages=False)
 
 Check = Callable[[], Awaitable[tuple[str, ...]]]
 

@@ -10,7 +10,7 @@ from orbit.model.limits import RECOVER_EVERY_SECONDS
 from orbit.server.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
-_log: Final = get_logger("orbit.server")
+_log: Final = get_logger("orbit.server", database_messages=False)
 
 
 class Recovery:

@@ -60,7 +60,8 @@ class DatabaseSettings(_Section):
         default=None,
         ge=1,
         le=1_000,
-        description="Most connections of the process's pool; absent, what its work can use.",
+        description="In `consumer`, the most concurrent handler transactions (16 if absent), one connection each. "
+        "In `database`, the most connections of the dispatcher's pool (if absent, as many as it can use).",
     )
     behind_pooler: bool = Field(
         default=False,
@@ -163,7 +164,8 @@ class LogSettings(_Section):
     """What is written to standard error."""
 
     level: Literal["debug", "info", "warning", "error"] = Field(
-        default="info", description="Lowest level that is written."
+        default="info",
+        description="Lowest level that is written; `debug` adds exception messages, which may hold application data.",
     )
 
 

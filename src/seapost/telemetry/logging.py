@@ -3,18 +3,21 @@
 The loggers are Seapost's own and leave the host application's logging alone. Whatever a value holds, a
 record stays one line of ASCII: control characters, line separators and terminal sequences are escaped.
 
-Exceptions are described by type and place only. Their messages may quote a row, a payload or a password,
-so they are never written; `describe_error` gives what is safe.
+Exception messages may quote a row or a payload, so they are written at log level `debug` only. At the other levels
+an exception is described by type and location, and the record names the setting that shows its message.
 """
 
 from __future__ import annotations
 
 import json
+import re
 import secrets
 import sys
 import traceback
 from collections.abc import Iterable, Mapping, MutableMapping
+from contextlib import suppress
 from datetime import UTC, datetime
+from functools import partial
 from itertools import islice
 from threading import Lock
 from types import TracebackType
@@ -30,7 +33,10 @@ FRAMES_MAX: Final = 20
 CAUSES_MAX: Final = 5
 DEPTH_MAX: Final = 4
 WITHHELD: Final = "(withheld)"
+MESSAGES_HINT: Final = "withheld; set the log level to debug (--log-level debug) to see them"
+GROUP_DEPTH_MAX: Final = 2
 
+_CREDENTIALS: Final = re.compile(r"(?i)(://[^\s:/@]*:)[^\s/]+(?=@)|(password\s*=\s*|bearer\s+)(?:'[^']*'?|\S+)")
 _SHOWN_MODULES: Final = frozenset({"datetime", "decimal", "enum", "ipaddress", "uuid"})
 _SECRET_FIELDS: Final = frozenset(
     {
@@ -81,7 +87,8 @@ _OUTPUT: Final = _Output()
 def configure(level: str = "info", stream: TextIO | None = None) -> None:
     """Set the lowest level that is written (`debug`, `info`, `warning` or `error`) and the stream.
 
-    Without a stream, records go to what `sys.stderr` is at that moment.
+    Without a stream, records go to what `sys.stderr` is at that moment. Level `debug` adds exception messages,
+    which may contain application data.
 
     Raises:
         ValueError: the level has another name.
@@ -91,11 +98,15 @@ def configure(level: str = "info", stream: TextIO | None = None) -> None:
     _OUTPUT.sink = _Sink(LEVELS[level], stream)
 
 
-def get_logger(name: str) -> FilteringBoundLogger:
-    """A logger whose records carry `logger: name`; the first argument of its methods is a `LogEvent`."""
+def get_logger(name: str, *, database_messages: bool = True) -> FilteringBoundLogger:
+    """A logger whose records carry `logger: name`; the first argument of its methods is a `LogEvent`.
+
+    Args:
+        database_messages: False withholds PostgreSQL's error messages, which quote rows, even at level `debug`.
+    """
     logger: FilteringBoundLogger = structlog.wrap_logger(
         _OUTPUT,
-        processors=[_drop_below_level, _compose],
+        processors=[_drop_below_level, partial(_compose, database_messages=database_messages)],
         wrapper_class=structlog.make_filtering_bound_logger(LEVELS["debug"]),
     )
     return logger.bind(logger=name)
@@ -108,17 +119,48 @@ def new_reference() -> str:
 
 def describe_error(error: BaseException) -> list[dict[str, Any]]:
     """An exception and its causes by type, SQLSTATE and place in the code; never by message."""
+    return _describe(error, 0, messages=False, database_messages=False)
+
+
+def shows_messages() -> bool:
+    """Whether the log level admits free text from exceptions and libraries."""
+    return _OUTPUT.sink.level <= LEVELS["debug"]
+
+
+def message_of(value: object) -> str:
+    """`str(value)`, bounded and with recognizable credentials masked; a broken `__str__` yields a placeholder."""
+    try:
+        text = str(value)[: 2 * TEXT_LENGTH_MAX]
+    except BaseException:  # noqa: BLE001 - application code may raise anything, and logging must not
+        return "(str() failed)"
+    return _CREDENTIALS.sub(rf"\1\2{WITHHELD}", text)[:TEXT_LENGTH_MAX]
+
+
+def _describe(error: BaseException, depth: int, *, messages: bool, database_messages: bool) -> list[dict[str, Any]]:
     described: list[dict[str, Any]] = []
     current: BaseException | None = error
     while current is not None and len(described) < CAUSES_MAX:
         entry: dict[str, Any] = {"type": f"{type(current).__module__}.{type(current).__qualname__}"}
-        sqlstate = getattr(current, "sqlstate", None)
-        if isinstance(sqlstate, str):
-            entry["sqlstate"] = sqlstate
+        with suppress(Exception):  # an application's exception may define `__getattr__`
+            if isinstance(sqlstate := getattr(current, "sqlstate", None), str):
+                entry["sqlstate"] = sqlstate
+        if messages:
+            entry["message"] = message_of(current) if database_messages or "sqlstate" not in entry else WITHHELD
         entry["frames"] = _frames(current.__traceback__)
+        if depth < GROUP_DEPTH_MAX and (members := _members(current)):
+            entry["exceptions"] = [
+                _describe(member, depth + 1, messages=messages, database_messages=database_messages)
+                for member in members
+            ]
         described.append(entry)
-        current = current.__cause__ or (None if current.__suppress_context__ else current.__context__)
+        current = current.__cause__ if current.__suppress_context__ else current.__context__
     return described
+
+
+def _members(error: BaseException) -> tuple[BaseException, ...]:
+    if isinstance(error, BaseExceptionGroup):
+        return cast("BaseExceptionGroup[BaseException]", error).exceptions[:CAUSES_MAX]
+    return ()
 
 
 def _frames(trace: TracebackType | None) -> list[str]:
@@ -140,7 +182,7 @@ def _drop_below_level(
     return record
 
 
-def _compose(_logger: WrappedLogger, method: str, record: MutableMapping[str, Any]) -> str:
+def _compose(_logger: WrappedLogger, method: str, record: MutableMapping[str, Any], *, database_messages: bool) -> str:
     """The line of one record: time, level, event and logger first, then the fields in their order."""
     event = str(record.pop("event", ""))
     error = record.pop("exc_info", None)
@@ -149,12 +191,12 @@ def _compose(_logger: WrappedLogger, method: str, record: MutableMapping[str, An
         "level": method if method in LEVELS else "error",
         "event": _safe(event, 0),
     }
-    if isinstance(error, BaseException):
-        line["error"] = describe_error(error)
-    elif error:
-        current = sys.exception()
-        if current is not None:
-            line["error"] = describe_error(current)
+    if not isinstance(error, BaseException):
+        error = sys.exception() if error else None
+    if error is not None:
+        line["error"] = _describe(error, 0, messages=shows_messages(), database_messages=database_messages)
+        if not shows_messages():
+            line["error_messages"] = MESSAGES_HINT
     for name, value in list(record.items())[:FIELDS_MAX]:
         line.setdefault(name, WITHHELD if name.lower() in _SECRET_FIELDS else _safe(value, 0))
     return json.dumps(line, ensure_ascii=True, allow_nan=False).replace("\x7f", "\\u007f")

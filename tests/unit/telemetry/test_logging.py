@@ -129,3 +129,36 @@ def test_references_are_opaque_and_fit_the_database() -> None:
     assert first != second
     assert first.isalnum()
     assert len(first) == 32
+
+
+class Unprintable(Exception):
+    """An exception that fails whenever it is inspected."""
+
+    def __str__(self):
+        raise SystemExit
+
+    def __getattr__(self, name):
+        raise KeyError(name)
+
+
+@pytest.mark.req("SEC-17")
+def test_messages_appear_at_the_level_that_the_redacted_record_names(stream):
+    """Members of a group are described too, and a broken exception does not break the record."""
+    group = ExceptionGroup("tasks", [KeyError("customer_id"), Unprintable()])
+    _log.error(LogEvent.HANDLER_FAILED, exc_info=group)
+    assert "customer_id" not in stream.getvalue()
+    assert "--log-level debug" in only(stream)["error_messages"]
+    logging.configure("debug", verbose := io.StringIO())
+    _log.error(LogEvent.HANDLER_FAILED, exc_info=group)
+    members = only(verbose)["error"][0]["exceptions"]
+    assert [member[0]["message"] for member in members] == ["'customer_id'", "(str() failed)"]
+
+
+@pytest.mark.req("SEC-17")
+@pytest.mark.parametrize("text", ["postgresql://u:hunter2@db/x", "password='a hunter2'", "Bearer hunter2"])
+def test_credentials_are_masked_in_messages(stream, text):
+    """Level debug does not reveal the password of a connection string, or a bearer token."""
+    logging.configure("debug", stream)
+    _log.error(LogEvent.HANDLER_FAILED, exc_info=OSError(f"cannot use {text} now"))
+    assert only(stream)["error"][0]["message"].endswith(" now")
+    assert "hunter2" not in stream.getvalue()

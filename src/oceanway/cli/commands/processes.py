@@ -16,6 +16,7 @@ from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption, WaitOption
 from oceanway.installation.layout import Database
 from oceanway.installation.settings import load_settings
+from seapost.cli.options import LogLevelOption
 from seapost.cli.output import Output
 from seapost.telemetry import logging
 from seapost.telemetry.libraries import adopt_library_logs
@@ -47,11 +48,15 @@ LoopArgument = Annotated[Loop, typer.Argument(metavar="LOOP", help=f"One of {', 
 
 
 def serve(
-    owner: OwnerArgument, wait: WaitOption = 30.0, config: ConfigOption = None, as_json: JsonOption = False
+    owner: OwnerArgument,
+    wait: WaitOption = 30.0,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+    log_level: LogLevelOption = None,
 ) -> ExitCode:
     """Receive the deliveries of one owner's consumers and answer its reads, on one port."""
     settings = load_settings(config)
-    _log()
+    _log(log_level)
     from oceanway.cli import serving  # noqa: PLC0415 - most of the program's start, for this command alone
 
     report = asyncio.run(serving.run(settings, owner.value, wait_seconds=wait))
@@ -59,10 +64,15 @@ def serve(
     return ExitCode.DONE
 
 
-def dispatch(producer: ProducerArgument, config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
+def dispatch(
+    producer: ProducerArgument,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+    log_level: LogLevelOption = None,
+) -> ExitCode:
     """Carry the events of one database to the owners that consume them."""
     settings = load_settings(config)
-    _log()
+    _log(log_level)
     from oceanway.cli import dispatching  # noqa: PLC0415 - most of the program's start, for this command alone
 
     report = asyncio.run(dispatching.run(settings, producer))
@@ -71,11 +81,15 @@ def dispatch(producer: ProducerArgument, config: ConfigOption = None, as_json: J
 
 
 def work(
-    loop: LoopArgument, wait: WaitOption = 30.0, config: ConfigOption = None, as_json: JsonOption = False
+    loop: LoopArgument,
+    wait: WaitOption = 30.0,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+    log_level: LogLevelOption = None,
 ) -> ExitCode:
     """Run the works of one loop: lease, read, decide, write."""
     settings = load_settings(config)
-    _log()
+    _log(log_level)
     from oceanway.cli import working  # noqa: PLC0415 - most of the program's start, for this command alone
 
     report = working.run(settings, loop.value, wait_seconds=wait)
@@ -83,6 +97,6 @@ def work(
     return ExitCode.DONE
 
 
-def _log() -> None:
-    logging.configure("info")
+def _log(level: str | None) -> None:
+    logging.configure(level or "info")
     adopt_library_logs()

@@ -11,6 +11,7 @@ from orbit.cli.exit_codes import ExitCode
 from orbit.cli.extras import require
 from orbit.cli.options import DsnOption, JsonOption, dsn_of
 from orbit.tasks.fence import CommitMode
+from seapost.cli.options import LogLevelOption
 from seapost.cli.output import Output
 from seapost.cli.signals import stop_orders
 from seapost.telemetry import logging
@@ -47,6 +48,7 @@ def serve(
     access_log: Annotated[bool, typer.Option("--access-log/--no-access-log", help="One record per request.")] = True,
     dsn: DsnOption = None,
     as_json: JsonOption = False,
+    log_level: LogLevelOption = None,
 ) -> ExitCode:
     """Serve until told to stop; the database need not be reachable yet.
 
@@ -58,7 +60,7 @@ def serve(
     require("serve", "server", "fastapi", "uvicorn", "websockets")
     from orbit.server.run import OrbitServer, ServerSettings  # noqa: PLC0415 - needs the extra `server`
 
-    logging.configure("info")
+    logging.configure(log_level or "info")
     adopt_library_logs()
     settings = ServerSettings(
         dsn=address,

@@ -17,7 +17,7 @@ from orbit.server.http.answering import REQUEST_ID, UNMATCHED, name_request, pro
 from orbit.server.services import Services
 from seapost.telemetry.logging import get_logger
 
-_log: Final = get_logger("orbit.server")
+_log: Final = get_logger("orbit.server", database_messages=False)
 _EVERY_ANSWER: Final = ((b"cache-control", b"no-store"), (b"x-content-type-options", b"nosniff"))
 _OVER_HTTP: Final = "/v1/"
 

@@ -22,7 +22,7 @@ from orbit.server.ws.channel import Channel, Gone
 from orbit.server.ws.ending import LEFT, Ended, Ending, defect, ending_of
 from seapost.telemetry.logging import get_logger
 
-_log: Final = get_logger("orbit.server")
+_log: Final = get_logger("orbit.server", database_messages=False)
 
 
 @dataclass(frozen=True, slots=True)

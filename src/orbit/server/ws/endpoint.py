@@ -25,7 +25,7 @@ from orbit.subscriptions.bounds import Bounds
 from orbit.wire.asyncapi import PATH
 from seapost.telemetry.logging import get_logger
 
-_log: Final = get_logger("orbit.server")
+_log: Final = get_logger("orbit.server", database_messages=False)
 
 
 class EventEndpoint:

@@ -9,7 +9,7 @@ import typer
 
 from seapost.cli.exit_codes import ExitCode
 from seapost.cli.loading import load
-from seapost.cli.options import ConfigOption, DsnOption, JsonOption
+from seapost.cli.options import ConfigOption, DsnOption, JsonOption, LogLevelOption
 from seapost.cli.output import Output
 from seapost.cli.settings import load_settings
 from seapost.telemetry import logging
@@ -40,6 +40,7 @@ def dispatch(
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
+    log_level: LogLevelOption = None,
 ) -> ExitCode:
     """Deliver what is due until told to stop.
 
@@ -48,11 +49,15 @@ def dispatch(
 
     Connections to the database with the outbox, per process: one for each lane of each destination (2 by default), one
     to renew, one to recover, one that listens, and one more with --monitor-port. With --app, the [consumer] database
-    takes up to pool_size (8) for async handlers and as many again for plain ones.
+    runs up to pool_size (16) handler transactions at a time, on connections that are opened on demand.
     """
     settings = load_settings(
         file=config,
-        flags={("database", "dsn"): dsn, ("monitor", "port"): monitor_port},
+        flags={
+            ("database", "dsn"): dsn,
+            ("monitor", "port"): monitor_port,
+            ("log", "level"): log_level and log_level.value,
+        },
         destinations=tuple(destination or ()),
     )
     logging.configure(settings.log.level)

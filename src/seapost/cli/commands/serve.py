@@ -10,7 +10,7 @@ import typer
 
 from seapost.cli.exit_codes import ExitCode
 from seapost.cli.loading import load_inboxes
-from seapost.cli.options import ConfigOption, JsonOption
+from seapost.cli.options import ConfigOption, JsonOption, LogLevelOption
 from seapost.cli.output import Output
 from seapost.cli.settings import load_settings
 from seapost.model.errors import InvalidSetting
@@ -32,6 +32,7 @@ def serve(
     ] = 30.0,
     config: ConfigOption = None,
     as_json: JsonOption = False,
+    log_level: LogLevelOption = None,
 ) -> ExitCode:
     """Take deliveries for inboxes, apply each event once and answer with its receipt.
 
@@ -39,12 +40,17 @@ def serve(
     receiver.drain_seconds, and the exit code is 0. A second signal ends running requests at once; their transactions
     roll back.
 
-    Connections to the [consumer] database, per process: up to pool_size (8) for the registry, reads and async
-    handlers, and as many again when a handler is a plain function.
+    The [consumer] database runs up to pool_size (16) handler transactions at a time, on connections that are opened
+    on demand.
     """
     settings = load_settings(
         file=config,
-        flags={("receiver", "host"): host, ("receiver", "port"): port, ("consumer", "dsn"): dsn},
+        flags={
+            ("receiver", "host"): host,
+            ("receiver", "port"): port,
+            ("consumer", "dsn"): dsn,
+            ("log", "level"): log_level and log_level.value,
+        },
     )
     logging.configure(settings.log.level)
     adopt_library_logs()
