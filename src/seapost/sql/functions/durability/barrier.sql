@@ -10,5 +10,8 @@ language plpgsql
 set search_path = pg_catalog, pg_temp
 as $$
 begin
+    if current_setting('client_min_messages') = 'error' then  -- a cancelled wait is reported only by a WARNING
+        perform set_config('client_min_messages', 'warning', true);
+    end if;
     perform pg_logical_emit_message(true, 'seapost', '');
 end $$;
