@@ -18,6 +18,7 @@ from psycopg import AsyncConnection, Connection, conninfo
 from psycopg_pool import AsyncConnectionPool, ConnectionPool
 
 from seapost.database.cutting import cut_when_cancelled
+from seapost.database.durability import AsyncDurableConnection, DurableConnection
 from seapost.model.errors import InvalidSetting, SeapostError, UnsupportedDatabase
 
 NETWORK_LIMITS: Final[Mapping[str, int]] = MappingProxyType(
@@ -278,7 +279,7 @@ def open_pool(
             await pool.check()  # who waits for a connection already would not ask for another attempt
 
     return AsyncPool(
-        connection_class=AsyncConnection,
+        connection_class=AsyncDurableConnection,
         reconnect_failed=try_again,
         configure=None if behind_pooler else configure,
         **arguments,
@@ -308,4 +309,4 @@ def open_sync_pool(
         if not pool.get_stats().get("pool_available"):
             pool.check()
 
-    return SyncPool(connection_class=Connection, reconnect_failed=try_again, configure=configured, **arguments)
+    return SyncPool(connection_class=DurableConnection, reconnect_failed=try_again, configure=configured, **arguments)
