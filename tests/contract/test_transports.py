@@ -108,7 +108,7 @@ async def test_bad_events_do_not_harm_their_neighbours(carried: Carried, kind: s
         ("NonRetryable", "schema_invalid"),
         ("Retryable", "dependency_unavailable"),
         ("Acknowledged", ""),
-        ("NonRetryable", "version_unsupported"),
+        ("NonRetryable", "handler_rejected"),
         ("Retryable", "dependency_unavailable"),
     ]
     waits = [item.retry_after_seconds for item in outcomes if isinstance(item, Retryable)]

@@ -26,7 +26,7 @@ def test_a_quarantined_delivery_is_seen_and_acknowledged_but_never_moved(shop: S
     assert "payload" not in record
     assert shop.done("status")["destinations"][0]["quarantinedUnacknowledged"] == 1
     listed = shop.done("quarantine", "list", "--open")
-    assert [(one["eventId"], one["reason"]) for one in listed["deliveries"]] == [(str(bad), "version_unsupported")]
+    assert [(one["eventId"], one["reason"]) for one in listed["deliveries"]] == [(str(bad), "handler_rejected")]
 
     key, missing = f"{bad}/billing", f"{good}/billing"
     partial = shop.run("quarantine", "acknowledge", key, missing, "--case", "INC-7", "--actor", "ada", "--json")

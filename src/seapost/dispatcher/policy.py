@@ -31,7 +31,7 @@ WISH_JITTER: Final = 0.1
 GIVEN_BACK: Final = Retryable(ErrorCode.WORKER_STOPPED)
 """The outcome of a delivery that this worker does not or no longer call for; says nothing about the event."""
 
-_CONSUMER_CODES: Final = frozenset({ErrorCode.CAPACITY_PROTECTED, ErrorCode.ACK_INVALID})
+_CONSUMER_CODES: Final = frozenset({ErrorCode.CAPACITY_PROTECTED, ErrorCode.ACK_INVALID, ErrorCode.DEFERRED})
 
 _REFERENCE: Final = re.compile(r"[A-Za-z0-9_-]{1,64}")
 
@@ -72,9 +72,18 @@ def accuses_consumer(outcome: Outcome) -> bool:
 
 
 def decide(
-    settings: DestinationSettings, claim: Claim, outcome: Retryable | NonRetryable, rng: random.Random
+    settings: DestinationSettings,
+    claim: Claim,
+    outcome: Retryable | NonRetryable,
+    rng: random.Random,
+    *,
+    stalled: bool = False,
 ) -> Postpone | Isolate:
-    """The next step of a delivery that was not acknowledged."""
+    """The next step of a delivery that was not acknowledged.
+
+    Args:
+        stalled: the call finished no delivery, so a deferred one backs off instead of being due at once.
+    """
     reference = _reference(outcome.reference)
     if isinstance(outcome, NonRetryable):
         if outcome.code in NON_RETRYABLE_CODES or outcome.code is ErrorCode.POLICY_MAX_ATTEMPTS:
@@ -85,6 +94,10 @@ def decide(
     if code is ErrorCode.WORKER_STOPPED:
         # An orderly stop costs nothing, and clears no suspect either: else it would return to a full batch (F20).
         return Postpone(0.0, code, reference, counted=False, lost=claim.lost_count > 0)
+    if code is ErrorCode.DEFERRED:
+        wish = outcome.retry_after_seconds
+        delay = delay_seconds(settings, claim.attempt_number - 1, wish, rng) if stalled or wish else 0.0
+        return Postpone(delay, code, reference, counted=False, lost=claim.lost_count > 0)
     counted = code not in UNCOUNTED_CODES
     lost = not outcome.answered
     if not outcome.reached and claim.lost_count > 0:

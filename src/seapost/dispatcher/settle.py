@@ -45,11 +45,12 @@ ReceiptKey = tuple[str, str, str]
 
 @dataclass(slots=True)
 class Plan:
-    """What is to be written for a batch."""
+    """What is to be written for a batch; `stalled` when its call finished no delivery."""
 
     settlements: dict[ReceiptKey, list[Settlement]] = field(default_factory=dict[ReceiptKey, list[Settlement]])
     postponements: list[Postponement] = field(default_factory=list[Postponement])
     isolations: list[Isolation] = field(default_factory=list[Isolation])
+    stalled: bool = False
 
 
 @dataclass(slots=True)
@@ -104,7 +105,7 @@ class Settler:
         return settled
 
     async def _plan(self, outcomes: Sequence[tuple[Claim, Outcome]]) -> Plan:
-        plan = Plan()
+        plan = Plan(stalled=all(policy.accuses_consumer(outcome) for _, outcome in outcomes))
         for position, (claim, outcome) in enumerate(outcomes, start=1):
             match outcome:
                 case Acknowledged():
@@ -155,7 +156,7 @@ class Settler:
         return Retryable(ErrorCode.ACK_INVALID, reference)
 
     def _decide(self, plan: Plan, claim: Claim, outcome: Retryable | NonRetryable) -> None:
-        decision = policy.decide(self._settings, claim, outcome, self._context.rng)
+        decision = policy.decide(self._settings, claim, outcome, self._context.rng, stalled=plan.stalled)
         match decision:
             case Postpone(delay_seconds, code, reference, counted, lost):
                 plan.postponements.append(

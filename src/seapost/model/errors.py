@@ -187,7 +187,7 @@ class Reject(SeapostError):
     `code` is one of the non-retryable error codes of `seapost.model.outcome.ErrorCode`.
     """
 
-    def __init__(self, reason: str = "", *, code: str = "version_unsupported") -> None:
+    def __init__(self, reason: str = "", *, code: str = "handler_rejected") -> None:
         self.code = code
         super().__init__(reason or None)
 

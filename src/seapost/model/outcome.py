@@ -27,6 +27,9 @@ class ErrorCode(StrEnum):
     VERSION_UNSUPPORTED = "version_unsupported"
     POLICY_MAX_ATTEMPTS = "policy_max_attempts"
     BOOTSTRAP_UNPARSABLE = "bootstrap_unparsable"
+    DEFERRED = "deferred"
+    EVENT_TOO_LARGE = "event_too_large"
+    HANDLER_REJECTED = "handler_rejected"
 
 
 RETRYABLE_CODES = frozenset(
@@ -39,6 +42,8 @@ RETRYABLE_CODES = frozenset(
         ErrorCode.FENCE_UNBINDABLE,
         ErrorCode.ACK_INVALID,
         ErrorCode.WORKER_STOPPED,
+        ErrorCode.DEFERRED,
+        ErrorCode.EVENT_TOO_LARGE,
     }
 )
 
@@ -50,13 +55,21 @@ NON_RETRYABLE_CODES = frozenset(
         ErrorCode.ENVELOPE_INVARIANT_BROKEN,
         ErrorCode.IDENTITY_CONFLICT,
         ErrorCode.VERSION_UNSUPPORTED,
+        ErrorCode.HANDLER_REJECTED,
     }
 )
 
 # Waiting for something that must come anyway never exhausts a configured maximum (AMB-18); a
-# stopped worker says nothing about the event.
+# stopped worker or a deferral says nothing about the event; an operator can raise a body limit.
 UNCOUNTED_CODES = frozenset(
-    {ErrorCode.REVISION_GAP, ErrorCode.OWNER_UNREADABLE, ErrorCode.FENCE_UNBINDABLE, ErrorCode.WORKER_STOPPED}
+    {
+        ErrorCode.REVISION_GAP,
+        ErrorCode.OWNER_UNREADABLE,
+        ErrorCode.FENCE_UNBINDABLE,
+        ErrorCode.WORKER_STOPPED,
+        ErrorCode.DEFERRED,
+        ErrorCode.EVENT_TOO_LARGE,
+    }
 )
 
 

@@ -16,9 +16,11 @@ a 200 response; every other status is a problem of the call itself and never say
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 from hashlib import sha256
 from http import HTTPStatus
 from typing import Final
@@ -39,6 +41,8 @@ from seapost.telemetry import metrics
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport import token, wire
+from seapost.transport.deadline import ANSWER_SECONDS_MIN, Deadline
+from seapost.transport.headers import ACCEPT_CODES, TIMEOUT, downgrade, positive_integer
 from seapost.transport.token import TokenClaims, TokenVerifier
 
 _log = get_logger("seapost.server")
@@ -54,7 +58,8 @@ class ReceiverSettings:
 
     Attributes:
         concurrency_max: requests worked on at once; more are refused with 503, not queued.
-        handle_seconds: for the handlers of one request, then 504; a handler in a thread goes on to its end.
+        handle_seconds: for the handlers of one request. The inbox answers shortly before that, or before the
+            caller's own timeout, with what it has finished; 504 if it does not.
         retry_after_seconds: told to a caller that was refused for want of capacity.
     """
 
@@ -95,7 +100,8 @@ class _Receiver:
 
     async def deliver(self, request: Request) -> Response:
         """Take a batch of deliveries."""
-        return await self._guarded(request, self._deliver, self._settings.body_bytes_max)
+        work = partial(self._deliver, request.headers, time.monotonic())
+        return await self._guarded(request, work, self._settings.body_bytes_max)
 
     async def read(self, request: Request) -> Response:
         """Read one receipt."""
@@ -147,8 +153,11 @@ class _Receiver:
             self._working -= 1
         return Response(answer, media_type=wire.MEDIA_TYPE)
 
-    async def _deliver(self, claims: TokenClaims | None, body: bytes) -> bytes:
+    async def _deliver(
+        self, headers: Mapping[str, str], arrived_at: float, claims: TokenClaims | None, body: bytes
+    ) -> bytes:
         settings = self._settings
+        deadline = Deadline(settings.handle_seconds)
         try:
             request = wire.decode_request(
                 body, body_bytes_max=settings.body_bytes_max, deliveries_max=settings.deliveries_max
@@ -163,7 +172,11 @@ class _Receiver:
             body=body,
         )
         _require(claims, request.consumer_name, token.DELIVER_SCOPE, token.DELIVER_PURPOSE, bindings)
-        return wire.encode_response(request, await receiving.receive(request))
+        seconds = deadline.answer_seconds()
+        if TIMEOUT in headers:
+            seconds = min(seconds, _caller_seconds(headers[TIMEOUT], arrived_at))
+        outcomes = await receiving.receive(replace(request, timeout_seconds=seconds))
+        return wire.encode_response(request, downgrade(outcomes, headers.get(ACCEPT_CODES, "")))
 
     async def _read(self, claims: TokenClaims | None, body: bytes) -> bytes:
         try:
@@ -198,6 +211,14 @@ class _Receiver:
         if receiving is None:
             raise Refusal(HTTPStatus.NOT_FOUND, "unknown-consumer")
         return receiving
+
+
+def _caller_seconds(header: str, arrived_at: float) -> float:
+    """What is left of the caller's timeout now that the body has been read."""
+    milliseconds = positive_integer(header)
+    if milliseconds is None:
+        raise Refusal(HTTPStatus.BAD_REQUEST, "invalid-request", f"{TIMEOUT}: a positive integer of at most 12 digits")
+    return max(arrived_at + milliseconds / 1000 - time.monotonic(), ANSWER_SECONDS_MIN)
 
 
 def _require(

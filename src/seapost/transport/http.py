@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import ssl
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final, Self
@@ -27,6 +27,8 @@ from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport import token
 from seapost.transport.address import PUBLIC_ONLY, AddressPolicy
 from seapost.transport.connection import CONNECT_SECONDS_MAX, CheckedTransport
+from seapost.transport.deadline import NOT_SENT, Deadline
+from seapost.transport.headers import ACCEPT_CODES, OPTIONAL_CODES, TIMEOUT
 from seapost.transport.protocol import DeliveryRequest, pack
 from seapost.transport.retry_after import parse_retry_after
 from seapost.transport.statuses import NO_RECEIPT, Meaning, meaning_of
@@ -86,15 +88,24 @@ class _Unacceptable(Exception):
 class _Progress:
     """Whether any byte of the request may have reached the consumer."""
 
-    __slots__ = ("is_sent",)
+    __slots__ = ("_deadline", "is_sent")
 
-    def __init__(self, *, is_sent: bool) -> None:
+    def __init__(self, deadline: Deadline, *, is_sent: bool) -> None:
+        self._deadline = deadline
         self.is_sent = is_sent
 
-    async def trace(self, name: str, _info: object) -> None:
+    async def trace(self, name: str, info: Mapping[str, object]) -> None:
         """Called by httpcore at each step of the exchange."""
         if name.endswith("send_request_headers.started"):
             self.is_sent = True
+            if isinstance(request := info.get("request"), httpcore.Request):
+                # Waiting for a connection has used some of the consumer's time.
+                key, left = TIMEOUT.encode(), _timeout_header(self._deadline).encode()
+                request.headers = [(field, left if field == key else value) for field, value in request.headers]
+
+
+def _timeout_header(deadline: Deadline) -> str:
+    return str(round(deadline.answer_seconds() * 1000))
 
 
 class HttpTransport:
@@ -143,20 +154,22 @@ class HttpTransport:
 
     async def deliver(self, claims: Sequence[Claim], *, timeout_seconds: float) -> Sequence[Outcome]:
         """One outcome for each claim, in order, within `timeout_seconds`; never raises for a bad peer."""
-        outcomes: list[Outcome] = [Retryable(ErrorCode.TIMEOUT)] * len(claims)
-        deadline = asyncio.get_running_loop().time() + timeout_seconds
+        outcomes: list[Outcome] = [NOT_SENT] * len(claims)
+        deadline = Deadline(timeout_seconds)
         for parcel in pack(claims, envelope_bytes_max=self._limits.envelope_bytes_max):
-            answers = await self._call(parcel.request, deadline, timeout_seconds)
+            answers = await self._call(parcel.request, deadline)
             for position, answer in zip(parcel.positions, answers, strict=True):
                 outcomes[position] = answer
+            if not deadline.allows_another_request():
+                break
         return outcomes
 
-    async def _call(self, request: DeliveryRequest, deadline: float, timeout_seconds: float) -> list[Outcome]:
+    async def _call(self, request: DeliveryRequest, deadline: Deadline) -> list[Outcome]:
         """The outcomes of one request; every way to fail ends in the same outcome for each delivery."""
-        progress = _Progress(is_sent=not self._is_traced)
+        progress = _Progress(deadline, is_sent=not self._is_traced)
         try:
-            async with asyncio.timeout_at(deadline):
-                return await self._exchange(request, progress, timeout_seconds)
+            async with asyncio.timeout_at(deadline.at):
+                return await self._exchange(request, progress, deadline)
         except _NEVER_SENT as error:
             # The consumer was never reached, so no delivery of this batch can have been the cause.
             event = (
@@ -173,14 +186,14 @@ class HttpTransport:
             outcome = _failed(request, LogEvent.TRANSPORT_FAILED, meaning, error)
         return [outcome] * len(request.deliveries)
 
-    async def _exchange(self, request: DeliveryRequest, progress: _Progress, timeout_seconds: float) -> list[Outcome]:
+    async def _exchange(self, request: DeliveryRequest, progress: _Progress, deadline: Deadline) -> list[Outcome]:
         body = encode_request(request)
-        timeout = httpx.Timeout(timeout_seconds, connect=min(CONNECT_SECONDS_MAX, timeout_seconds))
+        timeout = httpx.Timeout(deadline.timeout_seconds, connect=min(CONNECT_SECONDS_MAX, deadline.timeout_seconds))
         post = httpx.Request(
             "POST",
             self._url,
             content=body,
-            headers=self._headers(request, body),
+            headers=self._headers(request, body, deadline),
             extensions={"timeout": timeout.as_dict(), "trace": progress.trace},
         )
         response = await self._transport.handle_async_request(post)
@@ -195,12 +208,14 @@ class HttpTransport:
             await response.aclose()
         return decode_response(answer, request, body_bytes_max=size_max)
 
-    def _headers(self, request: DeliveryRequest, body: bytes) -> dict[str, str]:
+    def _headers(self, request: DeliveryRequest, body: bytes, deadline: Deadline) -> dict[str, str]:
         headers = {
             "content-type": MEDIA_TYPE,
             "accept": MEDIA_TYPE,
             "accept-encoding": "identity",
             "user-agent": "seapost",
+            ACCEPT_CODES: OPTIONAL_CODES,
+            TIMEOUT: _timeout_header(deadline),
         }
         if self._signer is not None:
             bearer = self._signer.mint(

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from dataclasses import replace
 
 from seapost.model.delivery import Claim
 from seapost.model.outcome import OUTCOMES, ErrorCode, Outcome, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
+from seapost.transport.deadline import NOT_SENT, Deadline
 from seapost.transport.protocol import DeliveryRequest, Receiver, pack
 
 _log = get_logger("seapost.transport.inprocess")
@@ -26,12 +28,14 @@ class InProcessTransport:
 
     async def deliver(self, claims: Sequence[Claim], *, timeout_seconds: float) -> Sequence[Outcome]:
         """One outcome for each claim, in order; never raises for a bad receiver."""
-        outcomes: list[Outcome] = [Retryable(ErrorCode.TIMEOUT, answered=False)] * len(claims)
-        deadline = asyncio.get_running_loop().time() + timeout_seconds
+        outcomes: list[Outcome] = [NOT_SENT] * len(claims)
+        deadline = Deadline(timeout_seconds)
         for parcel in pack(claims):
-            answers = await self._call(parcel.request, deadline)
+            answers = await self._call(replace(parcel.request, timeout_seconds=deadline.answer_seconds()), deadline.at)
             for position, answer in zip(parcel.positions, answers, strict=True):
                 outcomes[position] = answer
+            if not deadline.allows_another_request():
+                break
         return outcomes
 
     async def aclose(self) -> None:

@@ -22,7 +22,7 @@ begin
         cardinality(p_tokens), cardinality(p_codes), cardinality(p_refs));
     if exists (select from unnest(p_codes) as c (code) where code is null or code not in (
             'schema_unknown', 'schema_invalid', 'digest_conflict', 'envelope_invariant_broken', 'identity_conflict',
-            'version_unsupported', 'policy_max_attempts')) then
+            'version_unsupported', 'policy_max_attempts', 'handler_rejected')) then
         raise exception using errcode = 'SP013', message = 'p_codes must be non-retryable error codes';
     end if;
     with given as materialized (

@@ -27,7 +27,7 @@ begin
                where delay is null or delay not between interval '0' and interval '30 days')
        or exists (select from unnest(p_codes) as c (code) where code is null or code not in (
            'dependency_unavailable', 'timeout', 'capacity_protected', 'owner_unreadable', 'revision_gap',
-           'fence_unbindable', 'ack_invalid', 'worker_stopped')) then
+           'fence_unbindable', 'ack_invalid', 'worker_stopped', 'deferred', 'event_too_large')) then
         raise exception using errcode = 'SP013', message = 'p_delays must be 0 to 30 days and p_codes retryable error codes';
     end if;
     with given as materialized (

@@ -1,0 +1,39 @@
+"""The deadline of a call, and the earlier one by which the consumer must answer for its results to arrive."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from seapost.model.outcome import ErrorCode, Retryable
+
+MARGIN_SHARE: Final = 0.1
+MARGIN_SECONDS_MIN: Final = 0.25
+MARGIN_SECONDS_MAX: Final = 5.0
+ANSWER_SECONDS_MIN: Final = 0.001
+
+NOT_SENT: Final = Retryable(ErrorCode.DEFERRED)
+"""The outcome of a delivery for which the earlier requests of its call left too little time."""
+
+
+class Deadline:
+    """The time limit that all requests of one call share, counted from now.
+
+    Attributes:
+        at: when the call is abandoned, on the event loop's clock.
+    """
+
+    def __init__(self, timeout_seconds: float) -> None:
+        self._clock = asyncio.get_running_loop().time
+        self.timeout_seconds = timeout_seconds
+        self.at = self._clock() + timeout_seconds
+        margin = max(MARGIN_SHARE * timeout_seconds, MARGIN_SECONDS_MIN)
+        self._answer_at = self.at - min(margin, MARGIN_SECONDS_MAX, timeout_seconds / 2)
+
+    def answer_seconds(self) -> float:
+        """The time the consumer has from now, which leaves a margin for the response."""
+        return max(self._answer_at - self._clock(), ANSWER_SECONDS_MIN)
+
+    def allows_another_request(self) -> bool:
+        """Whether half of the time is left; with less, healthy handlers would be reported as timed out."""
+        return self.at - self._clock() >= self.timeout_seconds / 2

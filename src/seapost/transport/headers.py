@@ -1,0 +1,46 @@
+"""Optional HTTP headers of `seapost.delivery.v1`.
+
+Both ends refuse unknown fields in a body, so additions to the protocol travel in headers, which an older peer ignores.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+from seapost.model.outcome import Acknowledged, ErrorCode, Outcome
+
+TIMEOUT: Final = "seapost-timeout-ms"
+"""Request: the receiver answers within this many milliseconds, with whatever it has finished."""
+
+ACCEPT_CODES: Final = "seapost-accept-codes"
+"""Request: the optional error codes that the caller understands, separated by commas."""
+
+_FALLBACKS: Final = {
+    ErrorCode.DEFERRED: ErrorCode.WORKER_STOPPED,  # also uncounted and due at once
+    ErrorCode.EVENT_TOO_LARGE: ErrorCode.DEPENDENCY_UNAVAILABLE,
+    ErrorCode.HANDLER_REJECTED: ErrorCode.VERSION_UNSUPPORTED,
+}
+
+OPTIONAL_CODES: Final = ", ".join(_FALLBACKS)
+
+_POSITIVE: Final = re.compile(r"[1-9][0-9]{0,11}")
+
+
+def positive_integer(text: str | None) -> int | None:
+    """The value of a numeric header; None when it is absent or invalid."""
+    return int(text) if text is not None and _POSITIVE.fullmatch(text) else None
+
+
+def downgrade(outcomes: Sequence[Outcome], accept_codes: str) -> list[Outcome]:
+    """Replace each optional code that the caller did not list by the closest code that every caller knows."""
+    accepted = {name.strip() for name in accept_codes.split(",")}
+    unknown = _FALLBACKS.keys() - accepted
+    return [
+        replace(outcome, code=_FALLBACKS[outcome.code])
+        if not isinstance(outcome, Acknowledged) and outcome.code in unknown
+        else outcome
+        for outcome in outcomes
+    ]
