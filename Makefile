@@ -58,28 +58,28 @@ $(VENV)/.dev: requirements/dev.txt $(VENV)/.runtime
 	@$(PIP) install --require-hashes --no-deps --only-binary :all: -r requirements/dev.txt
 	@touch $@
 
-venv: $(VENV)/.dev ## Create or refresh .venv with everything for tests, checks and docs
+venv: $(VENV)/.dev ## Create or refresh .venv for tests, checks and docs
 
 runtime: $(VENV)/.runtime
 
 # Work -----------------------------------------------------------------------------------------------
 
-demo: runtime ## A month of real flights through two consumers under a chaos loop (FLIGHTS=all, SEED=n)
+demo: runtime ## Deliver a month of flight data to two consumers while killing processes (FLIGHTS=all, SEED=n)
 	@FLIGHTS=$(FLIGHTS) SEED=$(SEED) $(BIN)/python -m examples.flights
 
-archive-drill: runtime ## The same, then everything archived, restored on a second server and compared (FLIGHTS=n, SEED=n)
+archive-drill: runtime ## Run the demo, archive it, restore it on a second server and compare (FLIGHTS=n, SEED=n)
 	@DRILL=1 FLIGHTS=$(FLIGHTS) SEED=$(SEED) $(BIN)/python -m examples.flights
 
-orbit-demo: runtime ## Flights as tasks, three subscribers under a chaos loop, about 50 s (TASKS=n, SEED=n)
+orbit-demo: runtime ## Deliver task results to three subscribers while killing processes (TASKS=n, SEED=n)
 	@$(BIN)/python -c 'from orbit.cli.main import main; main()' demo --flights $(TASKS) --seed $(SEED)
 
-oceanway-demo: runtime ## A working day over five databases, thirteen processes killed meanwhile (RUNS=n, SEED=n, REBUILD=1)
+oceanway-demo: runtime ## Meter and bill a day's runs while killing processes, then audit (RUNS=n, SEED=n, REBUILD=1)
 	@$(BIN)/python -c 'from oceanway.cli.main import main; main()' demo --runs $(RUNS) --seed $(SEED) $(if $(REBUILD),--rebuild)
 
-bench-oceanway: venv ## What a run of OceanWay costs (RUNS=n)
+bench-oceanway: venv ## Benchmark OceanWay (RUNS=n)
 	@$(BIN)/python -c 'from oceanway.cli.main import main; main()' bench --runs $(RUNS)
 
-orbit-crash: venv ## Crash the server under confirmations, with and without the flush fence (ROUNDS=n)
+orbit-crash: venv ## Crash PostgreSQL while workers confirm results, with and without fenced commit (ROUNDS=n)
 	@ORBIT_CRASH_ROUNDS=$(or $(ROUNDS),200) $(BIN)/python -m pytest -n 0 $(PYTEST_ARGS) tests/orbit/fault/test_fence_crash.py
 
 # The = matters: pytest takes a file that stands alone and exists for the only one to test.
@@ -108,91 +108,94 @@ check: venv ## Lint, format, types, import layers, sizes and SQL syntax
 build/trace.json: $(TESTED) | venv
 	@$(MAKE) --no-print-directory test
 
-trace: build/trace.json ## Write docs/reference/trace.md from a complete test run; fail on an unproved requirement
+trace: build/trace.json ## Write build/trace.md from a full test run; fail if a claimed requirement has no passing test
 	@$(BIN)/python -m tests.kit.trace build/trace.json
 
-model: venv ## Explore every state of the delivery model, and catch every broken twin of it
+model: venv ## Model-check the delivery protocol and its mutants
 	@$(BIN)/python -m tests.model
 
-fencing: venv ## Say stale words through every verb and driver; fail if one is believed (OPERATIONS=100000)
+fencing: venv ## Check that every operation and driver rejects stale fencing tokens (OPERATIONS=100000)
 	@OPERATIONS=$(OPERATIONS) $(BIN)/python -m tests.fencing
 
-fencing-rivals: venv rivals ## Put the same stale success to Seapost and its rivals, side by side
+fencing-rivals: venv rivals ## Compare how Seapost and other queues handle a stale acknowledgement
 	@$(BIN)/python -m benchmarks.fencing
 
-faults: venv ## Every fault with many seeds, judged by an oracle; about a quarter of an hour (SEED=n ROUNDS=n FAULT=name)
+faults: venv ## Run the fault-injection matrix with many seeds; about 15 min (SEED=n ROUNDS=n FAULT=name)
 	@$(BIN)/python -m tests.fault.matrix --seed $(SEED) --rounds $(ROUNDS) $(addprefix --fault ,$(FAULT))
 
-proof-faults: venv ## Drop, double or alter one row after the other under a proof; fail if one passes; 5 min (FAULTS=n, SEED=n)
+proof-faults: venv ## Check that projection verification detects corrupted rows; 5 min (FAULTS=n, SEED=n)
 	@FAULTS=$(FAULTS) SEAPOST_SEED=$(SEED) $(BIN)/python -m tests.proof
 
-orbit-kills: venv ## kill -9 the receiver example 200 times, all points, SQLite and PostgreSQL; 2 to 3 min (KILLS=n, SEED=n)
+orbit-kills: venv ## SIGKILL Orbit's inbox example 200 times on SQLite and PostgreSQL; 2 to 3 min (KILLS=n, SEED=n)
 	@$(BIN)/python -m tests.orbit.fault.kills --kills $(KILLS) --seed $(SEED)
 
-bootstrap-trial: venv ## Take over an old outbox damaged in every way, killed meanwhile (ROWS=300000, SEED=n, KILLS=n)
+bootstrap-trial: venv ## Backfill a damaged legacy outbox while killing the process (ROWS=300000, SEED=n, KILLS=n)
 	@ROWS=$(or $(ROWS),300000) $(if $(filter command line environment,$(origin SEED)),SEAPOST_SEED=$(SEED)) \
 		$(BIN)/python -m tests.bootstrap
 
-mutants: venv ## Plant known protocol bugs one by one; fail unless a named test kills each (MUTANTS=a,b)
+mutants: venv ## Inject known protocol bugs; fail unless the named test detects each (MUTANTS=a,b)
 	@$(BIN)/python -m tests.mutants --jobs $(WORKERS) --only "$(MUTANTS)"
 
 build/.rivals: requirements/bench.txt benchmarks/systems/node/package.json benchmarks/systems/install
-	@echo "setting up the rivals of the benchmarks"
+	@echo "installing the comparison systems"
 	@benchmarks/systems/install
 	@touch $@
 
 rivals: build/.rivals
 
-bench: venv rivals ## Measure everything beside the rivals; half an hour (BENCH_ROWS=10000000, BENCH_DSN=...)
+bench: venv rivals ## Benchmark Seapost and other PostgreSQL queues; about 30 min (BENCH_ROWS=10000000, BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks
 
-bench-quick: venv rivals ## The same in about three minutes; ratios are rough
+bench-quick: venv rivals ## Run shorter, less precise benchmarks
 	@$(BIN)/python -m benchmarks --quick
 
-bench-orbit: venv ## Only Orbit's chapter of it, into build/bench/orbit.md; about eight minutes (BENCH_DSN=...)
+bench-handlers: venv rivals ## Benchmark realistic handlers against PgQueuer into build/bench/handlers.md (WORKLOADS="insert no-op")
+	@$(BIN)/python -m benchmarks.handlers $(WORKLOADS)
+
+bench-orbit: venv ## Benchmark Orbit into build/bench/orbit.md; about 8 min (BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.orbit
 
-bench-proof: venv ## What a proof of a million events of 100,000 aggregates costs; three minutes (EVENTS=n, BENCH_DSN=...)
+bench-proof: venv ## Benchmark projection verification on a million events; 3 min (EVENTS=n, BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.completeness --events $(EVENTS)
 
-bench-cutover: venv ## A thousand reads a second through a hundred switches of a view; two minutes (BENCH_DSN=...)
+bench-cutover: venv ## Benchmark 100 projection cutovers under read load; 2 min (BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.cutover
 
-bench-rebuild: venv rivals ## Events folded a second into a new version of a view, few or many, beside a rival (BENCH_DSN=...)
+bench-rebuild: venv rivals ## Benchmark projection rebuilds against the eventsourcing package (BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.rebuild
 
-bench-retention: venv ## What appends feel while a partition of a million events leaves; five minutes (EVENTS=n, BENCH_DSN=...)
+bench-retention: venv ## Measure append latency while a partition is purged; 5 min (EVENTS=n, BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.retention --rows $(EVENTS)
 
-bench-publish: venv ## Put the last full run's report and chart into docs/
+bench-publish: venv ## Copy the last full benchmark report and chart into docs/
 	@$(BIN)/python -m benchmarks.publish
 
-bench-counters: venv ## Compare what a delivery costs with benchmarks/baseline.json; fail on 10 % more
+bench-counters: venv ## Compare per-delivery WAL and round trips with benchmarks/baseline.json; fail if 10 % worse
 	@$(BIN)/python -m benchmarks.gate
 
-bench-baseline: venv ## Make what a delivery costs now the baseline
+bench-baseline: venv ## Record the current counters as the baseline
 	@$(BIN)/python -m benchmarks.gate --write
 
-test-size: venv ## The plans of the hot functions behind a backlog of a million deliveries
+test-size: venv ## Check query plans with a backlog of a million deliveries
 	@SEAPOST_PLAN_ROWS=1000000 $(BIN)/python -m pytest -n 0 tests/db/test_plans_at_size.py
 
-orbit-stress: venv ## Sixty seconds of everything at once on one Orbit namespace, then its invariants (SECONDS=n)
+orbit-stress: venv ## Stress one Orbit namespace, then check its invariants (SECONDS=n)
 	@ORBIT_STRESS_SECONDS=$(or $(SECONDS),60) $(BIN)/python -m pytest -n 0 tests/orbit/race/test_subscription_stress.py
 
-docs: venv ## Build the documentation strictly into build/site
+docs: venv ## Build the manual into build/site; fail on warnings
 	@NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build --strict --quiet
 
-orbit-docs: venv ## Write Orbit's published documents: OpenAPI, AsyncAPI, JSON Schema and their reference pages
+orbit-docs: venv ## Generate Orbit's OpenAPI, AsyncAPI, JSON Schema and reference pages
 	@$(BIN)/python -m orbit.server.http.publish docs
 	@$(BIN)/python -m orbit.wire.publish docs
 
 contracts: venv ## Verify the goldens, compile the exported TypeScript, reproduce the digests in Node
 	@bash .ci/contracts
 
-manifest: venv ## Write src/seapost/sql/manifest.json, what `seapost doctor` compares a database with
+manifest: venv ## Generate src/seapost/sql/manifest.json, the expected schema for `seapost doctor`
 	@$(BIN)/python -m tests.kit.manifest
 
-lock: venv ## Make the pinned, hashed requirement files again from pyproject.toml (UPGRADE=--upgrade)
+lock: venv ## Regenerate the pinned, hashed requirement files (UPGRADE=--upgrade)
 	@$(PIP) install uv
 	@$(UV_COMPILE) $(UPGRADE) --extra dev --group build pyproject.toml -o requirements/dev.txt
 	@$(UV_COMPILE) $(UPGRADE) --extra archive --extra server --extra embedded --extra otel --group build \
@@ -200,6 +203,6 @@ lock: venv ## Make the pinned, hashed requirement files again from pyproject.tom
 	@$(UV_COMPILE) $(UPGRADE) --no-deps requirements/demo.in -o requirements/demo.txt
 	@$(UV_COMPILE) $(UPGRADE) requirements/bench.in -o requirements/bench.txt
 
-clean: ## Remove everything that was generated
+clean: ## Remove all generated files
 	@rm -rf $(VENV) build dist .basedpyright .pytest_cache .ruff_cache .hypothesis .import_linter_cache
 	@find . -name __pycache__ -type d -prune -exec rm -rf {} +
