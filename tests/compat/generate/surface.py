@@ -1,0 +1,102 @@
+"""Writes the listings in `surface/` from the tree in the working directory."""
+
+import ast
+import asyncio
+import inspect
+import re
+import sys
+from importlib import import_module
+from pathlib import Path
+
+from seapost.testing.databases import serve_databases
+from tests.compat import interfaces
+from tests.compat.python_names import describe, is_ours, members, resolve
+
+HEADER = "# Release 0.1.0, written by `python -m tests.compat.generate surface`. Do not edit."
+IMPORT = re.compile(r"^\s*from ((?:seapost|orbit|oceanway)[\w.]*) import (\([^)]*\)|.*)", re.MULTILINE)
+PUBLIC_MEMBER = re.compile(r"(?!model_config)[a-zA-Z]\w*|__(a?enter|a?exit|a?iter|call|len|getitem|init_subclass)__")
+# The manual names these in prose and on command lines.
+DOCUMENTED_MODULES = ("seapost.model.errors", "seapost.contracts.fields")
+DOCUMENTED_NAMES = tuple(f"oceanway.operations.versions:{name}_{n}" for name in ("view", "routes") for n in (1, 2))
+
+
+def _manual():
+    pages = [Path("README.md"), *Path("docs").rglob("*.md"), *Path("examples").rglob("*.md")]
+    return "\n".join(path.read_text(encoding="utf-8") for path in [*pages, *Path("examples").rglob("*.py")])
+
+
+def _exports(name):
+    """`__all__`, or else what the module defines, except its constants."""
+    module = import_module(name)
+    defined = set()
+    for node in ast.parse(inspect.getsource(module)).body:
+        targets = getattr(node, "targets", [getattr(node, "target", node)])
+        defined.update(getattr(one, "name", None) or getattr(one, "id", "_") for one in targets)
+    return {
+        f"{name}:{one}"
+        for one in getattr(module, "__all__", [one for one in defined if not one.isupper()])
+        if not one.startswith("_") and type(getattr(module, one)).__name__ not in {"TypeVar", "ParamSpec"}
+    }
+
+
+def _public_names():
+    modules = set(DOCUMENTED_MODULES)
+    for path in Path("src").rglob("*.py"):
+        is_package = path.stem == "__init__"
+        if "__all__" in path.read_text(encoding="utf-8") if is_package else path.parent.name in {"adapters", "testing"}:
+            modules.add(".".join((path.parent if is_package else path.with_suffix("")).parts[1:]))
+    names = set(DOCUMENTED_NAMES)
+    for module, imported in IMPORT.findall(_manual()):
+        for alias in ast.parse(f"from {module} import {imported}").body[0].names:
+            if inspect.ismodule(getattr(__import__(module, fromlist=[alias.name]), alias.name)):
+                modules.add(f"{module}.{alias.name}")
+            else:
+                names.add(f"{module}:{alias.name}")
+    return sorted(names.union(*map(_exports, modules)), key=lambda name: name.split(":"))
+
+
+def _python_lines():
+    values = {name: resolve(name) for name in _public_names()}
+    classes = {value: name for name, value in reversed(values.items()) if inspect.isclass(value) and is_ours(value)}
+    for name, value in values.items():
+        if name not in classes.values():
+            yield f"{name} {describe(value)}"
+            continue
+        known = [base for base in value.__mro__[1:-1] if base in classes or base.__module__ == "builtins"]
+        bases = [base for base in known if not any(base in other.__mro__[1:] for other in known)]
+        yield " < ".join([f"{name} {describe(value)}", *(classes.get(base, base.__name__) for base in bases)])
+        inherited = set().union(*map(members, bases))
+        for member in sorted(filter(PUBLIC_MEMBER.fullmatch, members(value))):
+            description = describe(resolve(f"{name}.{member}"))
+            if member not in inherited or (member in vars(value) and description != "value"):
+                yield f"    .{member} {description}"
+
+
+def _public_sql():
+    """Views, versioned functions, and the other functions that the manual calls."""
+    called = set(re.findall(r"\w+\.\w+(?=\()", _manual()))
+    with serve_databases() as server:
+        return {
+            name: items
+            for name, items in interfaces.sql_objects(server).items()
+            if re.match(r"view |function \S+_v\d+\(", name) or re.split("[ (]", name)[1] in called
+        }
+
+
+def main(folder):
+    """Write one file for each kind of interface."""
+    listings = {"python": _python_lines()}
+    for kind, entries in {
+        "commands": interfaces.commands(),
+        "settings": interfaces.settings(),
+        "metrics": interfaces.metrics(),
+        "routes": asyncio.run(interfaces.routes()),
+        "sql": _public_sql(),
+    }.items():
+        listings[kind] = [f"{name}: {'; '.join(items)}".rstrip() for name, items in sorted(entries.items())]
+    for kind, lines in listings.items():
+        (folder / f"{kind}.txt").write_text("\n".join([HEADER, *lines, ""]), encoding="utf-8")
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1], "surface"))

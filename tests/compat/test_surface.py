@@ -1,0 +1,102 @@
+"""Programs written against release 0.1.0 keep working. When a test fails, add an alias; never edit `surface/`."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.compat import interfaces
+from tests.compat.python_names import describe, incompatibility, resolve
+
+
+def _lines(name):
+    lines = (Path(__file__).with_name("surface") / f"{name}.txt").read_text(encoding="utf-8").splitlines()
+    assert len(lines) > 10
+    return [line for line in lines if not line.startswith("#")]
+
+
+def _entries(name):
+    entries = (f"{line} ".partition(": ") for line in _lines(name))
+    return {key: [item for item in items.strip().split("; ") if item] for key, _, items in entries}
+
+
+def test_python_names_accept_the_released_calls():
+    """Every released name can be imported from where it was, and called as it was."""
+    broken = []
+    owner = ""
+    for line in _lines("python"):
+        name, released = line.split(maxsplit=1)
+        if name.startswith("."):
+            name = owner + name
+        else:
+            owner = name
+        try:
+            reason = incompatibility(released, resolve(name))
+        except (AttributeError, ImportError) as error:
+            reason = f"is gone: {error}"
+        if reason:
+            broken.append(f"{name} {released} {reason}")
+    assert not broken, "\n".join(broken)
+
+
+@pytest.mark.parametrize("kind", ["commands", "settings", "metrics"])
+def test_released_entries_remain(kind):
+    """No command, option, exit code, setting, metric or label is gone, and no option has become required."""
+    assert list(interfaces.breaks(_entries(kind), getattr(interfaces, kind)())) == []
+
+
+async def test_released_routes_remain():
+    """Every released path is served with its methods."""
+    assert list(interfaces.breaks(_entries("routes"), await interfaces.routes())) == []
+
+
+def test_released_sql_objects_remain(database_server):
+    """Released functions keep their exact signature, and views keep their columns."""
+    assert list(interfaces.breaks(_entries("sql"), interfaces.sql_objects(database_server))) == []
+
+
+async def _asynchronous(a, b=1, *, c=2):
+    return a, b, c
+
+
+@pytest.mark.parametrize(
+    ("current", "compatible"),
+    [
+        (lambda a, b=1, *, c=2: (a, b, c), True),
+        (lambda a=0, b=1, c=2, d=3: (a, b, c, d), True),
+        (lambda a, renamed=1, *, b=1, c=2: (a, renamed, b, c), True),
+        (lambda a, b=1: (a, b), False),
+        (lambda a, b, *, c=2: (a, b, c), False),
+        (lambda a, b=1, *, c=2, d: (a, b, c, d), False),
+        (lambda a, d=3, b=1, *, c=2: (a, b, c, d), False),
+        (lambda b=1, a=0, *, c=2: (a, b, c), False),
+        (lambda a, *, b=1, c=2: (a, b, c), False),
+        (lambda a, /, b=1, *, c=2: (a, b, c), False),
+        (lambda renamed, b=1, *, c=2: (renamed, b, c), False),
+        (_asynchronous, False),
+        (None, False),
+    ],
+)
+def test_the_guard_tells_a_changed_signature_from_an_extended_one(current, compatible):
+    """Additions and aliases pass; a removed, moved, renamed or newly required parameter does not."""
+    assert (incompatibility("def (a, b=, *, c=)", current) is None) == compatible, describe(current)
+
+
+def test_the_guard_notices_a_lost_base_class():
+    """An `except` clause for a released base class must keep matching."""
+    assert incompatibility("class (*args) < LookupError", KeyError) is None
+    assert incompatibility("class (*args) < LookupError", ValueError) == "is no longer a subclass of LookupError"
+
+
+@pytest.mark.parametrize(
+    ("current", "expected"),
+    [
+        ({"run": ["--to=", "--new"], "other": []}, []),
+        ({"run": ["--to=", "--into=", "requires --into --to"]}, []),
+        ({"run": ["--to"]}, ["run lost --to="]),
+        ({"run": ["--to=", "requires --new"]}, ["run now requires --new"]),
+        ({}, ["run is gone"]),
+    ],
+)
+def test_the_guard_tells_a_changed_entry_from_an_extended_one(current, expected):
+    """New entries, items and spellings pass; a lost item or a new requirement does not."""
+    assert list(interfaces.breaks({"run": ["--to=", "requires --to"]}, current)) == expected
