@@ -8,6 +8,8 @@ from typing import Any
 
 import pytest
 
+from seapost.contracts.envelope import open_envelope
+from seapost.model.errors import ContractError
 from tests.kit import builders
 from tests.kit.builders import Document, envelope_document
 from tests.kit.kernel import Kernel, refused
@@ -52,6 +54,7 @@ FULL_CASES: list[tuple[str, Any, str]] = [
     ("producer", "Shop", "field producer must match"),
     ("producer", "s" * 101, "at most 100 characters"),
     ("aggregate.kind", "Order", "field aggregate.kind must match"),
+    ("aggregate.kind", "k" * 201, "field aggregate.kind must be 1 to 200"),
     ("aggregate.extra", 1, "field aggregate.extra is unknown"),
     ("aggregate.revision", "1", "field aggregate.revision must be an integer from 1"),
     ("aggregate.id", 5, "field aggregate.id must be a string"),
@@ -135,13 +138,13 @@ def _name(value: object) -> str:
 
 @pytest.mark.req("REF-01", "F11")
 @pytest.mark.parametrize(("path", "value", "words"), [*HEADER_CASES, *FULL_CASES], ids=_name)
-def test_strict_refuses_each_broken_rule_by_field_and_rule(
-    shared_strict: Kernel, path: str, value: object, words: str
+def test_append_refuses_each_broken_rule_by_field_and_rule(
+    shared_kernel: Kernel, path: str, value: object, words: str
 ) -> None:
-    """At guard level strict the database names the field and the rule that any producer broke, and stores nothing."""
+    """At each guard level the database names the field and the rule that any producer broke, and stores nothing."""
     with refused("SP006", words):
-        shared_strict.append(builders.canonical(_changed(path, value)))
-    assert shared_strict.count("outbox_events") == 0
+        shared_kernel.append(builders.canonical(_changed(path, value)))
+    assert shared_kernel.count("outbox_events") == 0
 
 
 @pytest.mark.req("REF-01", "NEG-06")
@@ -178,13 +181,13 @@ def test_what_is_no_json_object_is_refused(shared_kernel: Kernel, text: bytes, w
 
 @pytest.mark.req("REF-02", "F07", "F09")
 @pytest.mark.parametrize("spelling", SPELLINGS)
-def test_strict_refuses_bytes_that_are_not_canonical(shared_strict: Kernel, spelling: str) -> None:
-    """One document has one byte string: another spelling of a good envelope is refused at guard level strict."""
+def test_append_refuses_bytes_that_are_not_canonical(shared_kernel: Kernel, spelling: str) -> None:
+    """One document has one byte string: another spelling of a good envelope is refused at each guard level."""
     document = envelope_document(payload={"n": 1})
     with refused("SP006", "not in canonical form"):
-        shared_strict.append(SPELLINGS[spelling](builders.canonical(document)))
-    with shared_strict.connection.transaction(force_rollback=True):
-        assert shared_strict.append(builders.canonical(document)) == 1
+        shared_kernel.append(SPELLINGS[spelling](builders.canonical(document)))
+    with shared_kernel.connection.transaction(force_rollback=True):
+        assert shared_kernel.append(builders.canonical(document)) == 1
 
 
 @pytest.mark.req("REF-01")
@@ -252,3 +255,31 @@ def test_an_envelope_has_at_most_a_mebibyte(shared_kernel: Kernel) -> None:
         assert shared_kernel.append(builders.envelope(payload={"x": "y" * room})) == 1
     with refused("23514"):
         shared_kernel.append(builders.envelope(payload={"x": "y" * (room + 1)}))
+
+
+def _members(count):
+    return json.dumps({f"{n:x}": "" for n in range(count)}, sort_keys=True, separators=(",", ":"))
+
+
+@pytest.mark.req("REF-02", "F06")
+@pytest.mark.parametrize(
+    ("inside", "outside", "words"),
+    [
+        ("9007199254740991", "9007199254740992", "payload.x holds an integer"),
+        ("[-1e+21]", "[-999999999999999900000]", "payload.x holds an integer"),
+        ("[" * 62 + "1" + "]" * 62, "[" * 63 + "]" * 63, "payload.x makes the envelope more than 64 levels"),
+        (_members(99_983), _members(99_984), "more than 100000 values"),
+    ],
+    ids=["integer", "exponent", "depth", "values"],
+)
+def test_append_has_the_limits_of_the_consumer(shared_kernel, inside, outside, words):
+    """The database accepts the last value that a consumer opens, and rejects the first that it does not."""
+    template = builders.envelope(payload={"x": "VALUE"})
+    good, bad = (template.replace(b'"VALUE"', value.encode()) for value in (inside, outside))
+    assert open_envelope(good).payload == {"x": json.loads(inside)}
+    with shared_kernel.connection.transaction(force_rollback=True):
+        assert shared_kernel.append(good) == 1
+    with pytest.raises(ContractError):
+        open_envelope(bad)
+    with refused("SP006", words):
+        shared_kernel.append(bad)

@@ -16,6 +16,7 @@ begin
           on m.definition_id = p_definition_id and m.event_type = h.event_type and m.schema_version = h.schema_version
          and m.mandatory
         join seapost.backpressure_limit as b on b.destination = m.destination and b.action <> 'off'
+        where not seapost.outbox_is_known(h.event_id)
         group by m.destination order by m.destination
     loop
         perform seapost.backpressure_admit(v_owed.destination, v_owed.deliveries);

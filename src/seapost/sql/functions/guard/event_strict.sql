@@ -1,5 +1,5 @@
 -- Purpose: at guard level strict, checks every stored event in full: canonical bytes, every rule of the envelope, and one
--- event per revision of an aggregate. The lean level leaves this to the appending library and to the receiver.
+-- event per revision of an aggregate. At level lean, outbox_append_v1 or the client library checks the envelope.
 -- Locks: the aggregate_revision row it inserts.
 -- Errors: SP002 another event has this aggregate revision, SP006 invalid envelope.
 create or replace function seapost.guard_event_strict()
@@ -11,15 +11,7 @@ as $$
 declare
     v_document jsonb := convert_from(new.envelope, 'UTF8')::jsonb;
 begin
-    if seapost.outbox_is_usual(new.envelope, v_document, new.event_id, new.occurred_at) is not true then
-        if seapost.outbox_envelope_rule(v_document) is not null then
-            perform seapost.outbox_explain_envelopes(array[new.envelope]);  -- raises with the field and the rule
-        end if;
-        if seapost.canonical_json_v1(v_document) <> new.envelope then
-            raise exception using errcode = 'SP006', message = 'an envelope is not in canonical form (RFC 8785)',
-                detail = 'eventId ' || new.event_id;
-        end if;
-    end if;
+    perform seapost.outbox_check_envelope(new.envelope, v_document);
     insert into seapost.aggregate_revision (producer, aggregate_kind, aggregate_id, aggregate_revision, event_id)
     values (v_document ->> 'producer', new.aggregate_kind, new.aggregate_id, new.aggregate_revision, new.event_id)
     on conflict do nothing;

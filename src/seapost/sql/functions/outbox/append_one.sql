@@ -1,5 +1,5 @@
 -- Purpose: the ordinary case of append, one good new event, without the start-up of a statement that writes four tables
--- for any number of rows: scalars, three plain inserts. It does the same as outbox_append_v1 does for an array of one.
+-- for any number of rows: scalars, three plain inserts. It does what outbox_append_prepared_v1 does for an array of one.
 -- False means "nothing was written, and something is out of the ordinary" (a broken rule, a replay, an unknown event, an
 -- identifier that a bootstrap may have reserved): then the general statement decides, so that no error has two places. Guard
 -- level strict has a statement of its own.
@@ -69,11 +69,11 @@ begin
     from seapost.delivery_set_member as m
     where m.definition_id = v_definition_id and m.event_type = v_event_type
       and m.schema_version = v_schema_version and m.mandatory;
-    if v_limited then
+    if v_limited and not seapost.outbox_is_known(v_event_id) then
         perform seapost.backpressure_admit(u.destination, 1) from unnest(v_destinations) as u (destination);
     end if;
 
-    v_moment := seapost.clock_now();  -- not now(): see outbox_append_v1
+    v_moment := seapost.clock_now();  -- not now(): see outbox_append_prepared_v1
     insert into seapost.event (event_id, definition_id, mandatory_count, created_at, occurred_at, aggregate_revision,
         event_type, schema_version, aggregate_kind, aggregate_id, envelope)
     values (v_event_id, v_definition_id, v_mandatory_count, v_moment, v_occurred_at, v_revision, v_event_type,

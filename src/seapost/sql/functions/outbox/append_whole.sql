@@ -1,6 +1,6 @@
 -- Purpose: the ordinary case of append at guard level strict, one good new event: event and deliveries come in one statement,
 -- because a caller may have made the constraints immediate, and the statement has no more parts than that. False means
--- "nothing was written": then the general statement of outbox_append_v1 decides.
+-- "nothing was written": then the general statement of outbox_append_prepared_v1 decides.
 -- Locks: the rows inserted; the caller holds the lock "delivery set".
 -- Errors: SP007 incomplete set; whatever a guard of the tables raises.
 create or replace function seapost.outbox_append_whole(
@@ -11,7 +11,7 @@ language plpgsql
 set search_path = pg_catalog, pg_temp
 as $$
 declare
-    v_moment constant timestamptz := seapost.clock_now();  -- not now(): see outbox_append_v1
+    v_moment constant timestamptz := seapost.clock_now();  -- not now(): see outbox_append_prepared_v1
     v_destinations text[];
     v_new int;
     v_owing int;

@@ -36,4 +36,5 @@ begin
                     encode(sha256(v_header.envelope), 'hex'));
         end if;
     end loop;
+    perform seapost.durability_barrier();
 end $$;

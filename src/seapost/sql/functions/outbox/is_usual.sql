@@ -39,7 +39,7 @@ begin
         and concat_ws(' ', v_kind, v_producer, v_event_type, v_schema_version, v_revision)
             ~ '^[a-z][a-z0-9_.-]* [a-z][a-z0-9_.-]* [a-z][a-z0-9._-]*(@[0-9]+)? [0-9]+ [1-9][0-9]*$'
         and length(v_producer) <= 100 and length(v_event_type) <= 200 and length(v_schema_version) <= 32
-        and length(v_revision) <= 15
+        and length(v_kind) <= 200 and length(v_revision) <= 15
         and v_tenant_kind in ('organization', 'user') and jsonb_typeof(p_document -> 'payload') = 'object'
         and (v_trace is null or length(v_trace) = 55 and v_trace ~ '^00-[0-9a-f]+-[0-9a-f]+-[0-9a-f]+$'
             and substr(v_trace, 36, 1) = '-' and substr(v_trace, 53, 1) = '-'

@@ -1,0 +1,34 @@
+-- Purpose: replaces each envelope by the stored one of the same event id if the two differ only in fields that the client
+-- generated (see outbox_append_prepared_v1). A purged event has only its digest left, so nothing replaces its envelope.
+-- Locks: none.
+-- Errors: none.
+create or replace function seapost.outbox_as_stored(p_envelopes bytea[], p_generated int[])
+returns bytea[]
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+    v_envelopes bytea[] := '{}';
+    v_envelope bytea;
+    v_generated int;
+    v_stored bytea;
+    v_document jsonb;
+    v_event_id uuid;
+    v_time text[];
+    v_trace text[];
+begin
+    for v_envelope, v_generated in select * from unnest(p_envelopes, p_generated) loop
+        if v_generated <> 0 then
+            v_document := convert_from(v_envelope, 'UTF8')::jsonb;
+            v_event_id := v_document ->> 'eventId';
+            v_time := case when v_generated & 1 <> 0 then array['occurredAt'] else '{}' end;
+            v_trace := case when v_generated & 2 <> 0 then array['correlation', 'traceparent'] else '{}' end;
+            select e.envelope into v_stored from seapost.event as e where e.event_id = v_event_id;
+            if convert_from(v_stored, 'UTF8')::jsonb #- v_time #- v_trace = v_document #- v_time #- v_trace then
+                v_envelope := v_stored;
+            end if;
+        end if;
+        v_envelopes := array_append(v_envelopes, v_envelope);
+    end loop;
+    return v_envelopes;
+end $$;

@@ -1,0 +1,36 @@
+-- Purpose: rejects an envelope beyond the limits of a consumer's JSON reader: 64 levels, 100000 values, and integers up to
+-- 2^53-1 (REF-02; from 1e21 on, the canonical form has an exponent and is no integer literal).
+-- Locks: none.
+-- Errors: SP006 invalid envelope.
+create or replace function seapost.outbox_check_limits(p_envelope bytea, p_document jsonb)
+returns void
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+    c_too_deep constant jsonpath := 'strict $.**{63} ? (@.type() == "object" || @.type() == "array")';
+    c_too_large constant jsonpath := 'strict $.** ? (@.type() == "number") ? (@.abs() > 9007199254740991 && @.abs() < 1e21)';
+    v_payload constant jsonb := p_document -> 'payload';
+    v_broken jsonpath;
+    v_rule text;
+begin
+    if jsonb_typeof(v_payload) <> 'object' then
+        return;  -- outbox_check_envelope reports it
+    elsif v_payload @? c_too_deep then
+        v_broken := c_too_deep;
+        v_rule := 'makes the envelope more than 64 levels deep';
+    elsif v_payload @? c_too_large then
+        v_broken := c_too_large;
+        v_rule := 'holds an integer outside -(2^53-1) to 2^53-1; send it as a string';
+    elsif octet_length(p_envelope) > 200000 then  -- a value takes at least two bytes
+        if (select count(*) from jsonb_path_query(p_document, 'strict $.**{1 to last}')) > 100000 then
+            v_rule := 'makes the envelope hold more than 100000 values';
+        end if;
+    end if;
+    if v_rule is not null then
+        raise exception using errcode = 'SP006', detail = 'eventId ' || (p_document ->> 'eventId'),
+            message = format('an envelope breaks a rule: field payload%s %s', (
+                select '.' || left(f.key, 80) from jsonb_each(v_payload) as f
+                where jsonb_build_array(f.value) @? v_broken limit 1), v_rule);
+    end if;
+end $$;
