@@ -53,6 +53,7 @@ EXECUTE: dict[str, set[str]] = {
     "producer": {
         "canonical_json_v1",
         "outbox_append_v1",
+        "outbox_append_prepared_v1",
         "projection_applied_v1",
         "projection_current",
     },
@@ -61,6 +62,7 @@ EXECUTE: dict[str, set[str]] = {
         "clock_now",
         "delivery_acknowledge_v1",
         "delivery_claim_v1",
+        "delivery_claim_v2",
         "delivery_quarantine_v1",
         "delivery_recover_v1",
         "delivery_renew_v1",

@@ -18,6 +18,7 @@ from oceanway.reads.call import ITEMS_MAX, MEDIA_TYPE, PATH, RESPONSE_BYTES_MAX,
 from oceanway.reads.client import answers_of, parts_of
 from oceanway.reads.errors import OwnerUnreadable, ReadRefused
 from seapost.model.errors import InvalidSetting
+from seapost.transport.causes import network_cause
 from seapost.transport.token import TokenSigner
 
 A = TypeVar("A", bound=Contract)
@@ -113,7 +114,8 @@ class HttpReader:
                     if len(content) > bytes_max:
                         raise OwnerUnreadable(owner, name, "its response is too large")
         except (httpx.HTTPError, httpx.StreamError, OSError) as error:
-            raise OwnerUnreadable(owner, name, type(error).__name__) from None
+            cause = network_cause(error)
+            raise OwnerUnreadable(owner, name, f"{type(error).__name__}{f', {cause}' if cause else ''}") from None
         if status == HTTPStatus.OK:
             return bytes(content)
         reason = f"status {status}{_reason(bytes(content))}"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
 
@@ -27,6 +27,7 @@ from seapost.database.pool import open_pool
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.settings import pool_size
 from seapost.inbox.inbox import Inbox
+from seapost.server.probe import READY_SECONDS_MAX, Probe
 from seapost.telemetry import logging, metrics
 from seapost.telemetry.catalog import LogEvent
 
@@ -106,7 +107,10 @@ async def _work(work: Work, orders: StopOrders) -> tuple[dict[str, object], Exit
         )
         metrics.worker("dispatcher", region=settings.monitor.region)
         if settings.monitor.port is not None:
-            port = stack.enter_context(monitoring(settings.monitor.host, settings.monitor.port, dispatcher.progress))
+            obstacles = _readiness(dispatcher, Probe(receiving.ready for receiving in receivings))
+            port = stack.enter_context(
+                monitoring(settings.monitor.host, settings.monitor.port, dispatcher.progress, obstacles)
+            )
             address = f"http://{settings.monitor.host}:{port}"
             logging.get_logger("seapost.monitor").info(LogEvent.SERVER_STARTED, address=address)
             backlog = asyncio.create_task(show_backlog(pool, every_seconds=settings.monitor.backlog_seconds))
@@ -123,6 +127,23 @@ async def _work(work: Work, orders: StopOrders) -> tuple[dict[str, object], Exit
         "summary": summary,
     }
     return report, ExitCode.DONE if drained else ExitCode.NOT_DRAINED
+
+
+def _readiness(dispatcher: Dispatcher, inboxes: Probe) -> Callable[[], list[str]]:
+    """A function for the monitor's threads that says why the dispatcher or an in-process inbox can do no work."""
+    loop = asyncio.get_running_loop()
+
+    async def check() -> list[str]:
+        error = await inboxes.failure()
+        return dispatcher.obstacles() + ([] if error is None else [f"inbox: {type(error).__name__}"])
+
+    def obstacles() -> list[str]:
+        try:
+            return asyncio.run_coroutine_threadsafe(check(), loop).result(READY_SECONDS_MAX + 1.0)
+        except TimeoutError:
+            return ["event loop: no answer"]
+
+    return obstacles
 
 
 def listen_dsn(database: DatabaseSettings, dsn: str) -> str | None:

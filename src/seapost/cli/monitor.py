@@ -2,6 +2,7 @@
 
 Authority: none; it only tells. `/livez` is progress: 200 while every loop turns, 503 when one is overdue. Because the
 thread does not belong to the event loop, a loop that hangs is told as well, instead of hanging the probe.
+`/readyz` is 200 while the process can do work, and 503 with the obstacles otherwise.
 `/metrics` is the Prometheus text format. Nothing else answers; no input is read beyond the request line and headers.
 """
 
@@ -40,7 +41,9 @@ class _Handler(WSGIRequestHandler):
 
 
 @contextmanager
-def monitoring(host: str, port: int, progress: Callable[[], Sequence[Turn]]) -> Generator[int]:
+def monitoring(
+    host: str, port: int, progress: Callable[[], Sequence[Turn]], obstacles: Callable[[], Sequence[str]] = tuple
+) -> Generator[int]:
     """Answer while the block runs; gives the port.
 
     Raises:
@@ -55,10 +58,17 @@ def monitoring(host: str, port: int, progress: Callable[[], Sequence[Turn]]) -> 
                 alive, body = liveness(progress())
                 status = "200 OK" if alive else "503 Service Unavailable"
                 return _respond(start_response, status, "application/json", body)
+            case "/readyz":
+                found = list(obstacles())
+                body = json.dumps({"status": "not-ready" if found else "ok", "obstacles": found}).encode()
+                status = "503 Service Unavailable" if found else "200 OK"
+                return _respond(start_response, status, "application/json", body)
             case "/metrics":
                 return _respond(start_response, "200 OK", metrics.CONTENT_TYPE, metrics.exposition())
             case _:
-                return _respond(start_response, "404 Not Found", "text/plain; charset=utf-8", b"/livez or /metrics\n")
+                return _respond(
+                    start_response, "404 Not Found", "text/plain; charset=utf-8", b"/livez, /readyz or /metrics\n"
+                )
 
     try:
         server = _Server((host, port), _Handler)

@@ -59,6 +59,7 @@ class Breaker:
         self._probing = False
         self._awaited = False
         self._epoch: int = 0
+        self._held_until = float("-inf")
 
     @property
     def state(self) -> BreakerState:
@@ -67,14 +68,27 @@ class Breaker:
             return BreakerState.CLOSED
         return BreakerState.OPEN if self._clock() < self._open_until else BreakerState.HALF_OPEN
 
+    @property
+    def held(self) -> bool:
+        """Whether the endpoint has asked for a pause that is not over."""
+        return self._clock() < self._held_until
+
+    def hold(self, seconds: float) -> None:
+        """Allow no call for `seconds`, in any state; neither a success nor a shorter hold ends it early."""
+        self._held_until = max(self._held_until, self._clock() + seconds)
+
     def allowance(self) -> int:
-        """Most deliveries of the next call; 0 while it is open or the probe is out."""
+        """Most deliveries of the next call; 0 while it is held or open, or the probe is out."""
+        if self.held:
+            return 0
         if self._open_until is None:
             return self._limit
         return 1 if self._clock() >= self._open_until and not self._probing else 0
 
     def wait_seconds(self) -> float:
         """Time until a probe is allowed; infinite while the probe is out: its verdict comes first, with `on_answer`."""
+        if self.held:
+            return self._held_until - self._clock()
         if self._open_until is None:
             return 0.0
         self._awaited = self._probing

@@ -1,6 +1,6 @@
 """Claims for one destination: where to look first, when to look everywhere, and when to look at suspects.
 
-Authority: `delivery_claim_v1`, committed before it returns (CLM-04); the hint lives here, in memory, and proves
+Authority: `delivery_claim_v2`, committed before it returns (CLM-04); the hint lives here, in memory, and proves
 nothing (AMB-48).
 States: a low-water hint for each fair lane (`available_at` of the last row claimed there) that skips dead index entries
 under an old snapshot; a sweep without it is due at start, after a reconnected listener, and at a bounded interval.
@@ -152,6 +152,7 @@ class Claimer:
                 suspects=suspects,
                 members=self._context.members,
                 first_lane=self._first_lanes[suspects],
+                bytes_max=self._context.claim_bytes_max,
             )
         self._first_lanes[suspects] = next_lane(self._first_lanes[suspects], claims)
         if claims:

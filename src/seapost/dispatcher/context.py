@@ -6,12 +6,14 @@ import random
 import secrets
 import time
 from collections.abc import Callable
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from dataclasses import dataclass, field
 
 from seapost.contracts.receipt_registry import ReceiptRegistry
+from seapost.dispatcher.readiness import Readiness
 from seapost.dispatcher.session import Connection, Pool, hang_up, session
 from seapost.dispatcher.settings import DispatcherSettings
+from seapost.dispatcher.sizing import CLAIM_BYTES_MAX
 from seapost.dispatcher.stopping import Stopping
 from seapost.model.delivery_set import Member
 from seapost.telemetry.metrics import PROCESS, Metrics
@@ -31,6 +33,7 @@ class Context:
         members: frozen delivery set members by their short name, shared by all destinations.
         in_use: connections that a call holds now.
         clock: local monotonic seconds, for durations only.
+        claim_bytes_max: envelope bytes of one claim.
     """
 
     pool: Pool
@@ -43,6 +46,12 @@ class Context:
     metrics: Metrics = PROCESS
     clock: Callable[[], float] = time.monotonic
     rng: random.Random = field(default_factory=random.Random)
+    claim_bytes_max: int = CLAIM_BYTES_MAX
+    readiness: Readiness = field(default_factory=Readiness)
+
+    def watching(self, operation: str) -> AbstractContextManager[None]:
+        """Count the result of the block's database call towards readiness."""
+        return self.readiness.watching(operation, self.clock)
 
     def session(self) -> AbstractAsyncContextManager[Connection]:
         """One connection for one call."""

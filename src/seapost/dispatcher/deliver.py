@@ -21,6 +21,7 @@ from seapost.dispatcher.batch import Batch, Cancelled
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.renew import Leases
 from seapost.dispatcher.settings import DestinationSettings
+from seapost.dispatcher.sizing import mark_stragglers
 from seapost.model.delivery import Claim
 from seapost.model.outcome import OUTCOMES, ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.telemetry.catalog import LogEvent
@@ -40,11 +41,14 @@ class Delivered:
         outcomes: one for each claim to settle.
         succeeded: whether the consumer as a whole did its work; None when there was no call to judge.
         lone_retry: whether the call carried one delivery only, and not for the first time.
+        answers, seconds: what the transport returned, and how long it took; empty when there was no call to judge.
     """
 
     outcomes: list[tuple[Claim, Outcome]]
     succeeded: bool | None = None
     lone_retry: bool = False
+    answers: Sequence[Outcome] = ()
+    seconds: float = 0.0
 
 
 class Deliverer:
@@ -72,14 +76,17 @@ class Deliverer:
                 outcomes.append((claim, refusal))
         if not callable_claims:
             return Delivered(outcomes)
+        started_at = self._context.clock()
         answers = await self._call(batch, callable_claims)
+        seconds = self._context.clock() - started_at
         if batch.cancelled is Cancelled.LEASE_LOST:
             return Delivered(outcomes)
-        outcomes.extend(zip(callable_claims, answers, strict=True))
+        marked = mark_stragglers(self._settings, callable_claims, answers, seconds)
+        outcomes.extend(zip(callable_claims, marked, strict=True))
         if batch.cancelled is Cancelled.STOPPED:
             return Delivered(outcomes)
         lone_retry = len(callable_claims) == 1 and callable_claims[0].attempt_number > 1
-        return Delivered(outcomes, not all(map(policy.accuses_consumer, answers)), lone_retry)
+        return Delivered(outcomes, not all(map(policy.accuses_consumer, answers)), lone_retry, answers, seconds)
 
     def _refuse(self, claim: Claim) -> NonRetryable | None:
         """What needs no call to be known."""

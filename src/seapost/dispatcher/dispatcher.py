@@ -25,6 +25,7 @@ from seapost.dispatcher.recover import Recoverer
 from seapost.dispatcher.renew import Leases, Renewer
 from seapost.dispatcher.session import Pool, backoff_seconds, is_transient
 from seapost.dispatcher.settings import DispatcherSettings
+from seapost.dispatcher.sizing import claim_bytes_max
 from seapost.dispatcher.stopping import Stopping
 from seapost.model.errors import InvalidSetting, UnsupportedDatabase
 from seapost.store import delivery_set
@@ -82,6 +83,7 @@ class Dispatcher:
             metrics=metrics,
             clock=clock,
             rng=random.Random(),
+            claim_bytes_max=claim_bytes_max(sum(destination.settings.lanes for destination in destinations)),
         )
         self._leases = Leases()
         self._listener = self._make_listener(listen_dsn, listen_role)
@@ -112,6 +114,12 @@ class Dispatcher:
         """The last sign of life of each loop; one that is `overdue` hangs, and the process is not alive."""
         lanes = [lane.pulse for loops in self._loops.values() for lane in loops.lanes]
         return [pulse.turn() for pulse in (*lanes, self._renewer.pulse, self._recoverer.pulse)]
+
+    def obstacles(self) -> list[str]:
+        """Why the dispatcher can do no work with its database; empty when it is ready. Call it in the event loop."""
+        if self._stopping.requested.is_set():
+            return ["stopping"]
+        return self._context.readiness.obstacles(self._context.clock())
 
     def stop(self) -> None:
         """Order the end of `run`: claim nothing more and let calls finish; a second order hurries.

@@ -20,6 +20,7 @@ from seapost.dispatcher.pulse import Pulse
 from seapost.dispatcher.rate import TokenBucket
 from seapost.dispatcher.session import backoff_seconds
 from seapost.dispatcher.settings import DestinationSettings
+from seapost.dispatcher.sizing import ClaimSize
 from seapost.dispatcher.wake import Wake
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
@@ -40,6 +41,7 @@ class Intake:
         self._claimer = claimer
         self._wake = wake
         self._breaker = breaker
+        self.size = ClaimSize(settings)
         self._bucket = (
             None
             if settings.rate_per_second is None
@@ -69,6 +71,8 @@ class Intake:
         """A batch is settled; its lane is free again."""
         self._working -= 1
         self._claimer.finished(batch)
+        if batch.suspects:
+            self._wake.nudge()  # the next suspects may go out, and another lane may be resting with the turn
 
     async def _try(self) -> Batch | None:
         """One claim, or one wait for a reason to claim."""
@@ -79,7 +83,8 @@ class Intake:
         await self._wake.linger(self._linger_until - self._context.clock())
         epoch = self._breaker.begin()
         try:
-            batch = await self._claimer.run_once(limit, probing=self._breaker.state is BreakerState.HALF_OPEN)
+            with self._context.watching(f"claim {self._settings.name}"):
+                batch = await self._claimer.run_once(limit, probing=self._breaker.state is BreakerState.HALF_OPEN)
         except Exception as error:  # noqa: BLE001 - whatever it is, the destination goes on
             self._breaker.abandoned(epoch)
             self._failures += 1
@@ -92,15 +97,20 @@ class Intake:
             await self._wake.rest()
             return None
         batch.epoch = epoch
-        if len(batch.claims) < limit:
+        if self._settings.linger_seconds and not self._is_full(batch, limit):
             self._linger_until = self._context.clock() + self._settings.linger_seconds
         if self._bucket is not None:
             self._bucket.take(len(batch.claims))
         return batch
 
+    def _is_full(self, batch: Batch, limit: int) -> bool:
+        """Whether the batch had no room for another delivery like its largest."""
+        sizes = [len(claim.envelope) for claim in batch.claims]
+        return len(sizes) >= limit or sum(sizes) + max(sizes) > self._context.claim_bytes_max
+
     def _allowed(self) -> tuple[int, float]:
         """How many deliveries may be claimed now, and if none, how long to wait."""
-        limit = min(self._settings.batch_size, self._breaker.allowance())
+        limit = min(self.size.limit, self._breaker.allowance())
         if limit == 0:
             return 0, self._breaker.wait_seconds()
         if self._bucket is None:

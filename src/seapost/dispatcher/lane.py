@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
+from seapost.dispatcher import policy
 from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.breaker import Breaker, BreakerState
 from seapost.dispatcher.context import Context
@@ -20,8 +21,10 @@ from seapost.dispatcher.session import backoff_seconds
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.dispatcher.settle import Settled, Settler
 from seapost.dispatcher.wake import Wake
+from seapost.model.outcome import ErrorCode, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
+from seapost.transport.deadline import NOT_SENT
 
 _LOG: Final = get_logger("seapost.dispatcher")
 
@@ -62,9 +65,13 @@ class Lane:
                 await asyncio.sleep(backoff_seconds(failures, self._context.rng))
             finally:
                 self._intake.finished(batch)
+                del batch  # an idle lane keeps no envelopes
 
     async def run_once(self, batch: Batch) -> Settled:
         """Deliver and settle one claimed batch."""
+        if self._breaker.held:  # the hold began while this batch was being claimed
+            self._breaker.abandoned(batch.epoch)
+            return await self._settler.run_once(batch, [(claim, NOT_SENT) for claim in batch.claims])
         self.pulse.expect(self._settings.call_seconds_max + CANCEL_SECONDS_MAX)
         try:
             delivered = await self._deliverer.run_once(batch)
@@ -72,7 +79,16 @@ class Lane:
             self._breaker.abandoned(batch.epoch)
             raise
         self._judge(batch, delivered)
-        return await self._settler.run_once(batch, delivered.outcomes)
+        retries = [answer for answer in delivered.answers if isinstance(answer, Retryable)]
+        if seconds := policy.hold_seconds(self._settings, retries, self._context.rng):
+            self._breaker.hold(seconds)
+            _LOG.warning(LogEvent.DESTINATION_HELD, destination=self._settings.name, seconds=round(seconds, 3))
+        elif not batch.suspects:  # their calls say more about them than about the consumer
+            self._intake.size.observe(delivered.answers, delivered.seconds)
+        settled = await self._settler.run_once(batch, delivered.outcomes)
+        if any(retry.code is ErrorCode.DEFERRED for retry in retries):
+            self._wake.nudge()
+        return settled
 
     def _judge(self, batch: Batch, delivered: Delivered) -> None:
         """Tell the breaker; its change of state is news for operators and for the lane that waits."""

@@ -10,6 +10,7 @@ from __future__ import annotations
 import math
 import random
 import re
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
@@ -133,6 +134,14 @@ def delay_seconds(
         wish = min(retry_after_seconds, most) * rng.uniform(1.0, 1.0 + WISH_JITTER)
         delay = max(delay, wish if wish <= most else most * rng.uniform(1.0 - WISH_JITTER, 1.0))
     return max(delay, settings.backoff_min_seconds)
+
+
+def hold_seconds(settings: DestinationSettings, outcomes: Iterable[Outcome], rng: random.Random) -> float:
+    """How long the endpoint asked for no calls at all; a handler's own wish concerns its event only (F26)."""
+    wishes = [
+        one.retry_after_seconds or 0.0 for one in outcomes if isinstance(one, Retryable) and one.holds_destination
+    ]
+    return min(max(wishes, default=0.0) * rng.uniform(1.0, 1.0 + WISH_JITTER), settings.retry_after_max_seconds)
 
 
 def _reference(reference: str | None) -> str | None:

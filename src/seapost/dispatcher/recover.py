@@ -53,10 +53,11 @@ class Recoverer:
         """Recover one batch; return the number of deliveries per destination."""
         settings = self._context.settings
         self.pulse.expect(settings.database_seconds_max)
-        async with self._context.session() as connection:
-            recovered = await delivery.recover(
-                connection, limit=settings.recover_limit, delay_seconds=settings.recover_delay_seconds
-            )
+        with self._context.watching("recover"):
+            async with self._context.session() as connection:
+                recovered = await delivery.recover(
+                    connection, limit=settings.recover_limit, delay_seconds=settings.recover_delay_seconds
+                )
         for destination, number in recovered.items():
             self._context.metrics.recovered(destination, number)
             _LOG.warning(LogEvent.LEASES_RECOVERED, destination=destination, deliveries=number)

@@ -31,7 +31,7 @@ class DestinationSettings:
 
     Attributes:
         name: the destination, as in the delivery set.
-        batch_size: deliveries per claim and per call.
+        batch_size: most deliveries per claim and per call; fewer when events are large or calls run out of time.
         lanes: batches in flight at a time; also the limit of concurrent calls.
         lease_seconds: how long a claim lasts without renewal.
         renew_before_seconds: a lease is renewed when so much of it is left; None is two thirds of it.
@@ -39,7 +39,7 @@ class DestinationSettings:
         backoff_base_seconds: ceiling of the first retry delay; it doubles with each failure.
         backoff_min_seconds: no retry comes sooner than this.
         backoff_max_seconds: ceiling of our own delays.
-        retry_after_max_seconds: most that a consumer's wish can postpone a retry.
+        retry_after_max_seconds: most that a consumer's wish can postpone a retry, or hold the destination.
         max_attempts: counted failures that lead to quarantine; None: never (AMB-18).
         rate_per_second: most deliveries per second, None: no limit.
         breaker_failures: failed calls in a row that stop the calls for a while.

@@ -66,6 +66,7 @@ class Writer:
         self._context = context
         self._settings = settings
         self._pulse = pulse
+        self._operation = f"settle {pulse.turn().name}"
 
     async def write(self, batch: Batch, items: Sequence[ItemT], call: Call[ItemT]) -> Written[ItemT]:
         """Call until it commits, is known to be hopeless, or the lease is no longer believed."""
@@ -100,8 +101,9 @@ class Writer:
         while True:
             self._pulse.expect(self._context.settings.database_seconds_max + BACKOFF_MAX_SECONDS)
             try:
-                async with self._context.session() as connection:
-                    return await call(connection, items)
+                with self._context.watching(self._operation):
+                    async with self._context.session() as connection:
+                        return await call(connection, items)
             except Exception as error:
                 failures += 1
                 pause = backoff_seconds(failures, self._context.rng)

@@ -100,6 +100,11 @@ class Retryable:
     answered: bool = True
     reached: bool = True
 
+    @property
+    def holds_destination(self) -> bool:
+        """Whether the endpoint itself asked for a pause: 429 or 503 with `Retry-After`."""
+        return self.code is ErrorCode.CAPACITY_PROTECTED and not self.reached and (self.retry_after_seconds or 0) > 0
+
 
 @dataclass(frozen=True, slots=True)
 class NonRetryable:

@@ -11,7 +11,7 @@ from pydantic.json_schema import models_json_schema
 
 from seapost.inbox.read import ReceiptReadRequest, ReceiptReadResult
 from seapost.server.problems import MEDIA_TYPE, Problem
-from seapost.transport import wire
+from seapost.transport import headers, wire
 
 _REF: Final = "#/components/schemas/{model}"
 
@@ -24,9 +24,14 @@ _PROBLEMS: Final = {
     "413": "The body is larger than this receiver takes",
     "415": "The body is not application/json",
     "500": "The receiver failed; the reference names a log record",
-    "503": "The receiver is busy; `Retry-After` says when to come back",
+    "503": "The receiver is busy or its database is unavailable; `Retry-After` says when to come back",
     "504": "The consumer did not finish in time",
 }
+
+_HEADERS: Final = (
+    (headers.TIMEOUT, "integer", "Answer within this many milliseconds, with whatever is finished."),
+    (headers.ACCEPT_CODES, "string", f"The optional error codes that the caller knows, of: {headers.OPTIONAL_CODES}."),
+)
 
 _CALLS: Final[tuple[tuple[str, type[BaseModel], type[BaseModel], str], ...]] = (
     (
@@ -73,8 +78,11 @@ def _document(app: FastAPI) -> dict[str, Any]:
             },
             **_problems(_PROBLEMS),
         }
+    document["paths"][wire.PATH]["post"]["parameters"] = [
+        {"name": name, "in": "header", "schema": {"type": kind}, "description": text} for name, kind, text in _HEADERS
+    ]
     ready: dict[str, Any] = document["paths"]["/readyz"]["get"]["responses"]
-    ready.update(_problems({"503": "A database cannot be reached"}))
+    ready.update(_problems({"503": "An inbox can do no work"}))
     document["paths"]["/metrics"]["get"]["responses"]["200"]["content"] = {"text/plain": {"schema": {"type": "string"}}}
     _, definitions = models_json_schema([(model, "validation") for model in models], by_alias=True, ref_template=_REF)
     components: dict[str, Any] = document.setdefault("components", {})

@@ -22,7 +22,8 @@ TITLES: Final = {
     "unknown-consumer": "This receiver has no such consumer",
     "overloaded": "The receiver is busy; come back later",
     "too-slow": "The consumer did not finish in time",
-    "not-ready": "A database cannot be reached",
+    "not-ready": "No work can be done at present",
+    "unavailable": "A database is temporarily unavailable; try again later",
     "internal": "The receiver failed; the reference names the log record",
     "http": "The request was refused",
 }

@@ -5,7 +5,7 @@
 | `POST /seapost/v1/deliveries` | a batch in the format `seapost.delivery.v1`, one result for each delivery |
 | `POST /seapost/v1/receipts/read` | the targeted read of one receipt |
 | `GET /livez` | the process answers |
-| `GET /readyz` | every inbox reaches its database |
+| `GET /readyz` | every inbox can do work |
 | `GET /metrics` | Prometheus text format |
 
 Order of checks: capacity, type and size of the body, token, digest of the body, protocol, consumer, bindings.
@@ -30,19 +30,21 @@ from fastapi.exceptions import RequestValidationError
 from starlette.exceptions import HTTPException
 
 from seapost.contracts.canonical import Limits, parse
+from seapost.database.transient import is_transient
 from seapost.inbox.read import ReceiptReadRequest
 from seapost.inbox.receive import Receiving
 from seapost.inbox.versions import Versions, by_place
-from seapost.model.errors import ContractError, InvalidSetting, InvalidToken
+from seapost.model.errors import ContractError, InvalidSetting, InvalidToken, SwitchUnderWay
 from seapost.server.body import read_body
 from seapost.server.openapi import describe
+from seapost.server.probe import READY_SECONDS_MAX, Probe
 from seapost.server.problems import Refusal, problem, problem_of_status
 from seapost.telemetry import metrics
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport import token, wire
 from seapost.transport.deadline import ANSWER_SECONDS_MIN, Deadline
-from seapost.transport.headers import ACCEPT_CODES, TIMEOUT, downgrade, positive_integer
+from seapost.transport.headers import ACCEPT_CODES, DELIVERIES_MAX, TIMEOUT, downgrade, positive_integer
 from seapost.transport.token import TokenClaims, TokenVerifier
 
 _log = get_logger("seapost.server")
@@ -60,7 +62,7 @@ class ReceiverSettings:
         concurrency_max: requests worked on at once; more are refused with 503, not queued.
         handle_seconds: for the handlers of one request. The inbox answers shortly before that, or before the
             caller's own timeout, with what it has finished; 504 if it does not.
-        retry_after_seconds: told to a caller that was refused for want of capacity.
+        retry_after_seconds: told to a caller that was refused for want of capacity or of a database.
     """
 
     body_bytes_max: int = 33_554_432
@@ -97,6 +99,8 @@ class _Receiver:
         self._verifier = verifier
         self._settings = settings
         self._working = 0
+        checks = [receiving.ready for receiving in receivings.values()]
+        self._probe = Probe(checks, min(READY_SECONDS_MAX, settings.handle_seconds))
 
     async def deliver(self, request: Request) -> Response:
         """Take a batch of deliveries."""
@@ -112,11 +116,8 @@ class _Receiver:
         return {"status": "ok"}
 
     async def ready(self) -> Response:
-        """Every inbox reaches its database."""
-        try:
-            async with asyncio.timeout(self._settings.handle_seconds):
-                await asyncio.gather(*(receiving.ready() for receiving in self._receivings.values()))
-        except Exception as error:  # noqa: BLE001 - whatever the databases say
+        """Every inbox can do work."""
+        if (error := await self._probe.failure()) is not None:
             reference = new_reference()
             _log.warning(LogEvent.REQUEST_FAILED, path="/readyz", reference=reference, exc_info=error)
             return problem(HTTPStatus.SERVICE_UNAVAILABLE, "not-ready", reference=reference)
@@ -131,8 +132,8 @@ class _Receiver:
     ) -> Response:
         """Run one call with its limits; every way to fail is a problem."""
         settings = self._settings
+        headers = {"retry-after": str(settings.retry_after_seconds)}
         if self._working >= settings.concurrency_max:
-            headers = {"retry-after": str(settings.retry_after_seconds)}
             return problem(HTTPStatus.SERVICE_UNAVAILABLE, "overloaded", headers=headers)
         self._working += 1
         try:
@@ -147,6 +148,9 @@ class _Receiver:
             return problem(HTTPStatus.GATEWAY_TIMEOUT, "too-slow")
         except Exception as error:  # noqa: BLE001 - nobody gets a stack trace
             reference = new_reference()
+            if is_transient(error) or isinstance(error, SwitchUnderWay):
+                _log.warning(LogEvent.REQUEST_FAILED, reference=reference, exc_info=error)
+                return problem(HTTPStatus.SERVICE_UNAVAILABLE, "unavailable", reference=reference, headers=headers)
             _log.error(LogEvent.REQUEST_FAILED, reference=reference, exc_info=error)
             return problem(HTTPStatus.INTERNAL_SERVER_ERROR, "internal", reference=reference)
         finally:
@@ -163,7 +167,8 @@ class _Receiver:
                 body, body_bytes_max=settings.body_bytes_max, deliveries_max=settings.deliveries_max
             )
         except ContractError as error:
-            raise Refusal(HTTPStatus.BAD_REQUEST, "invalid-request", str(error)) from None
+            limit = {DELIVERIES_MAX: str(settings.deliveries_max)} if error.rule == "deliveries_max" else None
+            raise Refusal(HTTPStatus.BAD_REQUEST, "invalid-request", str(error), headers=limit) from None
         receiving = self._receiving(request.destination, request.consumer_name)
         bindings = token.delivery_bindings(
             destination=request.destination,

@@ -75,16 +75,18 @@ async def claim(
     suspects: bool,
     members: dict[int, Member],
     first_lane: int = 0,
+    bytes_max: int | None = None,
 ) -> list[Claim]:
     """Lease due deliveries of one destination, oldest first (CLM-01..03).
 
     `low` is the low-water hint of each fair lane from 0 on (None: sweep everything); `first_lane` is where a claim
     smaller than the number of lanes begins. `members` is the caller's cache of frozen members; it is filled here when a
-    claim shows a member it does not know yet, which happens once after each activation.
+    claim shows a member it does not know yet, which happens once after each activation. `bytes_max` limits the sum of
+    the envelopes; the first delivery is claimed whatever its size.
     """
     rows = await call_async(
         connection,
-        "select * from seapost.delivery_claim_v1(%b, %b::int, %b, %b, %b, %b, %b::int)",
+        "select * from seapost.delivery_claim_v2(%b, %b::int, %b, %b, %b, %b, %b::int, %b::bigint)",
         (
             destination,
             limit,
@@ -93,6 +95,7 @@ async def claim(
             TimestampArray(low or ()),
             suspects,
             first_lane,
+            bytes_max,
         ),
         many_identifiers=True,
     )

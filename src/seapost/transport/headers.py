@@ -18,6 +18,9 @@ TIMEOUT: Final = "seapost-timeout-ms"
 ACCEPT_CODES: Final = "seapost-accept-codes"
 """Request: the optional error codes that the caller understands, separated by commas."""
 
+DELIVERIES_MAX: Final = "seapost-deliveries-max"
+"""Response: the request was refused because it had more deliveries than this."""
+
 _FALLBACKS: Final = {
     ErrorCode.DEFERRED: ErrorCode.WORKER_STOPPED,  # also uncounted and due at once
     ErrorCode.EVENT_TOO_LARGE: ErrorCode.DEPENDENCY_UNAVAILABLE,

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import ssl
+from collections import deque
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -26,16 +27,21 @@ from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport import token
 from seapost.transport.address import PUBLIC_ONLY, AddressPolicy
+from seapost.transport.causes import network_cause
 from seapost.transport.connection import CONNECT_SECONDS_MAX, CheckedTransport
 from seapost.transport.deadline import NOT_SENT, Deadline
-from seapost.transport.headers import ACCEPT_CODES, OPTIONAL_CODES, TIMEOUT
+from seapost.transport.headers import ACCEPT_CODES, DELIVERIES_MAX, OPTIONAL_CODES, TIMEOUT, positive_integer
 from seapost.transport.protocol import DeliveryRequest, pack
+from seapost.transport.request_limit import RequestLimit
 from seapost.transport.retry_after import parse_retry_after
 from seapost.transport.statuses import NO_RECEIPT, Meaning, meaning_of
 from seapost.transport.token import TokenSigner
 from seapost.transport.wire import MEDIA_TYPE, PATH, decode_response, encode_request
 
 _log = get_logger("seapost.transport.http")
+
+CUT_UPLOAD_BYTES_MIN: Final = 65_536
+"""A smaller upload that breaks off is taken for a lost connection, not for a body limit."""
 
 _NEVER_SENT: Final = (
     AddressRefused,
@@ -85,18 +91,29 @@ class _Unacceptable(Exception):
     """The 200 response is not an answer; the text says why, without quoting it."""
 
 
-class _Progress:
-    """Whether any byte of the request may have reached the consumer."""
+class _TooLarge(Exception):
+    """A request of several deliveries was refused unprocessed: for their number or, with None, for its bytes."""
 
-    __slots__ = ("_deadline", "is_sent")
+    def __init__(self, deliveries_max: int | None = None) -> None:
+        self.deliveries_max = deliveries_max
+        super().__init__()
+
+
+class _Progress:
+    """Whether any byte of the request may have reached the consumer, and whether the upload broke off."""
+
+    __slots__ = ("_deadline", "is_cut", "is_sent")
 
     def __init__(self, deadline: Deadline, *, is_sent: bool) -> None:
         self._deadline = deadline
         self.is_sent = is_sent
+        self.is_cut = False
 
     async def trace(self, name: str, info: Mapping[str, object]) -> None:
         """Called by httpcore at each step of the exchange."""
-        if name.endswith("send_request_headers.started"):
+        if name.endswith("send_request_body.failed"):
+            self.is_cut = True
+        elif name.endswith("send_request_headers.started"):
             self.is_sent = True
             if isinstance(request := info.get("request"), httpcore.Request):
                 # Waiting for a connection has used some of the consumer's time.
@@ -136,6 +153,8 @@ class HttpTransport:
         self._url = parts._replace(path=PATH).geturl() if parts.path in {"", "/"} else url
         self._signer = signer
         self._limits = limits
+        self._learned = RequestLimit()
+        self._last_hold: Retryable | None = None
         self._is_traced = transport is None
         # Without a client around it: redirects, cookies and proxies are not wanted, and take longer than the rest.
         self._transport = transport or CheckedTransport(
@@ -156,20 +175,42 @@ class HttpTransport:
         """One outcome for each claim, in order, within `timeout_seconds`; never raises for a bad peer."""
         outcomes: list[Outcome] = [NOT_SENT] * len(claims)
         deadline = Deadline(timeout_seconds)
-        for parcel in pack(claims, envelope_bytes_max=self._limits.envelope_bytes_max):
-            answers = await self._call(parcel.request, deadline)
-            for position, answer in zip(parcel.positions, answers, strict=True):
-                outcomes[position] = answer
-            if not deadline.allows_another_request():
+        earlier_hold = self._last_hold
+        waiting = deque(pack(claims, envelope_bytes_max=self._limits.envelope_bytes_max))
+        while waiting:
+            parcel, rest = self._learned.split(waiting.popleft())
+            if rest is not None:
+                waiting.appendleft(rest)
+            try:
+                answers = await self._call(parcel.request, deadline)
+            except _TooLarge as refusal:
+                self._learn(parcel.request, refusal.deliveries_max)
+                waiting.appendleft(parcel)
+            else:
+                for position, answer in zip(parcel.positions, answers, strict=True):
+                    outcomes[position] = answer
+            # A `Retry-After` also stops the other calls that are in progress.
+            if self._last_hold is not earlier_hold or not deadline.allows_another_request():
                 break
         return outcomes
 
+    def _learn(self, request: DeliveryRequest, deliveries_max: int | None) -> None:
+        self._learned.refused(request, deliveries_max)
+        _log.info(
+            LogEvent.TRANSPORT_LIMIT_LEARNED,
+            destination=request.destination,
+            body_bytes_max=self._learned.body_bytes_max,
+            deliveries_max=self._learned.deliveries_max,
+        )
+
     async def _call(self, request: DeliveryRequest, deadline: Deadline) -> list[Outcome]:
-        """The outcomes of one request; every way to fail ends in the same outcome for each delivery."""
+        """The outcomes of one request; every failure but `_TooLarge` ends in the same outcome for each delivery."""
         progress = _Progress(deadline, is_sent=not self._is_traced)
         try:
             async with asyncio.timeout_at(deadline.at):
                 return await self._exchange(request, progress, deadline)
+        except _TooLarge:
+            raise
         except _NEVER_SENT as error:
             # The consumer was never reached, so no delivery of this batch can have been the cause.
             event = (
@@ -196,10 +237,16 @@ class HttpTransport:
             headers=self._headers(request, body, deadline),
             extensions={"timeout": timeout.as_dict(), "trace": progress.trace},
         )
-        response = await self._transport.handle_async_request(post)
+        try:
+            response = await self._transport.handle_async_request(post)
+        except (httpcore.NetworkError, httpcore.RemoteProtocolError):
+            # A server that answers 413 and closes without reading the body resets the connection, and the 413 is lost.
+            if progress.is_cut and len(request.deliveries) > 1 and len(body) >= CUT_UPLOAD_BYTES_MIN:
+                raise _TooLarge from None
+            raise
         try:
             if response.status_code != httpx.codes.OK:
-                return [self._refused(request, response)] * len(request.deliveries)
+                return [self._refused(request, response, len(body))] * len(request.deliveries)
             size_max = self._limits.response_bytes_base + self._limits.response_bytes_per_delivery * len(
                 request.deliveries
             )
@@ -232,24 +279,41 @@ class HttpTransport:
             headers["authorization"] = f"Bearer {bearer}"
         return headers
 
-    def _refused(self, request: DeliveryRequest, response: httpx.Response) -> Retryable:
+    def _refused(self, request: DeliveryRequest, response: httpx.Response, body_bytes: int) -> Retryable:
         """What another status than 200 means for each delivery; the body is not even read."""
         meaning = meaning_of(response.status_code)
+        deliveries_max = positive_integer(response.headers.get(DELIVERIES_MAX))
+        if deliveries_max is not None and deliveries_max < len(request.deliveries):
+            raise _TooLarge(deliveries_max)
         reference = new_reference()
+        wait = parse_retry_after(response.headers.get("retry-after"), datetime.now(UTC))
+        if meaning.code is ErrorCode.EVENT_TOO_LARGE:
+            if len(request.deliveries) > 1:
+                raise _TooLarge
+            _log.error(
+                LogEvent.TRANSPORT_EVENT_TOO_LARGE,
+                destination=request.destination,
+                event_id=request.deliveries[0].event_id,
+                body_bytes=body_bytes,
+                reference=reference,
+            )
+            return Retryable(meaning.code, reference, wait)
         _log.warning(
             LogEvent.TRANSPORT_RESPONSE_REFUSED,
             destination=request.destination,
             status=response.status_code,
             reference=reference,
         )
-        wait = parse_retry_after(response.headers.get("retry-after"), datetime.now(UTC))
-        return Retryable(meaning.code, reference, wait, answered=meaning.answered, reached=not meaning.answered)
+        outcome = Retryable(meaning.code, reference, wait, answered=meaning.answered, reached=not meaning.answered)
+        if outcome.holds_destination:
+            self._last_hold = outcome
+        return outcome
 
 
 def _failed(request: DeliveryRequest, event: LogEvent, meaning: Meaning, error: Exception) -> Retryable:
     """The outcome of a call without a believable answer, with the log record it refers to."""
     reference = new_reference()
-    reason = str(error) if isinstance(error, _Unacceptable | AddressRefused) else None
+    reason = str(error) if isinstance(error, _Unacceptable | AddressRefused) else network_cause(error)
     _log.warning(
         event,
         destination=request.destination,

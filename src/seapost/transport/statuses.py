@@ -7,10 +7,11 @@ consumer itself, in a well-formed answer about this very event, may call it unpr
 |---|---|---|---|
 | 2xx other than 200 | ack_invalid | no | a success without results is no receipt (DLV-06) |
 | 3xx | dependency_unavailable | yes | redirects are never followed (F86) |
-| 400, 413, 415, 422 | dependency_unavailable | no | something in this batch displeases the endpoint |
+| 400, 415, 422 | dependency_unavailable | no | something in this batch displeases the endpoint |
 | 401, 403, 404, 405, 410, other 4xx | dependency_unavailable | yes | the configuration is wrong |
 | 408 | timeout | no | |
-| 429, 503 | capacity_protected | yes | with `Retry-After` |
+| 413 | event_too_large | yes | for an event sent alone; a larger request is split and sent again |
+| 429, 503 | capacity_protected | yes | `Retry-After` holds the whole destination |
 | 504 | timeout | no | a gateway gave up on a consumer that may have begun |
 | 500, 502, other 5xx | dependency_unavailable | no | the consumer may have failed at one of these |
 
@@ -44,7 +45,7 @@ NO_RECEIPT: Final = Meaning(ErrorCode.ACK_INVALID, answered=False)
 STATUSES: Final[dict[int, Meaning]] = {
     HTTPStatus.BAD_REQUEST: _UNAVAILABLE_BATCH,
     HTTPStatus.REQUEST_TIMEOUT: _LATE,
-    HTTPStatus.REQUEST_ENTITY_TOO_LARGE: _UNAVAILABLE_BATCH,
+    HTTPStatus.REQUEST_ENTITY_TOO_LARGE: Meaning(ErrorCode.EVENT_TOO_LARGE, answered=True),
     HTTPStatus.UNSUPPORTED_MEDIA_TYPE: _UNAVAILABLE_BATCH,
     HTTPStatus.UNPROCESSABLE_ENTITY: _UNAVAILABLE_BATCH,
     HTTPStatus.TOO_MANY_REQUESTS: _BUSY,

@@ -97,17 +97,26 @@ async def test_certificate_of_the_name_is_accepted(monkeypatch: pytest.MonkeyPat
 
 @pytest.mark.req("F28")
 @pytest.mark.parametrize(
-    ("name", "validity", "trusted"),
+    ("name", "validity", "trusted", "cause"),
     [
-        pytest.param(NAME, timedelta(hours=-1), True, id="expired"),
-        pytest.param("other.example", timedelta(days=1), True, id="another name"),
-        pytest.param(NAME, timedelta(days=1), False, id="an unknown issuer"),
+        pytest.param(NAME, timedelta(hours=-1), True, "expired", id="expired"),
+        pytest.param("other.example", timedelta(days=1), True, "mismatch", id="another name"),
+        pytest.param(NAME, timedelta(days=1), False, "signed", id="an unknown issuer"),
     ],
 )
 async def test_wrong_certificate_ends_the_call_before_it_is_sent(
-    monkeypatch: pytest.MonkeyPatch, certify: Certify, name: str, validity: timedelta, trusted: bool
+    monkeypatch: pytest.MonkeyPatch,
+    certify: Certify,
+    name: str,
+    validity: timedelta,
+    *,
+    trusted: bool,
+    cause: str,
+    capsys,
 ) -> None:
     """An expired, foreign or untrusted certificate is retryable and makes no suspects: nothing was sent."""
     outcome = await deliver(monkeypatch, certify(name, validity), trusted=trusted)
     assert isinstance(outcome, Retryable)
     assert (outcome.code, outcome.answered) == (ErrorCode.DEPENDENCY_UNAVAILABLE, True)
+    log = capsys.readouterr().err
+    assert cause in log.partition("certificate verification failed: ")[2].partition('"')[0]

@@ -8,11 +8,11 @@ grant usage on schema seapost to seapost_producer, seapost_dispatcher, seapost_c
 grant execute on function seapost.clock_now, seapost.destination_waiting
     to seapost_dispatcher, seapost_operator, seapost_auditor;  -- views call them as their reader
 
-grant execute on function seapost.outbox_append_v1, seapost.canonical_json_v1 to seapost_producer;
+grant execute on function seapost.outbox_append_v1, seapost.outbox_append_prepared_v1, seapost.canonical_json_v1 to seapost_producer;
 grant select on seapost.delivery_set_versions, seapost.delivery_set_members, seapost.schema_versions to seapost_producer;
 
 grant execute on function
-    seapost.delivery_claim_v1, seapost.delivery_renew_v1, seapost.delivery_acknowledge_v1, seapost.delivery_retry_v1,
+    seapost.delivery_claim_v1, seapost.delivery_claim_v2, seapost.delivery_renew_v1, seapost.delivery_acknowledge_v1, seapost.delivery_retry_v1,
     seapost.delivery_quarantine_v1, seapost.delivery_recover_v1, seapost.dispatcher_sleep_v1, seapost.dispatcher_wake_v1
     to seapost_dispatcher;
 grant select on seapost.delivery_set_versions, seapost.delivery_set_members, seapost.destination_status,

@@ -1,0 +1,80 @@
+"""Sizes the claims of one destination by bytes, and by what the consumer finishes within the timeout. Pure.
+
+A long call alone is no reason to shrink: with concurrent handlers, or one that hangs, a smaller call takes as long.
+The size shrinks when a call leaves work unfinished, and grows again as far as the observed rate allows.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final, TypeGuard
+
+from seapost.dispatcher.settings import DestinationSettings
+from seapost.model.delivery import Claim
+from seapost.model.outcome import ErrorCode, Outcome, Retryable
+
+PROCESS_BYTES_MAX: Final = 16 * 2**20
+CLAIM_BYTES_MAX: Final = 4 * 2**20
+
+TARGET_SHARE: Final = 0.75
+"""The share of the timeout that a call should take at most."""
+
+SLOW_SHARE: Final = 0.25
+"""The share of the timeout from which a call counts as having blocked its lane."""
+
+SHRINK_FACTOR_MAX: Final = 4
+STRAGGLERS_MAX: Final = 16
+
+
+def claim_bytes_max(lanes: int) -> int:
+    """Envelope bytes per claim in a process with this many lanes; fixed shares, so no destination waits for another."""
+    return min(CLAIM_BYTES_MAX, PROCESS_BYTES_MAX // lanes)
+
+
+class ClaimSize:
+    """The number of deliveries to claim next, from `batch_size` downwards."""
+
+    def __init__(self, settings: DestinationSettings) -> None:
+        self._settings = settings
+        self.limit = settings.batch_size
+
+    def observe(self, outcomes: Sequence[Outcome], seconds: float) -> None:
+        """Adjust the limit to a call that took `seconds`."""
+        timeout_seconds = self._settings.timeout_seconds
+        retries = [outcome for outcome in outcomes if isinstance(outcome, Retryable)]
+        deferred = sum(one.code is ErrorCode.DEFERRED for one in retries)
+        late = [one for one in retries if one.code is ErrorCode.TIMEOUT and one.reached]
+        finished = len(outcomes) - len(retries) + sum(map(_handled, retries))
+        overloaded = len(late) > STRAGGLERS_MAX and seconds >= SLOW_SHARE * timeout_seconds
+        if deferred or overloaded or not all(one.answered for one in late):
+            fitting = int(TARGET_SHARE * finished)
+            self.limit = max(1, self.limit // SHRINK_FACTOR_MAX, min(self.limit, fitting))
+        else:
+            fitting = math.ceil(TARGET_SHARE * finished * timeout_seconds / max(seconds, 0.001))
+            self.limit = max(self.limit, min(fitting, 2 * self.limit, self._settings.batch_size))
+
+
+def mark_stragglers(
+    settings: DestinationSettings, claims: Sequence[Claim], outcomes: Sequence[Outcome], seconds: float
+) -> Sequence[Outcome]:
+    """Make suspects of the few events that a slow call waited for, so that their retries block one lane at most.
+
+    Many timeouts in one call indicate an outage instead; as suspects they would be retried one by one after it.
+    """
+    if not 0 < sum(map(_timed_out, outcomes)) <= STRAGGLERS_MAX:
+        return outcomes
+    slow = seconds >= SLOW_SHARE * settings.timeout_seconds
+    return [
+        replace(outcome, answered=False) if _timed_out(outcome) and (slow or claim.lost_count > 0) else outcome
+        for claim, outcome in zip(claims, outcomes, strict=True)
+    ]
+
+
+def _timed_out(outcome: Outcome) -> TypeGuard[Retryable]:
+    return isinstance(outcome, Retryable) and outcome.code is ErrorCode.TIMEOUT and outcome.reached
+
+
+def _handled(outcome: Retryable) -> bool:
+    return outcome.answered and outcome.reached and outcome.code not in {ErrorCode.DEFERRED, ErrorCode.TIMEOUT}

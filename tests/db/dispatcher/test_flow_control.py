@@ -1,0 +1,141 @@
+"""A running dispatcher adapts to deferrals, large events, hanging handlers and `Retry-After`."""
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+
+from seapost.dispatcher.claim import Claimer
+from seapost.dispatcher.destination import Destination, DestinationLoops
+from seapost.dispatcher.renew import Leases
+from seapost.model.outcome import ErrorCode, Retryable
+from tests.kit import builders
+from tests.kit.dispatching import (
+    QUICK,
+    QUICK_PROCESS,
+    ScriptedTransport,
+    acknowledge_all,
+    all_acknowledged,
+    destination,
+    open_context,
+    serving,
+)
+from tests.kit.eventually import eventually_async
+from tests.kit.kernel import opened
+from tests.kit.monotonic import ManualClock
+
+DEFERRED = Retryable(ErrorCode.DEFERRED)
+LONG_BACKOFF = replace(
+    QUICK, backoff_min_seconds=100, backoff_base_seconds=100, backoff_max_seconds=100, retry_after_max_seconds=200
+)
+NO_POLLING = replace(QUICK_PROCESS, poll_seconds=(60,))
+
+
+@pytest.fixture
+def outbox(database):
+    """A session whose writes are committed."""
+    with opened(database) as kernel:
+        yield kernel
+
+
+async def one_call(database, outcome, *, seconds=0):
+    """Run one lane once against a consumer that takes `seconds` to answer `outcome`; the breaker and its clock."""
+    clock = ManualClock()
+
+    async def answer(claims):
+        clock.advance(seconds)
+        return [outcome] * len(claims)
+
+    async with open_context(database, clock=clock) as context:
+        target = Destination(LONG_BACKOFF, ScriptedTransport(answer))
+        loops = DestinationLoops(context, target, leases=Leases(), listener=None)
+        await loops.lanes[0].run_once(await Claimer(context, LONG_BACKOFF).run_once(10))
+    return loops.breaker, clock
+
+
+@pytest.mark.req("AMB-18", "F29")
+async def test_deferred_events_follow_at_once_in_smaller_claims(database, outbox):
+    """A deferral costs no backoff, poll, counted failure or breaker failure."""
+
+    async def eight_per_call(claims):
+        return await acknowledge_all(claims[:8]) + [DEFERRED] * len(claims[8:])
+
+    outbox.append_new(count=24)
+    transport = ScriptedTransport(eight_per_call)
+    settings = replace(LONG_BACKOFF, batch_size=24, max_attempts=1, breaker_failures=1, breaker_open_seconds=100)
+    async with serving(database, (settings, transport), settings=NO_POLLING, listening=False):
+        await all_acknowledged(outbox, 24)
+    assert [len(call) for call in transport.calls[:2]] == [24, 6]
+
+
+async def test_a_call_that_defers_everything_backs_off(database, outbox):
+    """Without progress, nothing is due at once."""
+    outbox.append_new(count=3)
+    await one_call(database, DEFERRED)
+    assert outbox.count("delivery_ready where available_at > now() + '1 min' and failure_count = 0") == 3
+
+
+@pytest.mark.req("F20")
+async def test_hanging_events_are_retried_as_suspects(database, outbox):
+    """One batch of suspects is out at a time, so the other lanes stay free."""
+    outbox.append_new(count=2)
+    await one_call(database, Retryable(ErrorCode.TIMEOUT), seconds=27)
+    assert outbox.count("delivery_ready where suspect") == 2
+
+
+@pytest.mark.req("F26")
+@pytest.mark.parametrize(("wish", "reached", "allowed"), [(120, False, 0), (10**18, False, 0), (120, True, 500)])
+async def test_retry_after_of_the_endpoint_holds_the_destination(database, outbox, wish, reached, allowed):
+    """The hold ends at `retry_after_max_seconds` at the latest; a handler's own wish holds no other event."""
+    outbox.append_new()
+    breaker, clock = await one_call(database, Retryable(ErrorCode.CAPACITY_PROTECTED, None, wish, reached=reached))
+    clock.advance(119)
+    assert breaker.allowance() == allowed
+    clock.advance(82)
+    assert breaker.allowance() == 500
+
+
+@pytest.mark.req("F20")
+async def test_suspects_do_not_wait_for_the_poll(database, outbox):
+    """The end of one batch of suspects wakes the lane that rests meanwhile."""
+    outbox.append_new(count=6)
+    outbox.retry(*outbox.claim(), lost=True)
+    async with serving(
+        database, (replace(QUICK, batch_size=8), ScriptedTransport()), settings=NO_POLLING, listening=False
+    ):
+        await all_acknowledged(outbox, 6)
+
+
+async def test_all_lanes_share_one_byte_budget(database, outbox):
+    """With 64 lanes in the process, a claim has 256 KiB."""
+    outbox.append(*(builders.envelope(builders.PLACED, payload={"note": "x" * 60_000}) for _ in range(8)))
+    transport = ScriptedTransport()
+    async with serving(database, (QUICK, transport), (replace(destination("idle"), lanes=62), transport)):
+        await all_acknowledged(outbox, 8)
+    assert [len(call) for call in transport.calls] == [4, 4]
+
+
+@pytest.mark.req("MET-05")
+@pytest.mark.parametrize(
+    ("damage", "repair", "obstacle"),
+    [
+        (
+            "revoke execute on function seapost.delivery_claim_v2 from seapost_dispatcher",
+            "grant execute on function seapost.delivery_claim_v2 to seapost_dispatcher",
+            "claim billing: InsufficientPrivilege",
+        ),
+        ("begin; lock seapost.delivery_ready", "rollback", "claim billing: no answer"),
+    ],
+)
+async def test_readiness_follows_the_ability_to_claim(database, outbox, monkeypatch, *, damage, repair, obstacle):
+    """An idle dispatcher notices that it is locked out, and that it no longer is."""
+    monkeypatch.setattr("seapost.dispatcher.readiness.STALLED_SECONDS", 0.2)
+    async with serving(database, (QUICK, ScriptedTransport())) as service:
+        obstacles = service.dispatcher.obstacles
+        assert obstacles() == ["starting"]
+        await eventually_async(lambda: not obstacles())
+        await asyncio.to_thread(outbox.run, damage)
+        await eventually_async(lambda: obstacle in obstacles())
+        outbox.run(repair)
+        await eventually_async(lambda: not obstacles())
+    assert obstacles() == ["stopping"]
