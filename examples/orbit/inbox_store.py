@@ -16,9 +16,8 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Final, LiteralString, Protocol
 
-import psycopg
-
 from orbit.sdk import Category, ReceivedEvent
+from seapost.database.durability import DurableConnection
 
 FAILPOINT_VARIABLE: Final = "ORBIT_INBOX_FAILPOINT"
 ASLEEP_SECONDS: Final = 3600
@@ -48,6 +47,8 @@ APPLY: Final = """
 COUNT: Final = """
     insert into result_counters (event_type, n) values ({event_type}, 1)
     on conflict (event_type) do update set n = result_counters.n + 1"""
+BARRIER: Final = "select pg_logical_emit_message(true, 'inbox', '')"
+"""A duplicate writes nothing, so without this its COMMIT would not wait until a synchronous standby has the row."""
 
 COLUMNS: Final[tuple[LiteralString, ...]] = (
     "event_id",
@@ -124,7 +125,8 @@ class PostgresStore:
 
     def __init__(self, address: str) -> None:
         self._lock = threading.Lock()
-        self._database = psycopg.connect(address, autocommit=True)
+        self._database = DurableConnection.connect(address, autocommit=True)  # raises if no standby confirms a COMMIT
+        self._database.execute("set client_min_messages = warning")  # which the server reports as a warning
         for statement in TABLES:
             self._database.execute(statement)
 
@@ -136,6 +138,8 @@ class PostgresStore:
             if is_new:
                 self._database.execute(APPLY.format(**POSTGRES), values)
                 self._database.execute(COUNT.format(**POSTGRES), values)
+            else:
+                self._database.execute(BARRIER)
             failpoint("in_tx")
         return is_new
 

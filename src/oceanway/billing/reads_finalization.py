@@ -35,6 +35,7 @@ from oceanway.contracts.reads_billing import (
 )
 from oceanway.contracts.receipts.coordinator import BillingFinalizationCoordinatorConsumerReceipt
 from seapost.inbox.deciding import read_decided
+from seapost.store.durability import durable_read
 
 if TYPE_CHECKING:
     from oceanway.contracts.reads import ReadOperation
@@ -62,7 +63,7 @@ class Reads:
     def decisions(self, caller: Caller, asked: Sequence[DecisionForOperations]) -> list[DecisionAnswer]:
         """Decisions behind case requests (CASE-06)."""
         _ = caller
-        with self._pool.connection() as connection:
+        with durable_read(self._pool) as connection:
             found = store.read_decisions(connection, [one.billing_finalization_decision_ref for one in asked])
         return [_decision(one, stored) for one, stored in zip(asked, found, strict=True)]
 
@@ -83,7 +84,7 @@ class Reads:
     def receipts(self, caller: Caller, asked: Sequence[CoordinatorReceiptQuestion]) -> list[CoordinatorReceiptAnswer]:
         """Receipts of the coordinator for their events (RCP-57)."""
         _ = caller
-        with self._pool.connection() as connection:
+        with durable_read(self._pool) as connection:
             found = [
                 read_decided(
                     connection,
@@ -99,7 +100,7 @@ class Reads:
     def _resolutions(
         self, asked: Sequence[tuple[str, Callable[[FinalizationReconciliationResolutionApplied], bool]]]
     ) -> list[ResolutionAnswer]:
-        with self._pool.connection() as connection:
+        with durable_read(self._pool) as connection:
             found = store.read_resolutions(connection, [operation for operation, _ in asked])
         answers: list[ResolutionAnswer] = []
         for (_, matches), document in zip(asked, found, strict=True):

@@ -34,6 +34,7 @@ from oceanway.contracts.reads_billing import (
 )
 from oceanway.contracts.receipts.catch_up import BillingSettlementCatchUpConsumerReceipt
 from seapost.inbox.deciding import read_decided
+from seapost.store.durability import durable_read
 
 if TYPE_CHECKING:
     from oceanway.billing.store_settlement import ChainLink
@@ -61,7 +62,7 @@ class SettlementReads:
     def chains(self, caller: Caller, asked: Sequence[ExposureChainQuestion]) -> list[ExposureChainAnswer]:
         """The steps of dimensions that led to an exposure, or to its end (CASE-29)."""
         _ = caller
-        with self._pool.connection() as connection:
+        with durable_read(self._pool) as connection:
             links = store.read_chains(
                 connection, [(one.dimension_id, one.from_revision, one.to_revision) for one in asked]
             )
@@ -75,7 +76,7 @@ class SettlementReads:
     def receipts(self, caller: Caller, asked: Sequence[CatchUpReceiptQuestion]) -> list[CatchUpReceiptAnswer]:
         """Receipts of the catch-up consumer for their events (RCP-57)."""
         _ = caller
-        with self._pool.connection() as connection:
+        with durable_read(self._pool) as connection:
             found = [
                 read_decided(
                     connection,

@@ -39,6 +39,7 @@ from oceanway.contracts.reads_execution import (
 )
 from oceanway.contracts.subject import AttemptFields, RunFields
 from oceanway.execution import store
+from seapost.store.durability import durable_read
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -72,7 +73,7 @@ class _Reads:
         self, _caller: Caller, questions: Sequence[ManifestForEligibility]
     ) -> list[ManifestAnswer | bytes]:
         """The manifest of an attempt whose end an event announced (RCP-15)."""
-        with self._pool.connection() as connection:
+        with durable_read(self._pool) as connection:
             rows = store.eligibility(connection, attempts=[one.execution_attempt_id for one in questions])
         return [_manifest_for_eligibility(question, row) for question, row in zip(questions, rows, strict=True)]
 
@@ -80,7 +81,7 @@ class _Reads:
         self, _caller: Caller, questions: Sequence[ManifestForAvailability]
     ) -> list[ManifestAnswer | bytes]:
         """The manifest of an attempt about whose evidence the gateway announced something (RCP-18, RCP-21)."""
-        with self._pool.connection() as connection:
+        with durable_read(self._pool) as connection:
             rows = store.manifests(connection, attempts=[one.execution_attempt_id for one in questions])
         return [_manifest_for_availability(question, row) for question, row in zip(questions, rows, strict=True)]
 
@@ -88,7 +89,7 @@ class _Reads:
         self, _caller: Caller, questions: Sequence[EligibilityFactQuestion]
     ) -> list[EligibilityFactAnswer | bytes]:
         """How an attempt ended, as the trigger of a work names it (REF-19)."""
-        with self._pool.connection() as connection:
+        with durable_read(self._pool) as connection:
             rows = store.eligibility(connection, attempts=[one.execution_attempt_id for one in questions])
         return [_eligibility_fact(question, row) for question, row in zip(questions, rows, strict=True)]
 
@@ -96,7 +97,7 @@ class _Reads:
         self, _caller: Caller, questions: Sequence[RunFinalizationQuestion]
     ) -> list[RunFinalizationAnswer | bytes]:
         """The closure that billing was told of, with its complete attempt set (REF-38)."""
-        with self._pool.connection() as connection:
+        with durable_read(self._pool) as connection:
             rows = store.finalizations(connection, runs=[one.run_id for one in questions])
         return [_finalization(question, row) for question, row in zip(questions, rows, strict=True)]
 

@@ -46,6 +46,7 @@ from oceanway.contracts.reads_gateway import (
 from oceanway.gateway import store
 from seapost.contracts.canonical import encode
 from seapost.contracts.identifiers import write_timestamp
+from seapost.store.durability import durable_read
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -81,7 +82,7 @@ class _Reads:
         self, _caller: Caller, questions: Sequence[SourceEventQuestion]
     ) -> list[SourceEventAnswer | bytes]:
         """The bodies that an event names; nothing here is a receipt (MTR-26, MTR-29)."""
-        with self._pool.connection() as connection:
+        with durable_read(self._pool) as connection:
             rows = store.sources(connection, refs=[one.current_availability_ref for one in questions])
         return [_source(question, row) for question, row in zip(questions, rows, strict=True)]
 
@@ -89,7 +90,7 @@ class _Reads:
         self, _caller: Caller, questions: Sequence[AvailabilityValidation]
     ) -> list[AvailabilityValidationAnswer | bytes]:
         """Whether a statement is the current one of its chain, for one operation (REF-30)."""
-        with self._pool.connection() as connection:
+        with durable_read(self._pool) as connection:
             rows = store.current_availability(connection, chains=[_chain(one.subject) for one in questions])
             answers = [_availability(question, row) for question, row in zip(questions, rows, strict=True)]
             return _issued(connection, answers)
@@ -97,7 +98,7 @@ class _Reads:
     def route(self, _caller: Caller, questions: Sequence[RouteValidation]) -> list[RouteValidationAnswer | bytes]:
         """Whether a binding is the route of its attempt, for one operation (REF-30)."""
         pairs = [(one.subject.execution_attempt_id, one.subject.gateway_deployment_id) for one in questions]
-        with self._pool.connection() as connection:
+        with durable_read(self._pool) as connection:
             rows = store.current_routes(connection, bindings=pairs)
             answers = [_route(question, row) for question, row in zip(questions, rows, strict=True)]
             return _issued(connection, answers)

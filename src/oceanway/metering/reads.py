@@ -33,6 +33,7 @@ from seapost.contracts.canonical import encode
 from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.identifiers import write_timestamp
 from seapost.inbox.deciding import read_decided
+from seapost.store.durability import durable_read
 
 if TYPE_CHECKING:
     from oceanway.contracts.reads import ReadOperation
@@ -61,7 +62,7 @@ def _settlement_inputs(
 ) -> Callable[[Caller, Sequence[SettlementInputQuestion]], list[bytes]]:
     def answer(caller: Caller, arguments: Sequence[SettlementInputQuestion]) -> list[bytes]:
         _ = caller
-        with pool.connection() as connection, connection.transaction():
+        with durable_read(pool) as connection:
             rows = store_reads.snapshots(connection, [one.settlement_input_snapshot_ref for one in arguments])
         return [_settlement_input(asked.to_json(), *row) for asked, row in zip(arguments, rows, strict=True)]
 
@@ -91,7 +92,7 @@ def _validations(
         _ = caller
         asked = [one.to_json() for one in arguments]
         dimensions = [one.settlement_dimension_id for one in arguments]
-        with pool.connection() as connection, connection.transaction():
+        with durable_read(pool) as connection:
             standing = store_reads.current(connection, dimensions)
             found = [_standing(one, *row) for one, row in zip(asked, standing, strict=True)]
             places = [at for at, one in enumerate(found) if one is None]
@@ -154,7 +155,7 @@ def _receipts(
 ) -> Callable[[Caller, Sequence[MeteringReceiptQuestion]], list[MeteringReceiptAnswer]]:
     def answer(caller: Caller, arguments: Sequence[MeteringReceiptQuestion]) -> list[MeteringReceiptAnswer]:
         _ = caller
-        with pool.connection() as connection, connection.transaction():
+        with durable_read(pool) as connection:
             found: list[Any] = [
                 read_decided(
                     connection,

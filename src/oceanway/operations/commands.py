@@ -31,6 +31,7 @@ from oceanway.operations import store_decisions, store_queries
 from oceanway.operations.chain import Chain, moment_of
 from seapost.contracts.canonical import check_canonical
 from seapost.contracts.identifiers import write_timestamp
+from seapost.store.durability import barrier
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -166,6 +167,7 @@ def approve(
     if chain.has("approval"):
         first = chain.step("approval", FinalizationReconciliationApproval)
         if first.approver_workforce_principal_id == approver:
+            barrier(connection)
             return first
     return chains.record(connection, chain, (2, "approval"), approval, after=request, actor=approver)
 

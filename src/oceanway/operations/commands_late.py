@@ -29,6 +29,7 @@ from seapost.contracts.canonical import check_canonical
 from seapost.contracts.content_addressed import ContentAddressed
 from seapost.contracts.fields import Algorithm, Digest, Identifier, Timestamp, Version
 from seapost.contracts.identifiers import write_timestamp
+from seapost.store.durability import barrier
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -149,6 +150,7 @@ def approve(
     if chain.has("approval"):
         first = chain.step("approval", LateSettlementApproval)
         if first.approver_workforce_principal_id == approver:
+            barrier(connection)
             return first
     approval = LateSettlementApproval.assemble(
         late_settlement_approval_ref=det("late_settlement_approval", chain.chain_id),

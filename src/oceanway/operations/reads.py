@@ -27,6 +27,7 @@ from oceanway.operations import store_receipts as store
 from oceanway.operations.projector import new_projection
 from oceanway.reads.errors import CallRefused
 from seapost.inbox.deciding import read_decided
+from seapost.store.durability import durable_read
 
 if TYPE_CHECKING:
     from psycopg import Connection
@@ -56,7 +57,7 @@ def register(serving: Serving, pool: SyncPool) -> None:
         return answers
 
     def read(_caller: Caller, questions: Sequence[CaseIdentityQuestion]) -> list[CaseIdentityAnswer]:
-        with pool.connection() as connection, connection.transaction():
+        with durable_read(pool) as connection:
             return identity.read(connection, questions)
 
     def read_receipts(caller: Caller, questions: Sequence[ProjectionReceiptQuestion]) -> list[ProjectionReceiptAnswer]:
@@ -64,7 +65,7 @@ def register(serving: Serving, pool: SyncPool) -> None:
             if caller.workload != _DISPATCHERS.get((question.event_type, question.event_schema_version)):
                 reason = "The workload does not dispatch this event"
                 raise CallRefused(HTTPStatus.FORBIDDEN, "forbidden", reason)
-        with pool.connection() as connection, connection.transaction():
+        with durable_read(pool) as connection:
             return [read_receipt(connection, question) for question in questions]
 
     serving.register(RESERVE_FINALIZATION_RECONCILIATION_CASE_IDENTITY, reserve)

@@ -61,12 +61,12 @@ class _StandbyWait:
 class DurableConnection(Connection[TupleRow]):
     """A connection on which an unconfirmed commit raises `TransactionResolutionUnknown`, in autocommit mode too."""
 
-    def __init__(self, *args: Any, **kwargs: Any) -> None:  # noqa: ANN401 - passed on to psycopg
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self._standby_wait = _StandbyWait()
         self.add_notice_handler(self._standby_wait.on_psycopg_notice)
 
-    def wait(self, gen: PQGen[ResultT], *args: Any, **kwargs: Any) -> ResultT:  # noqa: ANN401 - passed on to psycopg
+    def wait(self, gen: PQGen[ResultT], *args: Any, **kwargs: Any) -> ResultT:
         """Complete one exchange with the server; every statement, commit and pipeline passes through here."""
         try:
             result = super().wait(gen, *args, **kwargs)
@@ -80,12 +80,12 @@ class DurableConnection(Connection[TupleRow]):
 class AsyncDurableConnection(AsyncConnection[TupleRow]):
     """The asynchronous form of `DurableConnection`."""
 
-    def __init__(self, *args: Any, **kwargs: Any) -> None:  # noqa: ANN401 - passed on to psycopg
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self._standby_wait = _StandbyWait()
         self.add_notice_handler(self._standby_wait.on_psycopg_notice)
 
-    async def wait(self, gen: PQGen[ResultT], *args: Any, **kwargs: Any) -> ResultT:  # noqa: ANN401 - as above
+    async def wait(self, gen: PQGen[ResultT], *args: Any, **kwargs: Any) -> ResultT:
         """See `DurableConnection.wait`."""
         try:
             result = await super().wait(gen, *args, **kwargs)

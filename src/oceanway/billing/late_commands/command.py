@@ -36,6 +36,7 @@ from oceanway.contracts.facts.transitions import (
 from oceanway.contracts.identity import det, quad_fields, quad_of
 from seapost.contracts.envelope import new_event_id
 from seapost.contracts.identifiers import write_timestamp
+from seapost.store.durability import barrier
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
@@ -84,6 +85,7 @@ def apply_late_command(
     grant = read_grant(late.grant, keys, contract=LateSettlementGrant)
     state = store.read_command_state(connection, command.case_ref, command.logical_operation_id)
     if state.applied is not None:
+        barrier(connection)
         return _first(state.applied, command, grant)
     _ = verify_grant(
         late.grant,

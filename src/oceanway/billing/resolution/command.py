@@ -28,6 +28,7 @@ from oceanway.contracts.facts.resolution import (
 )
 from oceanway.contracts.identity import det, quad_fields, quad_of
 from seapost.contracts.identifiers import write_timestamp
+from seapost.store.durability import barrier
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -111,6 +112,7 @@ def applied_by_operation(
     [document] = store.read_resolutions(connection, [command.candidate.resolution_operation_id])
     if document is None:
         return None
+    barrier(connection)
     fact = FinalizationReconciliationResolutionApplied.decode(document)
     if origin_of(fact) != (
         command.candidate.actor_workforce_principal_id,

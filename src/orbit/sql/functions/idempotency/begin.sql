@@ -29,5 +29,6 @@ begin
     if v_known.request_sha256 <> p_request_sha256 then
         raise exception using errcode = 'OB015', message = 'the idempotency key was used for another request';
     end if;
+    perform pg_logical_emit_message(true, 'orbit', '');  -- a replay waits for synchronous standbys too
     return query select v_identity, v_known.response_status, v_known.response_json;
 end $$;

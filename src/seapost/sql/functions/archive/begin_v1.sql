@@ -40,6 +40,7 @@ begin
         values (p_kind, p_source_id, seapost.clock_now(), p_location || '/' || p_source_id, p_before) returning * into v_archive;
         perform seapost.audit_append(p_actor, 'archive.begin', p_source_id, null);
     end if;
+    perform seapost.durability_barrier();
     return query select v_archive.archive_id, v_archive.source_id, v_archive.location, v_archive.archived_before,
         v_archive.started_at, v_files, v_last;
 end $$;

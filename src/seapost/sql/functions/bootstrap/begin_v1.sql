@@ -22,6 +22,7 @@ begin
     perform pg_advisory_xact_lock(hashtextextended('seapost.bootstrap.begin', 0));
     select b.migration_id into v_migration_id from seapost.bootstrap as b where b.source_name = p_source_name;
     if found then
+        perform seapost.durability_barrier();
         return v_migration_id;
     end if;
     v_definition_id := seapost.delivery_set_register_v1(p_candidate, p_source_release, p_actor);

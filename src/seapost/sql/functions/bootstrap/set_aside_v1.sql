@@ -22,6 +22,7 @@ begin
     values (p_migration_id, 3, false, p_event_id, p_legacy_key)
     on conflict do nothing;
     if not found then
+        perform seapost.durability_barrier();
         return;
     end if;
     insert into seapost.bootstrap_quarantine (migration_id, quarantined_at, event_id, classification, legacy_key, event_type,

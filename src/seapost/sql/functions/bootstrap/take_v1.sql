@@ -81,5 +81,6 @@ begin
     if v_destinations is not null then
         perform seapost.outbox_notify_sleepers(v_destinations);
     end if;
+    perform seapost.durability_barrier();
     return query select u.k, u.c from unnest(v_keys, v_classes) as u (k, c);
 end $$;

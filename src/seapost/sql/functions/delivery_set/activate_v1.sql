@@ -21,6 +21,7 @@ begin
             message = format('delivery set version %s is not registered with this digest', p_delivery_set_version);
     end if;
     if v_wanted.status = 'active' then
+        perform seapost.durability_barrier();
         return;
     end if;
     if v_wanted.status = 'retired' then

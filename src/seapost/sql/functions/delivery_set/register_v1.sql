@@ -36,6 +36,7 @@ begin
                 detail = format('stored digest %s, given digest %s', encode(v_stored.definition_digest, 'hex'),
                     encode(sha256(p_candidate), 'hex'));
         end if;
+        perform seapost.durability_barrier();
         return v_stored.definition_id;
     end if;
     insert into seapost.delivery_set_version (delivery_set_version, definition_schema_version, digest_algorithm_version,

@@ -13,6 +13,7 @@ begin
         raise exception using errcode = 'SP013', message = 'the guard level must be lean or strict';
     end if;
     if p_level = (select g.level from seapost.guard_level as g) then
+        perform seapost.durability_barrier();
         return;
     end if;
     if p_level = 'strict' then

@@ -23,5 +23,6 @@ begin
         raise exception using errcode = 'SP002', message = 'the observation is known with other content',
             detail = 'observation ' || p_observation_id;
     end if;
+    perform seapost.durability_barrier();
     return false;
 end $$;

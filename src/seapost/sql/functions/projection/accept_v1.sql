@@ -28,5 +28,6 @@ begin
     order by u.event_id
     on conflict (event_id) do nothing;
     get diagnostics v_rows = row_count;
+    perform seapost.durability_barrier();
     return v_rows;
 end $$;

@@ -12,6 +12,7 @@ declare
 begin
     perform seapost.audit_check_actor(p_actor);
     if exists (select from seapost.projection_switch as s where s.token = p_token and s.outcome = 'switched') then
+        perform seapost.durability_barrier();
         return;
     end if;
     v_cutover := seapost.projection_cutover_hold(p_name, p_token, array['switched']);

@@ -15,5 +15,7 @@ begin
     where v.projection_name = p_name and v.projection_version = p_version and v.claim_token is not null;
     if found then
         perform seapost.audit_append(p_actor, 'projection.pause', p_name || '@' || p_version, null);
+    else
+        perform seapost.durability_barrier();
     end if;
 end $$;

@@ -20,6 +20,7 @@ begin
     select v.state into v_state from seapost.projection_version as v
     where v.projection_name = p_name and v.projection_version = p_version;
     if found then
+        perform seapost.durability_barrier();
         return v_state;
     end if;
     insert into seapost.projection_version (projection_name, projection_version, state, registered_at, counts_receipts)

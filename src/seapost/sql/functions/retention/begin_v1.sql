@@ -17,6 +17,7 @@ begin
     perform seapost.audit_check_actor(p_actor);
     select r.run_id into v_run_id from seapost.retention_run as r where r.source_kind = p_source_kind and r.ended_at is null;
     if found or v_border is null then
+        perform seapost.durability_barrier();
         return v_run_id;
     end if;
     foreach v_table in array seapost.retention_tables(p_source_kind) loop

@@ -18,5 +18,6 @@ begin
     if not found then
         raise exception using errcode = 'OW001', message = 'the account has another currency';
     end if;
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
     return false;
 end $$;

@@ -23,5 +23,6 @@ begin
     if not found then
         raise exception using errcode = 'OW001', message = 'the version of the price book has another unit price';
     end if;
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
     return false;
 end $$;

@@ -17,6 +17,7 @@ declare
     v_new text[] := '{}';
     v_account text;
 begin
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
     for v_item in
         select i.* from unnest(p_manifests, p_amounts, p_currencies, p_triggers, p_works)
             as i (manifest, amount, currency, trigger, work)

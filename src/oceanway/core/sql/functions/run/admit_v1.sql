@@ -16,6 +16,7 @@ declare
     v_new text[] := '{}';
     v_envelopes bytea[] := '{}';
 begin
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
     if cardinality(p_manifests) <> any (array[cardinality(p_run_events), cardinality(p_wallet_events)]) then
         raise exception using errcode = 'OW003', message = 'each manifest has two events';
     end if;

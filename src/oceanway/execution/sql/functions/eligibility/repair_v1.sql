@@ -8,6 +8,7 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
 begin
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
     update execution.eligibility_conflict as c set repaired_at = clock_timestamp()
     where c.execution_attempt_id = p_subject and c.repaired_at is null;
     return found;

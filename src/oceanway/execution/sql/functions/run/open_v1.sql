@@ -13,6 +13,7 @@ declare
     v_item record;
     v_new integer := 0;
 begin
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
     for v_item in
         select i.document, m.value, m.value ->> 'runId' as run_id
         from unnest(p_manifests) as i (document)

@@ -11,6 +11,7 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
 begin
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
     insert into gateway.pre_binding_snapshot (pre_binding_snapshot_id, gateway_deployment_id, route_id,
         provider_evidence_kind, evidence_dimension_key, state)
     values (p_snapshot, p_deployment, p_route, p_kind, p_dimension, p_state)

@@ -8,6 +8,7 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
 begin
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
     update gateway.evidence_conflict as c set repaired_at = clock_timestamp()
     where (c.execution_attempt_id, c.gateway_deployment_id, c.provider_evidence_kind, c.evidence_dimension_key)
         = (p_attempt, p_deployment, p_kind, p_dimension) and c.repaired_at is null;

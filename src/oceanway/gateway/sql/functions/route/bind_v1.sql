@@ -14,6 +14,7 @@ declare
     v_item record;
     v_new integer := 0;
 begin
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
     for v_item in
         select i.snapshot as document, s.value, i.binding as binding_document, b.value as binding
         from unnest(p_snapshots, p_bindings) as i (snapshot, binding)

@@ -26,6 +26,7 @@ begin
             is distinct from (p_step_name, p_object_digest, p_predecessor_digest, p_actor) then
             raise exception using errcode = 'OW001', message = format('the step %s exists with other content', p_step_name);
         end if;
+        perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
         return v_known.document;
     end if;
     if p_step > 1 then

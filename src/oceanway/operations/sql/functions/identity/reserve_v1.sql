@@ -19,6 +19,7 @@ declare
     v_subject constant jsonb := operations.identity_subject(v_new);
     v_known operations.case_identity_reservation;
 begin
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
     if (v_generation = 1) <> (v_before ->> 'state' = 'none')
         or (v_generation > 1 and (v_before ->> 'reconciliationGeneration')::bigint is distinct from v_generation - 1) then
         raise exception using errcode = 'OW003', message = 'the first generation has no predecessor, a later one the last before it';
