@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 if TYPE_CHECKING:
     from collections.abc import Generator
 
-    from psycopg import AsyncConnection, Connection
+    from psycopg import Connection
 
     from seapost.database.pool import SyncPool
 
@@ -25,11 +25,6 @@ def barrier(connection: Connection[Any]) -> None:
     In autocommit mode the call itself waits, so it belongs after the read.
     """
     connection.execute(_BARRIER)
-
-
-async def barrier_async(connection: AsyncConnection[Any]) -> None:
-    """The asynchronous form of `barrier`."""
-    await connection.execute(_BARRIER)
 
 
 @contextmanager

@@ -12,7 +12,6 @@ as $$
 declare
     v_item record;
 begin
-    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
     if cardinality(p_facts) <> any (array[cardinality(p_sets), cardinality(p_events)]) then
         raise exception using errcode = 'OW003', message = 'each closure has one attempt set and one event';
     end if;
