@@ -11,7 +11,7 @@ import json
 import sys
 import unicodedata
 from collections.abc import Callable, Generator, Mapping, Sequence
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from enum import Enum
@@ -20,6 +20,7 @@ from typing import Final, Protocol, cast
 from uuid import UUID
 
 from seapost.model.errors import SeapostError
+from seapost.telemetry.sink import SINK
 
 _INERT_CATEGORIES: Final = frozenset({"Cc", "Cf", "Cs", "Zl", "Zp"})
 """Controls, format characters (direction marks among them), lone surrogates, line and paragraph separators."""
@@ -208,8 +209,8 @@ def write_stdout(text: str) -> None:
 
 def write_stderr(text: str) -> None:
     """Write one remark, inert and on one line; a closed standard error is nobody's concern."""
-    with suppress(OSError, ValueError):
-        print(inert(text), file=sys.stderr, flush=True)  # noqa: T201 - this is where text leaves
+    SINK.write(sys.stderr, inert(text))
+    SINK.flush()
 
 
 def rendered(block: Block) -> str:

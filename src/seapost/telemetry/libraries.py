@@ -1,20 +1,26 @@
 """Log records of the libraries we run on, as records of our own form.
 
 In a worker process every line on standard error is one JSON object, so that a collector can read it. Libraries log free
-text, which may quote connection strings; of theirs only the logger, the level and the place in the code are kept.
+text, which may quote connection strings; of theirs only the logger, the level and the place in the code are kept,
+unless the log level is `debug`.
 """
 
 from __future__ import annotations
 
 import logging
+import sys
+import time
 from typing import Final
 
 from typing_extensions import override
 
 from seapost.telemetry.catalog import LogEvent
-from seapost.telemetry.logging import get_logger
+from seapost.telemetry.logging import get_logger, message_of, shows_messages
+from seapost.telemetry.sink import SINK
 
 LIBRARIES: Final = ("psycopg", "psycopg.pool")
+REPEAT_SECONDS: Final = 60.0
+"""A repeated warning is written once per period, with the number of repetitions left out."""
 
 
 class _Adopting(logging.Handler):
@@ -23,20 +29,43 @@ class _Adopting(logging.Handler):
     def __init__(self) -> None:
         super().__init__(logging.WARNING)
         self._logger = get_logger("seapost.libraries")
+        self._repeats: dict[tuple[str, type], tuple[float, int]] = {}
 
     @override
     def emit(self, record: logging.LogRecord) -> None:
         """Keep where it happened, not what it says."""
         place = f"{record.module}:{record.funcName}:{record.lineno}"
-        error = record.exc_info[1] if record.exc_info else None
+        quoted = (one for one in record.args or () if isinstance(one, BaseException))
+        error = record.exc_info[1] if record.exc_info else next(quoted, None)
+        fields: dict[str, object] = {"library": record.name, "place": place, "exc_info": error}
+        if shows_messages():
+            fields["message"] = message_of(record.getMessage())
         if record.levelno >= logging.ERROR:
-            self._logger.error(LogEvent.LIBRARY_ERROR, library=record.name, place=place, exc_info=error)
+            self._logger.error(LogEvent.LIBRARY_ERROR, **fields)
+            return
+        kind, now = (place, type(error)), time.monotonic()
+        quiet_until, suppressed = self._repeats.get(kind, (now, 0))
+        if now < quiet_until:
+            self._repeats[kind] = quiet_until, suppressed + 1
         else:
-            self._logger.warning(LogEvent.LIBRARY_WARNING, library=record.name, place=place, exc_info=error)
+            self._repeats[kind] = now + REPEAT_SECONDS, 0
+            self._logger.warning(LogEvent.LIBRARY_WARNING, suppressed=suppressed, **fields)
+
+
+class _LastResort(logging.Handler):
+    """Like Python's handler for loggers that have none, except that it never blocks on standard error."""
+
+    @override
+    def emit(self, record: logging.LogRecord) -> None:
+        try:
+            SINK.write(sys.stderr, self.format(record))
+        except Exception:  # noqa: BLE001 - a malformed logging call must not fail its caller
+            self.handleError(record)
 
 
 def adopt_library_logs() -> None:
     """Write warnings and errors of the database driver and its pool in our form; for worker processes only."""
+    logging.lastResort = _LastResort(logging.WARNING)
     for name in LIBRARIES:
         logger = logging.getLogger(name)
         logger.propagate = False

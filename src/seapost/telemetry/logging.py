@@ -19,12 +19,14 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from functools import partial
 from itertools import islice
-from threading import Lock
 from types import TracebackType
 from typing import Any, Final, NamedTuple, TextIO, cast
 
 import structlog
 from structlog.typing import FilteringBoundLogger, WrappedLogger
+
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.sink import SINK
 
 LEVELS: Final = {"debug": 10, "info": 20, "warning": 30, "error": 40}
 TEXT_LENGTH_MAX: Final = 2_000
@@ -65,18 +67,18 @@ class _Sink(NamedTuple):
 
 
 class _Output:
-    """Writes lines to the configured stream; one lock keeps records of several threads apart."""
+    """Writes lines to the configured stream, and reports the records that it lost."""
 
     def __init__(self) -> None:
         self.sink = _Sink(LEVELS["info"], None)
-        self._lock = Lock()
 
     def msg(self, line: str) -> None:
         """Write one record."""
         stream = self.sink.stream or sys.stderr
-        with self._lock:
-            stream.write(line + "\n")
-            stream.flush()
+        SINK.write(stream, line)
+        if dropped := SINK.take_dropped():
+            record = {"event": LogEvent.RECORDS_DROPPED, "logger": "seapost.telemetry", "records": dropped}
+            SINK.write(stream, _compose(self, "warning", record, database_messages=False))
 
     debug = info = warning = error = critical = exception = msg
 
@@ -95,6 +97,7 @@ def configure(level: str = "info", stream: TextIO | None = None) -> None:
     """
     if level not in LEVELS:
         raise ValueError(f"A log level is one of {', '.join(LEVELS)}, not {level!r}")
+    SINK.flush()
     _OUTPUT.sink = _Sink(LEVELS[level], stream)
 
 
