@@ -11,6 +11,7 @@ from uuid import uuid4
 from typing_extensions import override
 
 from seapost.model.errors import ArchiveUnreadable, InvalidSetting
+from seapost.upkeep.archive.store_errors import explained
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -129,7 +130,8 @@ class Bucket(Place):
     def folders(self) -> list[str]:
         import obstore  # noqa: PLC0415 - an extra, needed only here
 
-        found = obstore.list_with_delimiter(self._store, self._prefix or None)["common_prefixes"]  # pyright: ignore[reportUnknownMemberType]
+        with explained(self.location):
+            found = obstore.list_with_delimiter(self._store, self._prefix or None)["common_prefixes"]  # pyright: ignore[reportUnknownMemberType]
         return sorted(str(prefix).rstrip("/").rpartition("/")[2] for prefix in found)
 
     @override
@@ -137,7 +139,8 @@ class Bucket(Place):
         import obstore  # noqa: PLC0415 - an extra, needed only here
 
         try:
-            return bytes(obstore.get(self._store, self._path(name)).bytes())
+            with explained(self.location):
+                return bytes(obstore.get(self._store, self._path(name)).bytes())
         except FileNotFoundError:
             raise _missing(self, name) from None
 
@@ -146,7 +149,8 @@ class Bucket(Place):
         import obstore  # noqa: PLC0415 - an extra, needed only here
 
         try:
-            return int(obstore.head(self._store, self._path(name))["size"])
+            with explained(self.location):
+                return int(obstore.head(self._store, self._path(name))["size"])
         except FileNotFoundError:
             return None
 
@@ -154,7 +158,8 @@ class Bucket(Place):
     def write(self, name: str, data: bytes) -> None:
         import obstore  # noqa: PLC0415 - an extra, needed only here
 
-        _ = obstore.put(self._store, self._path(name), data)
+        with explained(self.location):
+            _ = obstore.put(self._store, self._path(name), data)
 
     def _path(self, name: str) -> str:
         return f"{self._prefix}/{name}" if self._prefix else name
@@ -182,7 +187,8 @@ def open_place(address: str) -> Place:
     except ImportError as error:
         raise InvalidSetting("Object stores need the extra: pip install 'seapost[archive]'.") from error
     bucket = f"{parts.scheme}://{parts.netloc}"
-    return Bucket(from_url(bucket), bucket, parts.path.strip("/"))
+    with explained(bucket):
+        return Bucket(from_url(bucket), bucket, parts.path.strip("/"))
 
 
 def _missing(place: Place, name: str) -> ArchiveUnreadable:
