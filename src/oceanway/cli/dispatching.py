@@ -55,6 +55,7 @@ async def _dispatch(settings: Settings, process: Process, names: tuple[str, ...]
                 size_max=pool_size(chosen),
                 role_timeouts=own.role_timeouts,
                 program="oceanway",
+                pin_search_path=True,
             )
         )
         destinations = [

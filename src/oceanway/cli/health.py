@@ -6,7 +6,7 @@ import asyncio
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
-from psycopg_pool import PoolTimeout
+import psycopg
 from starlette.responses import Response
 
 from seapost.server.problems import problem
@@ -24,6 +24,7 @@ class Health:
 
     def __init__(self, pool: SyncPool) -> None:
         self._pool = pool
+        self._probe: asyncio.Task[bool] | None = None
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """One request, as ASGI has it."""
@@ -35,18 +36,26 @@ class Health:
         match path:
             case "/livez":
                 return _fine()
-            case "/readyz" if await asyncio.to_thread(self._reaches_database):
+            case "/readyz" if await self._is_ready():
                 return _fine()
             case "/readyz":
                 return problem(HTTPStatus.SERVICE_UNAVAILABLE, "not-ready")
             case _:
                 return problem(HTTPStatus.NOT_FOUND, "not-found")
 
+    async def _is_ready(self) -> bool:
+        """Requests share one probe, so a silent server occupies one thread."""
+        if self._probe is None or self._probe.done():
+            self._probe = asyncio.create_task(asyncio.to_thread(self._reaches_database))
+        done, _ = await asyncio.wait([self._probe], timeout=READY_SECONDS_MAX)
+        return any(probe.result() for probe in done)
+
     def _reaches_database(self) -> bool:
         try:
-            with self._pool.connection(timeout=READY_SECONDS_MAX):
+            with self._pool.connection(timeout=READY_SECONDS_MAX) as connection:
+                self._pool.check_connection(connection)
                 return True
-        except PoolTimeout:
+        except psycopg.Error:
             return False
 
 

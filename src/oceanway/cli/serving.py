@@ -107,7 +107,11 @@ async def _application(
         reader = stack.enter_context(HttpReader(settings.owners, signer=signer))
         pool: SyncPool = stack.enter_context(
             open_sync_pool(
-                dsn, part=f"reads-{process.subject}", size_max=size, role=f"oceanway_{process.subject}_reader"
+                dsn,
+                part=f"reads-{process.subject}",
+                size_max=size,
+                role=f"oceanway_{process.subject}_reader",
+                pin_search_path=True,
             )
         )
         serving = Serving(process.subject, verifier=load_verifier(trust.folder, issuer=trust.issuer))

@@ -12,6 +12,7 @@ import psycopg
 from oceanway.installation.release import check_release
 from seapost.cli.output import write_stderr
 from seapost.database.pool import part_dsn
+from seapost.database.sessions import connect
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -41,7 +42,7 @@ def wait_for_release(
     delay = DELAY_SECONDS_MIN
     while not stop.is_set():
         try:
-            with psycopg.connect(part_dsn(dsn, "start", program="oceanway"), autocommit=True) as connection:
+            with connect(part_dsn(dsn, "start", program="oceanway"), autocommit=True) as connection:
                 check_release(connection, application, written)
                 return True
         except psycopg.OperationalError as error:

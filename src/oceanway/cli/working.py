@@ -34,7 +34,9 @@ def run(settings: Settings, loop: str, *, wait_seconds: float) -> dict[str, obje
     if wait_for_release(dsn, release(), events_of(process.database), wait_seconds=wait_seconds, stop=stop):
         with ExitStack() as stack:
             reader = stack.enter_context(HttpReader(settings.owners, signer=signer))
-            pool = stack.enter_context(open_sync_pool(dsn, part=f"work-{loop}", size_max=settings.work.pool_size))
+            pool = stack.enter_context(
+                open_sync_pool(dsn, part=f"work-{loop}", size_max=settings.work.pool_size, pin_search_path=True)
+            )
             pace, lease = _pace(settings.work), timedelta(seconds=settings.work.lease_seconds)
             loops = [WorkLoop(name, step, pace) for name, step in steps_of(loop, pool, reader, lease=lease)]
             gc.freeze()  # what is loaded stays to the end, so that no look through it stops the process

@@ -6,13 +6,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-import psycopg
 from psycopg import conninfo
 
 from oceanway.installation import store
 from oceanway.installation.release import VERSION, activate_release, register_projections
 from seapost.database.installer import GuardLevel, SqlTree, migrate
 from seapost.database.pool import check_dsn
+from seapost.database.sessions import connect
 
 if TYPE_CHECKING:
     from seapost.model.delivery_set import ProjectionTarget
@@ -70,7 +70,7 @@ def ensure_databases(server_dsn: str, names: Sequence[str]) -> list[str]:
 
     The kernel goes into the first new one and is copied into the others, which is much faster than installing it again.
     """
-    with psycopg.connect(check_dsn(server_dsn), autocommit=True) as connection:
+    with connect(check_dsn(server_dsn), autocommit=True) as connection:
         new = [name for name in names if not store.database_exists(connection, name)]
         if new:
             store.create_database(connection, new[0])

@@ -11,13 +11,13 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-import psycopg
 from psycopg import conninfo
 
 from oceanway.installation import store
 from oceanway.installation.layout import PROCESSES, Database, Kind, Process
 from oceanway.installation.settings import password_file
 from seapost.database.pool import check_dsn
+from seapost.database.sessions import connect
 
 if TYPE_CHECKING:
     from psycopg import Connection
@@ -41,7 +41,7 @@ def ensure_logins(dsn: str, database: Database, folder: Path) -> list[str]:
     name = str(conninfo.conninfo_to_dict(check_dsn(dsn)).get("dbname", ""))
     passwords = _Passwords(password_file(folder))
     changed: list[str] = []
-    with psycopg.connect(dsn, autocommit=True) as connection, connection.transaction():
+    with connect(dsn, autocommit=True) as connection, connection.transaction():
         for process in processes_of(database):
             if _ensure_login(connection, process, name, passwords):
                 changed.append(process.login)

@@ -11,14 +11,14 @@ from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any, Final
 
-import psycopg
-from psycopg import AsyncConnection, Connection
+from psycopg import Connection
 
 from oceanway.contracts.release import PROJECTION
 from oceanway.installation import store
 from oceanway.installation.errors import ReleaseIncomplete
 from seapost.contracts.delivery_set import DeliverySetDefinition, RequiredProjectionTarget
 from seapost.database.pool import part_dsn
+from seapost.database.sessions import connect, connect_async
 from seapost.outbox import routes
 from seapost.store import projection_cutover, projections
 
@@ -40,7 +40,7 @@ def version_of(view: str) -> str:
 
 def current_view(dsn: str) -> str:
     """The version of the operations view that is read in the core's database; the first one where none is yet."""
-    with psycopg.connect(part_dsn(dsn, "release", program="oceanway")) as connection:
+    with connect(part_dsn(dsn, "release", program="oceanway")) as connection:
         found = projection_cutover.current(connection, name=PROJECTION[0]) if store.is_installed(connection) else None
         return found or PROJECTION[1]
 
@@ -60,7 +60,7 @@ def activate_release(dsn: str, application: Application, *, version: str = VERSI
 
 
 async def _activate(dsn: str, application: Application, version: str, actor: str) -> bool:
-    async with await AsyncConnection.connect(part_dsn(dsn, "release", program="oceanway")) as connection:
+    async with await connect_async(part_dsn(dsn, "release", program="oceanway")) as connection:
         wanted = await routes.plan(connection, application, version=version)
         if not (wanted.added or wanted.removed or wanted.events_added or wanted.events_removed or wanted.fair_lanes):
             return False  # under another version perhaps, after a switch and back
@@ -95,7 +95,7 @@ def register_release(dsn: str, application: Application, *, version: str, actor:
     definition = application.definition(version)
 
     async def register() -> None:
-        async with await AsyncConnection.connect(part_dsn(dsn, "release", program="oceanway")) as connection:
+        async with await connect_async(part_dsn(dsn, "release", program="oceanway")) as connection:
             await routes.register(connection, definition, source_release=application.name, actor=actor)
 
     with ThreadPoolExecutor(1) as thread:
@@ -110,7 +110,7 @@ def register_projections(
 
     A version folds what the release sends to it. Its rows stand in tables that versions share, so none is its own.
     """
-    with psycopg.connect(part_dsn(dsn, "release", program="oceanway")) as connection:
+    with connect(part_dsn(dsn, "release", program="oceanway")) as connection:
         for target in targets:
             wanted = RequiredProjectionTarget(projection_name=target.name, projection_version=target.version)
             members = [member for member in application if member.projection_target == wanted]
@@ -132,7 +132,7 @@ def projected_versions(dsn: str, owner: str) -> list[str]:
     Args:
         dsn: as a member of `seapost_consumer`. The projection has the name of its owner.
     """
-    with psycopg.connect(part_dsn(dsn, "start", program="oceanway"), autocommit=True) as connection:
+    with connect(part_dsn(dsn, "start", program="oceanway"), autocommit=True) as connection:
         return [
             version
             for name, version, state, *_ in projections.versions(connection)

@@ -14,14 +14,13 @@ import re
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, Final
 
-import psycopg
-
 from oceanway.contracts.release import PROJECTION, application
 from oceanway.installation.layout import Kind, process_of
 from oceanway.installation.settings import load_settings
 from oceanway.operations.answers import KeptAnswers
 from oceanway.operations.projector import build_projection
 from seapost.database.pool import part_dsn
+from seapost.database.sessions import connect
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -62,4 +61,4 @@ class _Sessions:
 
     def connection(self) -> AbstractContextManager[Connection[Any]]:
         """A session that ends with the call."""
-        return psycopg.connect(part_dsn(self._dsn_of(), "kept", program="oceanway"))
+        return connect(part_dsn(self._dsn_of(), "kept", program="oceanway"))

@@ -16,7 +16,8 @@ from starlette.responses import Response
 
 from oceanway.reads.call import MEDIA_TYPE, PATH, REQUEST_BYTES_MAX
 from oceanway.reads.errors import CallRefused
-from seapost.model.errors import InvalidSetting
+from seapost.database.sqlstates import is_unavailable
+from seapost.model.errors import InvalidSetting, Retry
 from seapost.server.body import read_body
 from seapost.server.problems import Refusal, problem
 from seapost.telemetry.logging import get_logger, new_reference
@@ -86,7 +87,14 @@ class ReadsEndpoint:
         except Exception as error:  # noqa: BLE001 - nobody gets a stack trace
             reference = new_reference()
             _log.error("read_failed", operation=name, reference=reference, exc_info=error)
-            return problem(HTTPStatus.INTERNAL_SERVER_ERROR, "internal", reference=reference)
+            return _failure(error, reference)
         finally:
             self._calls -= 1
         return Response(answer, media_type=MEDIA_TYPE)
+
+
+def _failure(error: Exception, reference: str) -> Response:
+    if is_unavailable(error) or isinstance(error, Retry):
+        headers = {"retry-after": str(RETRY_AFTER_SECONDS)}
+        return problem(HTTPStatus.SERVICE_UNAVAILABLE, "not-ready", reference=reference, headers=headers)
+    return problem(HTTPStatus.INTERNAL_SERVER_ERROR, "internal", reference=reference)

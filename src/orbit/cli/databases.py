@@ -11,7 +11,8 @@ from psycopg import AsyncConnection
 from orbit.cli.options import dsn_of
 from orbit.model.limits import IDLE_IN_TRANSACTION_SECONDS, LOCK_SECONDS, STATEMENT_SECONDS
 from orbit.store.database import Database
-from seapost.database.pool import RoleTimeouts, configure_session_async, part_dsn
+from seapost.database.pool import RoleTimeouts, part_dsn
+from seapost.database.sessions import SessionOptions, connect_async
 
 Session = AsyncConnection[Any]
 ResultT = TypeVar("ResultT")
@@ -31,8 +32,7 @@ def command_dsn(dsn: str | None) -> str:
 
 @asynccontextmanager
 async def _session(dsn: str | None, timeouts: RoleTimeouts) -> AsyncGenerator[Session]:
-    async with await AsyncConnection.connect(command_dsn(dsn), autocommit=True) as connection:
-        await configure_session_async(connection, timeouts)
+    async with await connect_async(command_dsn(dsn), SessionOptions(timeouts), autocommit=True) as connection:
         yield connection
 
 

@@ -10,14 +10,15 @@ from typing import Any, Final
 from psycopg import AsyncConnection
 
 from orbit.journal.wake import WakeHub
-from orbit.server.readiness import Readiness
+from orbit.server.readiness import UNREACHABLE, Readiness
 from orbit.store.calls import call
-from orbit.store.database import Database
+from orbit.store.database import READ_ONLY, Database
 from orbit.store.migrations import schema_faults
 from orbit.subscriptions.deliveries import Deliveries
 from orbit.subscriptions.service import Subscriptions
 from orbit.tasks.fence import CommitMode, session_dsn
 from orbit.tasks.service import Tasks
+from seapost.database.parameters import is_read_only
 
 POOL_SIZE_DEFAULT: Final = 8
 READINESS_PART: Final = "server-readiness"
@@ -63,7 +64,7 @@ async def open_services(
     ):
 
         async def check() -> tuple[str, ...]:
-            return await beside.run(_reasons)
+            return await beside.run(_reasons) or ((UNREACHABLE,) if database.unreachable else ())
 
         readiness = Readiness(check)
         try:
@@ -82,4 +83,6 @@ async def open_services(
 async def _reasons(connection: AsyncConnection[Any]) -> tuple[str, ...]:
     """Why this database cannot be served."""
     faults = await schema_faults(connection)
+    if is_read_only(connection):
+        return (*faults, READ_ONLY)
     return faults or tuple(str(row[0]) for row in await call(connection, "select * from orbit.readiness_v1()"))

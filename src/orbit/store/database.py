@@ -7,13 +7,13 @@ import random
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
 
 import psycopg
-from psycopg import conninfo
 from psycopg_pool import PoolTimeout
 
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.model.limits import IDLE_IN_TRANSACTION_SECONDS, LOCK_SECONDS, STATEMENT_SECONDS, TRANSACTION_TRIES
 from seapost.database.pool import AsyncPool, RoleTimeouts, open_pool
+from seapost.database.sqlstates import is_unavailable
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -31,8 +31,8 @@ CONNECTION_SECONDS: Final = 5.0
 """Longest wait for a free connection."""
 PAUSE_SECONDS: Final = 0.05
 """Longest pause before the first repetition; it doubles."""
+READ_ONLY: Final = "the database is read-only"
 _TIMEOUTS: Final = RoleTimeouts(STATEMENT_SECONDS, LOCK_SECONDS, IDLE_IN_TRANSACTION_SECONDS)
-_ISOLATION: Final = r"-c default_transaction_isolation=read\ committed"
 
 
 class Database:
@@ -46,7 +46,7 @@ class Database:
         """Describe the connections.
 
         Args:
-            dsn: of a direct connection or a pooler in session mode; its own options win.
+            dsn: of a direct connection or a pooler in session mode.
             part: the sessions are called `orbit-<part>` in pg_stat_activity (OPS-03, MIG-08).
             size_max: connections at most.
             role: role that every session takes on, when the login role is only a member of it.
@@ -59,7 +59,7 @@ class Database:
 
     async def __aenter__(self) -> Self:
         pool = open_pool(
-            _read_committed(self._dsn),
+            self._dsn,
             part=self._part,
             program="orbit",
             size_max=self._size_max,
@@ -67,6 +67,7 @@ class Database:
             role=self._role,
             wait_seconds=CONNECTION_SECONDS,
             autocommit=True,
+            pin_search_path=True,
         )
         self._pool = await pool.__aenter__()
         return self
@@ -77,6 +78,11 @@ class Database:
         if self._pool is not None:
             await self._pool.__aexit__(kind, error, trace)
             self._pool = None
+
+    @property
+    def unreachable(self) -> bool:
+        """Whether there is no connection and the last attempt to open one failed."""
+        return self._pool is not None and self._pool.unreachable
 
     async def run(self, work: Callable[[AsyncConnection[Any]], Awaitable[ResultT]]) -> ResultT:
         """Run `work` on a connection; a transaction that lost a race is repeated whole, three times in all (LCK-11).
@@ -110,21 +116,17 @@ class Database:
 
     def _no_connection(self) -> OrbitError:
         """Busy when every connection is in use, not ready when there is none."""
-        if self._pool is not None and self._pool.get_stats().get("pool_size", 0) >= self._size_max:
+        if self._pool is not None and self._pool.connector is not None and self._pool.connector.slots.count:
             return OrbitError(ErrorCode.SERVICE_BUSY, "no database connection became free; try again")
         return OrbitError(ErrorCode.SERVICE_NOT_READY, "the database cannot be reached")
-
-
-def _read_committed(dsn: str) -> str:
-    """Set the isolation level before the options that `dsn` has itself, which win."""
-    options = conninfo.conninfo_to_dict(dsn).get("options") or ""
-    return conninfo.make_conninfo(dsn, options=f"{_ISOLATION} {options}".strip())
 
 
 def _refused(error: psycopg.Error) -> OrbitError | None:
     """The answer to an error of the database that is no defect of ours, or None."""
     if error.sqlstate in BUSY_SQLSTATES:
         return OrbitError(ErrorCode.SERVICE_BUSY, "the database took too long; try again")
-    if isinstance(error, psycopg.OperationalError | psycopg.InterfaceError):
+    if isinstance(error, psycopg.errors.ReadOnlySqlTransaction):
+        return OrbitError(ErrorCode.SERVICE_NOT_READY, READ_ONLY)
+    if is_unavailable(error):
         return OrbitError(ErrorCode.SERVICE_NOT_READY, "the database cannot be reached")
     return None

@@ -23,6 +23,7 @@ from seapost.database.installer.resolve import resolve as resolve_marker
 from seapost.database.installer.state import read_as_owner
 from seapost.database.installer.tree import Shipment, read_tree
 from seapost.database.pool import part_dsn
+from seapost.database.sessions import connect
 from seapost.model.errors import (
     InvalidSetting,
     MigrationBlocked,
@@ -205,7 +206,7 @@ def _packaged_shipment() -> Shipment:
 
 
 def _refuse_writers(dsn: str) -> None:
-    with psycopg.connect(part_dsn(dsn, "migrate", program="orbit"), autocommit=True) as connection:
+    with connect(part_dsn(dsn, "migrate", program="orbit"), autocommit=True) as connection:
         writers = connection.execute(_WRITERS).fetchall()
     if writers:
         shown = ", ".join(f"process {pid} ({name})" for pid, name in writers)
@@ -215,7 +216,7 @@ def _refuse_writers(dsn: str) -> None:
 
 
 def _read(dsn: str, shipment: Shipment) -> SchemaState:
-    with psycopg.connect(part_dsn(dsn, "migrate", program="orbit"), autocommit=True) as connection:
+    with connect(part_dsn(dsn, "migrate", program="orbit"), autocommit=True) as connection:
         connection.execute("set default_transaction_read_only = on")
         return read_as_owner(connection, shipment.tree, ())
 

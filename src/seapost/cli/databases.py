@@ -17,14 +17,12 @@ from seapost.cli.settings import DatabaseSettings
 from seapost.database.embedded import EmbeddedServer
 from seapost.database.installer import check_schema_async
 from seapost.database.pool import (
-    PREPARE_THRESHOLD,
     RoleTimeouts,
     check_dsn,
-    configure_session_async,
     part_dsn,
     redact_dsn,
-    refuse_role,
 )
+from seapost.database.sessions import SessionOptions, connect, connect_async
 from seapost.model.errors import InvalidSetting
 
 Session = AsyncConnection[Any]
@@ -63,7 +61,7 @@ def _embedded_dsn(database: DatabaseSettings) -> str:
 
 
 def _ensure_database(server: EmbeddedServer, name: str) -> None:
-    with psycopg.connect(part_dsn(server.dsn(), "init"), autocommit=True) as connection:
+    with connect(part_dsn(server.dsn(), "init"), autocommit=True) as connection:
         if connection.execute("select from pg_catalog.pg_database where datname = %s", (name,)).fetchone() is None:
             with suppress(psycopg.errors.DuplicateDatabase):
                 connection.execute(sql.SQL("create database {} encoding 'UTF8'").format(sql.Identifier(name)))
@@ -93,13 +91,8 @@ async def connected(
         psycopg.OperationalError: the server cannot be reached.
         SchemaMissing, SchemaNewer, MigrationChanged: it holds another schema.
     """
-    async with await AsyncConnection.connect(
-        part_dsn(dsn, part), autocommit=True, prepare_threshold=None if behind_pooler else PREPARE_THRESHOLD
-    ) as connection:
-        if behind_pooler:
-            refuse_role(role)
-        else:
-            await configure_session_async(connection, timeouts, role=role)
+    options = SessionOptions(timeouts, role, behind_pooler)
+    async with await connect_async(part_dsn(dsn, part), options, autocommit=True) as connection:
         if check:
             await check_schema_async(connection)
         yield connection

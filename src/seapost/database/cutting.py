@@ -13,12 +13,12 @@ from contextlib import suppress
 from typing import Any, TypeVar
 
 import psycopg
-from psycopg import AsyncConnection
+from psycopg import AsyncConnection, BaseConnection
 
 ResultT = TypeVar("ResultT")
 
 
-def cut(connection: AsyncConnection[Any]) -> None:
+def cut(connection: BaseConnection[Any]) -> None:
     """Shut the socket down through a duplicate; the connection itself stays psycopg's to close."""
     with suppress(OSError, psycopg.Error), socket.socket(fileno=socket.dup(connection.pgconn.socket)) as duplicate:
         duplicate.shutdown(socket.SHUT_RDWR)

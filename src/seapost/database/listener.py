@@ -28,14 +28,16 @@ import psycopg
 from psycopg import AsyncConnection, Notify, sql
 
 from seapost.database.cutting import cut_when_cancelled
+from seapost.database.parameters import is_read_only
 from seapost.database.pool import (
     DEFAULT_TIMEOUTS,
     check_dsn,
-    configure_session_async,
     part_dsn,
     redact_dsn,
     refuse_pooler,
 )
+from seapost.database.sessions import SessionOptions, connect_async
+from seapost.database.slots import Slots
 from seapost.model.errors import InvalidSetting
 
 CHANNEL: Final = "seapost"
@@ -180,9 +182,7 @@ class Listener:
 
     async def _listen(self) -> None:
         """One session: connect, listen, probe until it fails."""
-        async with await AsyncConnection.connect(
-            part_dsn(self._dsn, self._part), autocommit=True, prepare_threshold=None
-        ) as connection:
+        async with await self._connect() as connection:
             async with asyncio.timeout(self._times.probe_timeout_seconds):
                 await cut_when_cancelled(connection, self._open(connection))
             async with _watched(connection, self._hear, self._times.probe_timeout_seconds) as session:
@@ -197,10 +197,17 @@ class Listener:
                 finally:
                     self._session = None
 
+    async def _connect(self) -> AsyncConnection:
+        seconds = self._times.probe_timeout_seconds
+        options = SessionOptions(DEFAULT_TIMEOUTS, self._role, check_process=refuse_pooler, setup_seconds=seconds)
+        try:
+            return await connect_async(part_dsn(self._dsn, self._part), options, autocommit=True)
+        except psycopg.OperationalError as error:
+            _ = Slots(self._dsn).refused(error)  # at a connection limit, a pool frees a slot for the next attempt
+            raise
+
     async def _open(self, connection: AsyncConnection) -> None:
-        row = await (await connection.execute("select pg_catalog.pg_backend_pid()")).fetchone()
-        refuse_pooler(connection.info.backend_pid, -1 if row is None else int(row[0]))
-        await configure_session_async(connection, DEFAULT_TIMEOUTS, role=self._role)
+        connection.prepare_threshold = None
         await connection.execute(sql.SQL("listen {}").format(sql.Identifier(self._channel)))
 
     async def _probe(self, session: _Session) -> None:
@@ -210,7 +217,9 @@ class Listener:
                     await session.lost.wait()
             if session.lost.is_set():
                 raise psycopg.OperationalError("the listening session was closed by the server")
-            await session.ask(lambda connection: connection.execute("select 1"))
+            answer = await session.ask(lambda connection: connection.execute("select 1"))
+            if is_read_only(answer.connection):
+                raise psycopg.OperationalError("the server is read-only, so no notification can arrive")
             self._heard()
 
     def _hear(self, payload: str) -> None:

@@ -7,9 +7,7 @@ another process than the one that opened it is refused.
 
 from __future__ import annotations
 
-import os
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final, TypedDict
 
@@ -17,9 +15,29 @@ import psycopg
 from psycopg import AsyncConnection, Connection, conninfo
 from psycopg_pool import AsyncConnectionPool, ConnectionPool
 
-from seapost.database.cutting import cut_when_cancelled
-from seapost.database.durability import AsyncDurableConnection, DurableConnection
-from seapost.model.errors import InvalidSetting, SeapostError, UnsupportedDatabase
+from seapost.database.checkout import AsyncPool, Connector, SyncPool
+from seapost.database.parameters import DEFAULT_TIMEOUTS, NO_TIMEOUTS, TIMEOUT_SECONDS_MAX, RoleTimeouts, session_setup
+from seapost.database.sessions import PREPARE_THRESHOLD, SessionOptions, refuse_role
+from seapost.model.errors import InvalidSetting, UnsupportedDatabase
+
+__all__ = [
+    "DEFAULT_TIMEOUTS",
+    "NO_TIMEOUTS",
+    "PREPARE_THRESHOLD",
+    "TIMEOUT_SECONDS_MAX",
+    "AsyncPool",
+    "RoleTimeouts",
+    "SyncPool",
+    "check_dsn",
+    "configure_session",
+    "configure_session_async",
+    "open_pool",
+    "open_sync_pool",
+    "part_dsn",
+    "redact_dsn",
+    "refuse_pooler",
+    "refuse_role",
+]
 
 NETWORK_LIMITS: Final[Mapping[str, int]] = MappingProxyType(
     {
@@ -31,38 +49,13 @@ NETWORK_LIMITS: Final[Mapping[str, int]] = MappingProxyType(
         "tcp_user_timeout": 30_000,  # milliseconds
     }
 )
-TIMEOUT_SECONDS_MAX: Final = 86_400
-PREPARE_THRESHOLD: Final = 5
+IDLE_SECONDS: Final = 15.0
+"""A pool above its minimum size closes one unused connection per period."""
+CONNECTING_MAX: Final = 8
 RECONNECT_SECONDS: Final = 5.0
 """A round of attempts to connect, about 1 and then 2 seconds apart; the next round follows for as long as it takes."""
 SECRET_PARAMETERS: Final = frozenset({"password", "sslpassword", "passfile", "oauth_client_secret", "scram_client_key"})
 PART_BYTES_MAX: Final = 40
-
-
-@dataclass(frozen=True, slots=True)
-class RoleTimeouts:
-    """Time limits of every session, in seconds; 0 switches a limit off."""
-
-    statement_seconds: float = 30.0
-    lock_seconds: float = 5.0
-    idle_in_transaction_seconds: float = 30.0
-
-    def __post_init__(self) -> None:
-        for value in (self.statement_seconds, self.lock_seconds, self.idle_in_transaction_seconds):
-            if not 0 <= value <= TIMEOUT_SECONDS_MAX:
-                raise InvalidSetting(f"A time limit of a session is 0 to {TIMEOUT_SECONDS_MAX} seconds, not {value}.")
-
-
-DEFAULT_TIMEOUTS: Final = RoleTimeouts()
-NO_TIMEOUTS: Final = RoleTimeouts(0, 0, 0)
-
-CONFIGURE_SESSION: Final = """
-select set_config('TimeZone', 'UTC', false),
-       set_config('jit', 'off', false),
-       set_config('statement_timeout', %s, false),
-       set_config('lock_timeout', %s, false),
-       set_config('idle_in_transaction_session_timeout', %s, false)"""
-SET_ROLE: Final = "select set_config('role', %s, false)"
 
 
 def part_dsn(dsn: str, part: str, *, program: str = "seapost") -> str:
@@ -111,90 +104,28 @@ def refuse_pooler(startup_process_id: int, actual_process_id: int) -> None:
         )
 
 
-def refuse_role(role: str | None) -> None:
-    """Raise InvalidSetting when a session behind a pooler shall take on a role: the next transaction has another."""
-    if role is not None:
-        raise InvalidSetting(
-            f"The role {role} cannot be taken on behind a connection pooler; log in as a member of it, "
-            f"or make it the login role's own: alter role … set role = {role}."
-        )
-
-
-def _milliseconds(seconds: float) -> str:
-    return f"{round(seconds * 1000)}ms"
-
-
-def _configuration(timeouts: RoleTimeouts) -> tuple[str, str, str]:
-    return (
-        _milliseconds(timeouts.statement_seconds),
-        _milliseconds(timeouts.lock_seconds),
-        _milliseconds(timeouts.idle_in_transaction_seconds),
-    )
-
-
 def configure_session(connection: Connection, timeouts: RoleTimeouts, *, role: str | None = None) -> None:
-    """Set UTC, the time limits and the role on a session; leaves no transaction open.
-
-    JIT is off: every statement is one call of a few milliseconds, and compiling it would cost more than running it.
-    """
-    connection.execute(CONFIGURE_SESSION, _configuration(timeouts))
-    if role is not None:
-        connection.execute(SET_ROLE, (role,))
-    if not connection.autocommit:
-        connection.commit()
+    """Set the required parameters, the time limits and the role on a session; leaves no transaction open."""
+    for script in session_setup(connection.info, timeouts, role):
+        connection.execute(script, prepare=False)
+        if not connection.autocommit:
+            connection.commit()
 
 
 async def configure_session_async(
     connection: AsyncConnection, timeouts: RoleTimeouts, *, role: str | None = None
 ) -> None:
     """Asynchronous twin of `configure_session`."""
-    await connection.execute(CONFIGURE_SESSION, _configuration(timeouts))
-    if role is not None:
-        await connection.execute(SET_ROLE, (role,))
-    if not connection.autocommit:
-        await connection.commit()
-
-
-def _refuse_fork(opened_by: int | None) -> None:
-    if opened_by is not None and opened_by != os.getpid():
-        raise SeapostError("This connection pool was opened by another process; open it after the fork.")
-
-
-class AsyncPool(AsyncConnectionPool[AsyncConnection]):
-    """An asynchronous pool that refuses to be used after a fork."""
-
-    _opened_by: int | None = None
-
-    async def open(self, wait: bool = False, timeout: float = 30.0) -> None:  # noqa: ASYNC109, FBT001, FBT002 - psycopg's
-        """Open the pool in this process."""
-        self._opened_by = os.getpid()
-        await super().open(wait=wait, timeout=timeout)
-
-    async def getconn(self, timeout: float | None = None) -> AsyncConnection:  # noqa: ASYNC109 - psycopg's signature
-        """Take a connection, in the process that opened the pool."""
-        _refuse_fork(self._opened_by)
-        return await super().getconn(timeout)
-
-
-class SyncPool(ConnectionPool[Connection]):
-    """A synchronous pool that refuses to be used after a fork."""
-
-    _opened_by: int | None = None
-
-    def open(self, wait: bool = False, timeout: float = 30.0) -> None:  # noqa: FBT001, FBT002 - psycopg's signature
-        """Open the pool in this process."""
-        self._opened_by = os.getpid()
-        super().open(wait=wait, timeout=timeout)
-
-    def getconn(self, timeout: float | None = None) -> Connection:
-        """Take a connection, in the process that opened the pool."""
-        _refuse_fork(self._opened_by)
-        return super().getconn(timeout)
+    for script in session_setup(connection.info, timeouts, role):
+        await connection.execute(script, prepare=False)
+        if not connection.autocommit:
+            await connection.commit()
 
 
 class _PoolArguments(TypedDict):
     conninfo: str
-    kwargs: dict[str, object]
+    max_idle: float
+    num_workers: int
     name: str
     min_size: int
     max_size: int
@@ -204,24 +135,14 @@ class _PoolArguments(TypedDict):
 
 
 def _pool_arguments(
-    dsn: str,
-    part: str,
-    size_min: int,
-    size_max: int,
-    wait_seconds: float,
-    *,
-    behind_pooler: bool,
-    role: str | None,
-    program: str = "seapost",
-    autocommit: bool = False,
+    dsn: str, part: str, size_min: int, size_max: int, wait_seconds: float, program: str = "seapost"
 ) -> _PoolArguments:
-    if behind_pooler:
-        refuse_role(role)
     if not 0 <= size_min <= size_max or size_max < 1:
         raise InvalidSetting(f"A pool holds 0 <= min <= max connections, not {size_min} and {size_max}.")
     return _PoolArguments(
         conninfo=part_dsn(dsn, part, program=program),
-        kwargs={"prepare_threshold": None if behind_pooler else PREPARE_THRESHOLD, "autocommit": autocommit},
+        max_idle=IDLE_SECONDS,
+        num_workers=min(size_max + 1, CONNECTING_MAX),
         name=f"{program}-{part}",
         min_size=size_min,
         max_size=size_max,
@@ -243,6 +164,7 @@ def open_pool(
     wait_seconds: float = 30.0,
     program: str = "seapost",
     autocommit: bool = False,
+    pin_search_path: bool = False,
 ) -> AsyncPool:
     """Describe an asynchronous pool; `async with` opens it, in the process and loop that use it.
 
@@ -255,35 +177,23 @@ def open_pool(
         wait_seconds: longest wait for a free connection, then `psycopg_pool.PoolTimeout`.
         program: what the part belongs to: the sessions' names begin with it.
         autocommit: each statement is a transaction of its own.
+        pin_search_path: restrict `search_path` to the system catalog; for pools that run no application SQL.
 
     A refused connection is tried again with a jittered delay that grows to about 2 seconds and no further: after a
     long outage nobody waits much longer than the server did (F79).
     """
-    arguments = _pool_arguments(
-        dsn,
-        part,
-        size_min,
-        size_max,
-        wait_seconds,
-        behind_pooler=behind_pooler,
-        role=role,
-        program=program,
-        autocommit=autocommit,
+    arguments = _pool_arguments(dsn, part, size_min, size_max, wait_seconds, program)
+    connector = Connector(
+        dsn, SessionOptions(role_timeouts, role, behind_pooler, pin_search_path), autocommit=autocommit
     )
-
-    async def configure(connection: AsyncConnection) -> None:
-        await cut_when_cancelled(connection, configure_session_async(connection, role_timeouts, role=role))
 
     async def try_again(pool: AsyncConnectionPool[AsyncConnection]) -> None:
         if not pool.get_stats().get("pool_available"):
             await pool.check()  # who waits for a connection already would not ask for another attempt
 
-    return AsyncPool(
-        connection_class=AsyncDurableConnection,
-        reconnect_failed=try_again,
-        configure=None if behind_pooler else configure,
-        **arguments,
-    )
+    pool = AsyncPool(connection_class=connector.async_class(), reconnect_failed=try_again, **arguments)
+    pool.connector = connector
+    return pool
 
 
 def open_sync_pool(
@@ -296,17 +206,16 @@ def open_sync_pool(
     role: str | None = None,
     behind_pooler: bool = False,
     wait_seconds: float = 30.0,
+    pin_search_path: bool = False,
 ) -> SyncPool:
     """Synchronous twin of `open_pool`; `with` opens it."""
-    arguments = _pool_arguments(dsn, part, size_min, size_max, wait_seconds, behind_pooler=behind_pooler, role=role)
-
-    def configure(connection: Connection) -> None:
-        configure_session(connection, role_timeouts, role=role)
-
-    configured: Callable[[Connection], None] | None = None if behind_pooler else configure
+    arguments = _pool_arguments(dsn, part, size_min, size_max, wait_seconds)
+    connector = Connector(dsn, SessionOptions(role_timeouts, role, behind_pooler, pin_search_path))
 
     def try_again(pool: ConnectionPool[Connection]) -> None:
         if not pool.get_stats().get("pool_available"):
             pool.check()
 
-    return SyncPool(connection_class=DurableConnection, reconnect_failed=try_again, configure=configured, **arguments)
+    pool = SyncPool(connection_class=connector.sync_class(), reconnect_failed=try_again, **arguments)
+    pool.connector = connector
+    return pool

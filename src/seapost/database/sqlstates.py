@@ -15,6 +15,8 @@ import psycopg
 from seapost.model.errors import SeapostError
 
 SQLSTATE_LENGTH: Final = 5
+_UNAVAILABLE: Final = frozenset({"25006", "25P03", "25P04"})
+"""Read-only transaction, idle-in-transaction timeout, transaction timeout: no `OperationalError` in psycopg."""
 
 
 def _subclasses(base: type[SeapostError]) -> Iterator[type[SeapostError]]:
@@ -74,6 +76,13 @@ def sqlstate_of(error: BaseException) -> str | None:
     """The code that psycopg and asyncpg call `sqlstate` and psycopg2 `pgcode`; None for any other error."""
     code = getattr(error, "sqlstate", None) or getattr(error, "pgcode", None)
     return code if isinstance(code, str) else None
+
+
+def is_unavailable(error: BaseException) -> bool:
+    """Whether the database is down, overloaded, read-only or timed out: a server answers 503 for these, not 500."""
+    if isinstance(error, psycopg.OperationalError | psycopg.InterfaceError):
+        return True
+    return sqlstate_of(error) in _UNAVAILABLE
 
 
 class _Translated:

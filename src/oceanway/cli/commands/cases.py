@@ -165,13 +165,12 @@ def late_grant(
 @contextmanager
 def _session(config: Path | None) -> Generator[Connection[Any]]:
     """One transaction of the role that decides and queries."""
-    import psycopg  # noqa: PLC0415 - for these commands alone
-
-    from seapost.database.pool import part_dsn  # noqa: PLC0415 - as above
+    from seapost.database.pool import part_dsn  # noqa: PLC0415 - for these commands alone
+    from seapost.database.sessions import connect  # noqa: PLC0415 - as above
 
     settings = load_settings(config)
     dsn = settings.process_dsn(process_of(Kind.DRIVE, Database.CORE.value))
-    with psycopg.connect(part_dsn(dsn, "operator", program="oceanway")) as connection:
+    with connect(part_dsn(dsn, "operator", program="oceanway")) as connection:
         yield connection
 
 

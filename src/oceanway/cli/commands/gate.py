@@ -126,12 +126,11 @@ def _documents(file: Path) -> dict[str, Any]:
 @contextmanager
 def _billing(config: Path | None, *, administrator: bool = False) -> Generator[Connection[Any]]:
     """One transaction in billing's database: as the driving application, or as who installed it."""
-    import psycopg  # noqa: PLC0415 - for these commands alone
-
-    from seapost.database.pool import part_dsn  # noqa: PLC0415 - as above
+    from seapost.database.pool import part_dsn  # noqa: PLC0415 - for these commands alone
+    from seapost.database.sessions import connect  # noqa: PLC0415 - as above
 
     settings = load_settings(config)
     process = process_of(Kind.DRIVE, Database.BILLING.value)
     dsn = settings.dsn(Database.BILLING) if administrator else settings.process_dsn(process)
-    with psycopg.connect(part_dsn(dsn, "operator", program="oceanway")) as connection:
+    with connect(part_dsn(dsn, "operator", program="oceanway")) as connection:
         yield connection

@@ -9,7 +9,8 @@ from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
 from seapost.cli.output import Output, Table
-from seapost.database.pool import RoleTimeouts, configure_session, part_dsn
+from seapost.database.pool import RoleTimeouts, part_dsn
+from seapost.database.sessions import SessionOptions, connect
 
 if TYPE_CHECKING:
     from oceanway.billing.store_chain import BillingChain
@@ -40,11 +41,9 @@ def prove(config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
 
 
 def _looked(settings: Settings, owner: str, look: Any) -> Any:  # noqa: ANN401 - the caller knows both types
-    import psycopg  # noqa: PLC0415 - for this command alone
 
     dsn = part_dsn(settings.process_dsn(process_of(Kind.AUDIT, owner)), "prove", program="oceanway")
-    with psycopg.connect(dsn, autocommit=True) as connection:
-        configure_session(connection, PROVING)
+    with connect(dsn, SessionOptions(PROVING), autocommit=True) as connection:
         return look(connection)
 
 

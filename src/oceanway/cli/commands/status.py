@@ -10,7 +10,8 @@ from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import DISPATCHED, Database, Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
 from seapost.cli.output import Output, Table
-from seapost.database.pool import RoleTimeouts, configure_session_async, part_dsn
+from seapost.database.pool import RoleTimeouts, part_dsn
+from seapost.database.sessions import SessionOptions, connect_async
 
 if TYPE_CHECKING:
     from seapost.store.status import DestinationRecord
@@ -42,15 +43,12 @@ def status(config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode
 
 
 async def _look(settings: Settings) -> dict[Database, list[DestinationRecord]]:
-    from psycopg import AsyncConnection  # noqa: PLC0415 - for this command alone
-
-    from seapost.store import status as store  # noqa: PLC0415 - as above
+    from seapost.store import status as store  # noqa: PLC0415 - for this command alone
 
     found: dict[Database, list[DestinationRecord]] = {}
     for database in Database:
         dsn = part_dsn(settings.process_dsn(process_of(Kind.AUDIT, database.value)), "status", program="oceanway")
-        async with await AsyncConnection.connect(dsn, autocommit=True) as connection:
-            await configure_session_async(connection, LOOKING)
+        async with await connect_async(dsn, SessionOptions(LOOKING), autocommit=True) as connection:
             every = await store.destinations(connection)
         found[database] = [one for one in every if one.destination in DISPATCHED[database]]
     return found

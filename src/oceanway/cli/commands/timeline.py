@@ -5,7 +5,6 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Annotated, Any, cast
 
-import psycopg
 import typer
 
 from oceanway.cli.exit_codes import ExitCode
@@ -13,7 +12,8 @@ from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import Database, Kind, process_of
 from oceanway.installation.settings import load_settings
 from seapost.cli.output import Block, Fields, Output, Table
-from seapost.database.pool import RoleTimeouts, configure_session, part_dsn
+from seapost.database.pool import RoleTimeouts, part_dsn
+from seapost.database.sessions import SessionOptions, connect
 
 LOOKING = RoleTimeouts(10.0, 5.0, 10.0)
 """A command that only looks gives up sooner than any work does (F83)."""
@@ -59,8 +59,7 @@ def timeline(
 
     settings = load_settings(config)
     dsn = settings.process_dsn(process_of(Kind.DRIVE, Database.CORE.value))
-    with psycopg.connect(part_dsn(dsn, "timeline", program="oceanway"), autocommit=True) as connection:
-        configure_session(connection, LOOKING)
+    with connect(part_dsn(dsn, "timeline", program="oceanway"), SessionOptions(LOOKING), autocommit=True) as connection:
         found = queries.find(connection, queries.IdentifierKind(kind.value), value, queries.Audience(audience.value))
     document = {"operations": list(found.operations), "truncated": found.truncated}
     blocks = [block for operation in found.operations for block in _blocks(operation)]

@@ -5,7 +5,6 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Annotated
 
-import psycopg
 import typer
 
 from orbit.cli.databases import command_dsn
@@ -16,6 +15,7 @@ from orbit.history.exporting import export_history
 from orbit.history.reading import HistoryUnreadable, read_history
 from orbit.history.verdict import Invariant, Verdict
 from seapost.cli.output import Block, Fields, Output, Table
+from seapost.database.sessions import connect
 from seapost.model.errors import SeapostError
 
 HistoryArgument = Annotated[
@@ -54,7 +54,7 @@ def export(
     Digests stand for results; neither secrets nor results leave the database.
     """
     output = Output(as_json=as_json)
-    with psycopg.connect(command_dsn(dsn)) as connection, output.progress("exporting"):
+    with connect(command_dsn(dsn)) as connection, output.progress("exporting"):
         lines = export_history(connection, history, namespace=namespace)
     output.emit({"history": history, "lines": lines}, f"{lines} lines in {history}")
     return ExitCode.DONE

@@ -21,7 +21,8 @@ from seapost.cli.output import Fields, Output, Table
 from seapost.cli.settings import load_settings
 from seapost.cli.signals import interruptible
 from seapost.contracts.archive import RestoreDrillEvidence, SourceKind
-from seapost.database.pool import RoleTimeouts, check_dsn, configure_session, part_dsn
+from seapost.database.pool import RoleTimeouts, check_dsn, part_dsn
+from seapost.database.sessions import SessionOptions, connect
 from seapost.model.errors import InvalidSetting
 from seapost.store import archive as store
 from seapost.telemetry.metrics import release
@@ -193,6 +194,6 @@ def _connected(dsn: str | None, config: Path | None) -> Generator[psycopg.Connec
         limits.lock_seconds,
         limits.idle_in_transaction_seconds,
     )
-    with psycopg.connect(part_dsn(dsn_of(database), PART), autocommit=True) as connection:
-        configure_session(connection, timeouts, role=database.role)
+    options = SessionOptions(timeouts, database.role, database.behind_pooler)
+    with connect(part_dsn(dsn_of(database), PART), options, autocommit=True) as connection:
         yield connection

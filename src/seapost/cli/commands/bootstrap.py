@@ -22,7 +22,8 @@ from seapost.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption
 from seapost.cli.output import Bar, Block, Fields, Output, Table
 from seapost.cli.settings import load_settings
 from seapost.cli.signals import stopping
-from seapost.database.pool import RoleTimeouts, configure_session, part_dsn
+from seapost.database.pool import RoleTimeouts, part_dsn
+from seapost.database.sessions import SessionOptions, connect
 from seapost.model.errors import InvalidSetting
 from seapost.store import bootstrap as store
 from seapost.upkeep.bootstrap import golden
@@ -229,7 +230,7 @@ def _connected(dsn: str | None, config: Path | None) -> Generator[psycopg.Connec
     timeouts = RoleTimeouts(0, database.lock_timeout_seconds, database.idle_in_transaction_timeout_seconds)
     if database.behind_pooler and database.direct_dsn is None:
         raise InvalidSetting("database.direct_dsn: a take-over needs a session of its own; name the server itself.")
-    with psycopg.connect(part_dsn(direct_dsn_of(database), PART), autocommit=True) as connection:
+    options = SessionOptions(timeouts, database.role, pin_search_path=False)
+    with connect(part_dsn(direct_dsn_of(database), PART), options, autocommit=True) as connection:
         connection.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
-        configure_session(connection, timeouts, role=database.role)
         yield connection

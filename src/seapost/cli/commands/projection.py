@@ -22,7 +22,8 @@ from seapost.cli.options import ActorOption, ConfigOption, ConsumerOption, DsnOp
 from seapost.cli.output import Bar, Fields, Output, Table
 from seapost.cli.settings import DatabaseSettings, load_settings
 from seapost.cli.signals import stopping
-from seapost.database.pool import configure_session, open_sync_pool, part_dsn
+from seapost.database.pool import open_sync_pool, part_dsn
+from seapost.database.sessions import SessionOptions, connect
 from seapost.model.errors import UnknownDeliverySet
 from seapost.projections import completeness
 from seapost.projections.cutover import Cutover, CutoverSettings, finish_if_followed
@@ -347,6 +348,6 @@ def _database(consumer: bool, dsn: str | None, config: Path | None) -> DatabaseS
 @contextmanager
 def _connected(database: DatabaseSettings) -> Generator[psycopg.Connection[Any]]:
     """One session for a command that takes its time."""
-    with psycopg.connect(part_dsn(dsn_of(database), PART), autocommit=True) as connection:
-        configure_session(connection, database.timeouts, role=database.role)
+    options = SessionOptions(database.timeouts, database.role, database.behind_pooler, pin_search_path=False)
+    with connect(part_dsn(dsn_of(database), PART), options, autocommit=True) as connection:
         yield connection

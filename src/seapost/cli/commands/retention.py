@@ -28,7 +28,8 @@ from seapost.cli.options import (
 )
 from seapost.cli.output import Block, Output, Table
 from seapost.cli.settings import load_settings
-from seapost.database.pool import RoleTimeouts, configure_session, part_dsn
+from seapost.database.pool import RoleTimeouts, part_dsn
+from seapost.database.sessions import SessionOptions, connect
 from seapost.model.errors import EventsStay
 from seapost.store import retention as store
 from seapost.store.retention import Held, SourceStatus
@@ -339,6 +340,8 @@ def _connected(
     database = settings.consumer if consumer else settings.database
     address = direct_dsn_of(database, section) if direct and dsn is None else dsn_of(database, section)
     timeouts = RoleTimeouts(0, database.lock_timeout_seconds, database.idle_in_transaction_timeout_seconds)
-    with psycopg.connect(part_dsn(address, PART), autocommit=True) as connection:
-        configure_session(connection, timeouts if direct else database.timeouts, role=database.role)
+    options = SessionOptions(
+        timeouts if direct else database.timeouts, database.role, database.behind_pooler and not direct
+    )
+    with connect(part_dsn(address, PART), options, autocommit=True) as connection:
         yield connection

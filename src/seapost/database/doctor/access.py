@@ -81,7 +81,10 @@ group by r.rolname, r.rolsuper order by r.rolname"""
 """Login roles that are, directly or through others, members of our roles."""
 
 SERVER: Final = """
-select s.name, s.setting
+select s.name,  -- our sessions override these two, but the application's sessions get the default
+       case when (s.name, s.setting)
+                in (('synchronous_commit', 'on'), ('default_transaction_isolation', 'read committed'))
+            then s.reset_val else s.setting end
 from pg_settings as s
 where s.name in ('fsync', 'full_page_writes', 'synchronous_commit', 'autovacuum', 'track_counts', 'jit',
                  'max_locks_per_transaction', 'max_connections', 'max_prepared_transactions',

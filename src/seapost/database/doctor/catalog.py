@@ -126,11 +126,13 @@ CONSTRAINTS: Final = (
     _RELATION
     + """
 select r.label || ' ' || r.shown, 'constraint ' || coalesce(p.conname, k.conname), jsonb_strip_nulls(jsonb_build_object(
-    'definition', pg_get_constraintdef(k.oid),
-    'not validated', nullif(not k.convalidated, false)))
+    'definition', pg_get_constraintdef(coalesce(c.oid, k.oid)),
+    'not validated', nullif(not coalesce(c.convalidated, k.convalidated), false)))
 from relation as r
 join pg_constraint as k on k.conrelid = r.oid and k.contype in ('c', 'u', 'p', 'f', 'x')
 left join pg_constraint as p on p.oid = k.conparentid
+left join pg_inherits as i on r.relispartition and k.contype = 'c' and i.inhrelid = r.oid
+left join pg_constraint as c on c.conrelid = i.inhparent and c.conname = k.conname  -- an inherited CHECK: its parent's
 where k.conparentid = 0 or (r.relispartition and (k.contype <> 'f' or k.confrelid = p.confrelid))
 union all
 select r.label || ' ' || r.shown, 'foreign key of ' || k.conrelid::regclass || ' ' || k.conname,

@@ -29,7 +29,7 @@ _WRONG: Final[Mapping[str, tuple[frozenset[str], FindingKind, str]]] = {
     "synchronous_commit": (
         frozenset({"off"}),
         FindingKind.WARNING,
-        "a crash may take back claims and acknowledgements that were already acted on",
+        "a crash may take back appends and receipts committed on the application's own connections",
     ),
     "autovacuum": (frozenset({"off"}), FindingKind.WARNING, "the moving tables grow without end"),
     "track_counts": (frozenset({"off"}), FindingKind.WARNING, "autovacuum does not know when to run"),
@@ -41,7 +41,7 @@ _WRONG: Final[Mapping[str, tuple[frozenset[str], FindingKind, str]]] = {
     "default_transaction_isolation": (
         frozenset({"repeatable read", "serializable"}),
         FindingKind.WARNING,
-        "settling needs read committed and will be refused",
+        "Seapost's connections use read committed instead, for handlers too",
     ),
 }
 

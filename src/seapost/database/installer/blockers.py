@@ -11,6 +11,7 @@ import psycopg
 from psycopg import Connection
 
 from seapost.database.pool import part_dsn
+from seapost.database.sessions import connect
 
 _BLOCKERS: Final = """
 select a.pid, coalesce(nullif(a.application_name, ''), 'no application name'), coalesce(a.usename, 'no user'),
@@ -93,7 +94,7 @@ class BlockerWatch:
 
     def _watch(self) -> None:
         try:
-            with psycopg.connect(part_dsn(self._dsn, "migrate-watch"), autocommit=True) as connection:
+            with connect(part_dsn(self._dsn, "migrate-watch"), autocommit=True) as connection:
                 while not self._stopped.wait(self._every_seconds):
                     self._last = blockers_of(connection, self._process_id) or self._last
         except psycopg.Error:

@@ -27,7 +27,8 @@ from seapost.database.installer.server import check_server, ensure_roles, take_o
 from seapost.database.installer.state import SchemaState, execute_text, read_as_owner, read_state
 from seapost.database.installer.statements import split
 from seapost.database.installer.tree import SqlTree, packaged_tree, read_tree
-from seapost.database.pool import NO_TIMEOUTS, configure_session, part_dsn, refuse_pooler
+from seapost.database.pool import part_dsn, refuse_pooler
+from seapost.database.sessions import SessionOptions, connect
 from seapost.model.errors import InvalidSetting, MigrationBlocked, SeapostError
 
 LOCK_TIMEOUT_SECONDS: Final = 5.0
@@ -163,10 +164,8 @@ def _choice(kind: type[ChoiceT], value: str, name: str) -> ChoiceT:
 @contextmanager
 def connect_directly(dsn: str) -> Generator[Connection]:
     """A direct session without time limits; only waiting for locks is limited, later."""
-    with psycopg.connect(part_dsn(dsn, "migrate"), autocommit=True, prepare_threshold=None) as connection:
-        row = connection.execute("select pg_catalog.pg_backend_pid()").fetchone()
-        refuse_pooler(connection.info.backend_pid, -1 if row is None else int(row[0]))
-        configure_session(connection, NO_TIMEOUTS)
+    with connect(part_dsn(dsn, "migrate"), SessionOptions(check_process=refuse_pooler), autocommit=True) as connection:
+        connection.prepare_threshold = None
         connection.execute("set client_min_messages = warning")
         yield connection
 

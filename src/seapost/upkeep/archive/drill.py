@@ -31,7 +31,8 @@ from seapost.contracts.envelope import open_envelope
 from seapost.contracts.identifiers import write_timestamp
 from seapost.database.embedded import EmbeddedServer
 from seapost.database.installer import migrate
-from seapost.database.pool import NO_TIMEOUTS, configure_session, part_dsn
+from seapost.database.pool import part_dsn
+from seapost.database.sessions import SessionOptions, connect
 from seapost.model.errors import ArchiveUnreadable, SeapostError
 from seapost.projections.rebuild import Rebuild, RebuildSettings
 from seapost.store import archive as store
@@ -93,8 +94,9 @@ class Drill:
             if faults := verify(archive.place).faults:
                 raise ArchiveUnreadable(f"{archive.place.location}: {faults[0].file}: {faults[0].problem}")
         _ = migrate(self._dsn)
-        with psycopg.connect(part_dsn(self._dsn, "drill"), autocommit=True) as connection:
-            configure_session(connection, NO_TIMEOUTS)
+        with connect(
+            part_dsn(self._dsn, "drill"), SessionOptions(pin_search_path=False), autocommit=True
+        ) as connection:
             store.restore_begin(connection, actor=self._actor)
             candidates = {text for archive in self._archives for text in archive.definitions()}
             for candidate in sorted(candidates):

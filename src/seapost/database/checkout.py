@@ -1,0 +1,196 @@
+"""The pool classes: what happens when a connection is opened, taken and returned. None of it costs a round trip."""
+
+from __future__ import annotations
+
+import os
+import select
+import time
+from contextlib import contextmanager
+from threading import Lock
+from typing import TYPE_CHECKING, Any, Final
+
+import psycopg
+from psycopg import AsyncConnection, BaseConnection, Connection
+from psycopg_pool import AsyncConnectionPool, ConnectionPool
+
+from seapost.database.parameters import is_read_only
+from seapost.database.sessions import AsyncSession, Session, SessionOptions, SessionState, connect, connect_async
+from seapost.database.slots import ConnectionLimitReached, Slots
+from seapost.model.errors import SeapostError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Generator
+
+READ_ONLY_SECONDS_MAX: Final = 1.0
+"""Age at which a read-only connection is replaced. Until a writable host is found, reads work and writes fail fast."""
+GROWTH_MARGIN: Final = 2
+"""The last connections are left to psycopg's serial growth, which runs concurrently with ours."""
+
+
+class Connector:
+    """Opens the connections of one pool; psycopg calls it through a connection class."""
+
+    def __init__(self, dsn: str, options: SessionOptions, *, autocommit: bool = False) -> None:
+        self.slots = Slots(dsn)
+        self.options = options
+        self.growing = Lock()
+        self._autocommit = autocommit
+
+    def sync_class(self) -> type[Connection]:
+        """The `connection_class` of a `SyncPool`."""
+
+        def opened(dsn: str, **_: object) -> Session:
+            with self._attempt():
+                session = connect(dsn, self.options, autocommit=self._autocommit)
+            self._adopt(session)
+            return session
+
+        return type("PooledSession", (Session,), {"connect": staticmethod(opened)})
+
+    def async_class(self) -> type[AsyncConnection]:
+        """The `connection_class` of an `AsyncPool`."""
+
+        async def opened(dsn: str, **_: object) -> AsyncSession:
+            with self._attempt():
+                session = await connect_async(dsn, self.options, autocommit=self._autocommit)
+            self._adopt(session)
+            return session
+
+        return type("PooledSession", (AsyncSession,), {"connect": staticmethod(opened)})
+
+    def _adopt(self, session: Session | AsyncSession) -> None:
+        session.opened_at, session.slots = time.monotonic(), self.slots
+        self.slots.add(session)
+
+    @contextmanager
+    def _attempt(self) -> Generator[None]:
+        if self.slots.limited:
+            raise ConnectionLimitReached(f"the server is at its connection limit; continuing with {self.slots.count}")
+        try:
+            yield
+        except psycopg.Error as error:
+            if self.slots.refused(error):
+                raise ConnectionLimitReached(str(error)) from None
+            raise
+
+
+class _Supervised:
+    """The decisions that both pool classes share; without a connector, a pool behaves like psycopg's."""
+
+    connector: Connector | None = None
+    _opened_by: int | None = None
+
+    @property
+    def unreachable(self) -> bool:
+        """Whether the pool has no connection and its last attempt to open one failed."""
+        return self.connector is not None and self.connector.slots.failing and not self.connector.slots.count
+
+    def _check_out(self, connection: BaseConnection[Any]) -> bool:
+        if self.connector is None or not isinstance(connection, SessionState):
+            return True
+        if not self.connector.slots.mark(connection, in_use=True) or _has_input(connection):
+            return False
+        if self.connector.options.behind_pooler or not is_read_only(connection):
+            return True
+        return time.monotonic() - connection.opened_at < READ_ONLY_SECONDS_MAX
+
+    def _check_in(self, connection: BaseConnection[Any]) -> bool:
+        slots = connection.slots if isinstance(connection, SessionState) else None
+        return slots is None or slots.mark(connection, in_use=False)
+
+    @contextmanager
+    def _growth(self, get_stats: Callable[[], dict[str, int]]) -> Generator[bool]:
+        """Whether to open a connection for this caller, which raising the minimum size for a moment does.
+
+        On its own, psycopg opens one connection at a time, however many callers wait.
+        """
+        if self.connector is None or not self.connector.growing.acquire(blocking=False):
+            yield False
+            return
+        try:
+            stats, slots = get_stats(), self.connector.slots
+            size, waiting = stats["pool_size"], stats["requests_waiting"]
+            has_capacity = max(size, stats["pool_min"]) + GROWTH_MARGIN < stats["pool_max"]
+            yield (
+                waiting > 0 and has_capacity and size - slots.count <= waiting and not (slots.failing or slots.limited)
+            )
+        finally:
+            self.connector.growing.release()
+
+
+class AsyncPool(AsyncConnectionPool[AsyncConnection], _Supervised):
+    """An asynchronous pool that drops unusable connections, grows in parallel, and refuses use after a fork."""
+
+    async def open(self, wait: bool = False, timeout: float = 30.0) -> None:  # noqa: ASYNC109, FBT001, FBT002 - psycopg's
+        """Open the pool in this process."""
+        self._opened_by = os.getpid()
+        await super().open(wait=wait, timeout=timeout)
+
+    async def getconn(self, timeout: float | None = None) -> AsyncConnection:  # noqa: ASYNC109 - psycopg's signature
+        """Take a usable connection, in the process that opened the pool."""
+        _refuse_fork(self._opened_by)
+        deadline = time.monotonic() + (self.timeout if timeout is None else timeout)
+        with self._growth(self.get_stats) as wanted:
+            if wanted:
+                size_min = self.min_size
+                try:
+                    await self.resize(size_min + 1, self.max_size)
+                finally:
+                    await self.resize(size_min, self.max_size)
+        while True:  # psycopg's own `check` sleeps between connections, for seconds after a restart
+            connection = await super().getconn(deadline - time.monotonic())
+            if self._check_out(connection):
+                return connection
+            await connection.close()
+            await super().putconn(connection)
+
+    async def putconn(self, conn: AsyncConnection) -> None:
+        """Return a connection."""
+        if not self._check_in(conn):
+            await conn.close()
+        await super().putconn(conn)
+
+
+class SyncPool(ConnectionPool[Connection], _Supervised):
+    """A synchronous pool that drops unusable connections, grows in parallel, and refuses use after a fork."""
+
+    def open(self, wait: bool = False, timeout: float = 30.0) -> None:  # noqa: FBT001, FBT002 - psycopg's
+        """Open the pool in this process."""
+        self._opened_by = os.getpid()
+        super().open(wait=wait, timeout=timeout)
+
+    def getconn(self, timeout: float | None = None) -> Connection:
+        """Take a usable connection, in the process that opened the pool."""
+        _refuse_fork(self._opened_by)
+        deadline = time.monotonic() + (self.timeout if timeout is None else timeout)
+        with self._growth(self.get_stats) as wanted:
+            if wanted:
+                size_min = self.min_size
+                try:
+                    self.resize(size_min + 1, self.max_size)
+                finally:
+                    self.resize(size_min, self.max_size)
+        while True:
+            connection = super().getconn(deadline - time.monotonic())
+            if self._check_out(connection):
+                return connection
+            connection.close()
+            super().putconn(connection)
+
+    def putconn(self, conn: Connection) -> None:
+        """Return a connection."""
+        if not self._check_in(conn):
+            conn.close()
+        super().putconn(conn)
+
+
+def _has_input(connection: BaseConnection[Any]) -> bool:
+    """An idle connection is readable when the server has terminated it or TCP keepalives have failed."""
+    poller = select.poll()
+    poller.register(connection.pgconn.socket, select.POLLIN)
+    return bool(poller.poll(0))
+
+
+def _refuse_fork(opened_by: int | None) -> None:
+    if opened_by is not None and opened_by != os.getpid():
+        raise SeapostError("This connection pool was opened by another process; open it after the fork.")

@@ -1,0 +1,132 @@
+"""The run-time parameters that Seapost relies on, and the SQL that overrides a database's or role's defaults."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Final
+
+from psycopg import sql
+
+from seapost.model.errors import InvalidSetting
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from psycopg import BaseConnection, ConnectionInfo
+
+TIMEOUT_SECONDS_MAX: Final = 86_400
+ISOLATION: Final = "default_transaction_isolation"
+READ_ONLY: Final = "default_transaction_read_only"
+
+_TRANSACTION_TIMEOUT_SINCE: Final = 170_000
+_REQUIRED: Final = {
+    ISOLATION: "read committed",
+    "default_transaction_deferrable": "off",
+    "DateStyle": "ISO",  # the output format only: the application's day and month order stays
+    "IntervalStyle": "postgres",
+    "bytea_output": "hex",
+    "extra_float_digits": "1",
+    "standard_conforming_strings": "on",
+    "array_nulls": "on",
+    "transform_null_equals": "off",
+    "quote_all_identifiers": "off",
+    "exit_on_error": "off",
+}
+_RAISED: Final = {"synchronous_commit": ("off", "on"), "client_min_messages": ("error", "warning")}
+"""The one value of each that is too weak, and its replacement. Every other value stays."""
+_TRACKED_BY_POOLER: Final = ("DateStyle", "standard_conforming_strings")
+"""PgBouncer stores these per client and applies them to whichever server connection it assigns."""
+
+# A server-wide read-only setting is how operators fence a demoted primary, so it is never overridden.
+_READ_ONLY_DEFAULT: Final = f"""
+from pg_catalog.pg_settings
+where name = '{READ_ONLY}' and setting = 'on' and source in ('database', 'user', 'database user', 'global')"""
+READ_DEFAULTS: Final = sql.SQL(
+    "select name, pg_catalog.current_setting(name) from pg_catalog.unnest({}::pg_catalog.text[]) as name"
+    " union all select name, setting {}"
+).format([*_REQUIRED, *_RAISED], sql.SQL(_READ_ONLY_DEFAULT))
+
+
+@dataclass(frozen=True, slots=True)
+class RoleTimeouts:
+    """Time limits of every session, in seconds; 0 switches a limit off."""
+
+    statement_seconds: float = 30.0
+    lock_seconds: float = 5.0
+    idle_in_transaction_seconds: float = 30.0
+
+    def __post_init__(self) -> None:
+        for value in (self.statement_seconds, self.lock_seconds, self.idle_in_transaction_seconds):
+            if not 0 <= value <= TIMEOUT_SECONDS_MAX:
+                raise InvalidSetting(f"A time limit of a session is 0 to {TIMEOUT_SECONDS_MAX} seconds, not {value}.")
+
+
+DEFAULT_TIMEOUTS: Final = RoleTimeouts()
+NO_TIMEOUTS: Final = RoleTimeouts(0, 0, 0)
+
+
+def session_setup(
+    info: ConnectionInfo, timeouts: RoleTimeouts, role: str | None, *, pin_search_path: bool = False
+) -> Iterator[sql.Composed]:
+    """Two scripts that configure a session, each to be run in its own transaction.
+
+    The first takes no snapshot: under a serializable default, a query can block or, on a standby, fail.
+    """
+    values = {
+        **({"transaction_timeout": "0"} if info.server_version >= _TRANSACTION_TIMEOUT_SINCE else {}),
+        "statement_timeout": _milliseconds(timeouts.statement_seconds),
+        "lock_timeout": _milliseconds(timeouts.lock_seconds),
+        "idle_in_transaction_session_timeout": _milliseconds(timeouts.idle_in_transaction_seconds),
+        "idle_session_timeout": "0",
+        "client_encoding": "UTF8",
+        "TimeZone": "UTC",
+        "jit": "off",  # compiling would cost more than our statements take
+        **_REQUIRED,
+    }
+    if ISOLATION in info.options:
+        del values[ISOLATION]  # an explicit choice in the connection string, for instance for handlers
+    yield _set(values)
+
+    set_if = sql.SQL("select pg_catalog.set_config({}, {}, false) {}")
+    has_value = sql.SQL("where pg_catalog.current_setting({}) = {}")
+    script = [set_if.format(name, strong, has_value.format(name, weak)) for name, (weak, strong) in _RAISED.items()]
+    if info.parameter_status(READ_ONLY) != "off":
+        script.append(set_if.format(READ_ONLY, "off", sql.SQL(_READ_ONLY_DEFAULT)))
+    if pin_search_path:  # through an undeclared pooler, it would break the next client of the server connection
+        is_direct = sql.SQL("where pg_catalog.pg_backend_pid() = {}").format(info.backend_pid)
+        script.append(set_if.format("search_path", "pg_catalog, pg_temp", is_direct))
+    if role is not None:
+        script.append(_set({"role": role}))
+    yield sql.SQL("; ").join(script)
+
+
+def pooler_setup(defaults: Mapping[str, str]) -> tuple[sql.Composed | None, sql.Composed | None]:
+    """What corrects the rows of `READ_DEFAULTS` behind a transaction pooler: once, and in every transaction.
+
+    Both are None under PostgreSQL's own defaults.
+    """
+    wrong = {name: value for name, value in _REQUIRED.items() if defaults[name].partition(",")[0] != value}
+    wrong |= {name: strong for name, (weak, strong) in _RAISED.items() if defaults[name] == weak}
+    if READ_ONLY in defaults:
+        wrong[READ_ONLY] = "off"
+    tracked = {name: wrong.pop(name) for name in _TRACKED_BY_POOLER if name in wrong}
+    return _set(tracked) if tracked else None, _set(wrong, local=True) if wrong else None
+
+
+def is_standby(connection: BaseConnection[Any]) -> bool:
+    """Whether the server was in recovery at its last answer. Needs no round trip."""
+    return connection.pgconn.parameter_status(b"in_hot_standby") == b"on"
+
+
+def is_read_only(connection: BaseConnection[Any]) -> bool:
+    """Whether the server refused writes at its last answer. Needs no round trip."""
+    return is_standby(connection) or connection.pgconn.parameter_status(READ_ONLY.encode()) == b"on"
+
+
+def _set(values: Mapping[str, str], *, local: bool = False) -> sql.Composed:
+    statement = sql.SQL("set local {} = {}" if local else "set {} = {}")
+    return sql.SQL("; ").join(statement.format(sql.Identifier(name), value) for name, value in values.items())
+
+
+def _milliseconds(seconds: float) -> str:
+    return f"{round(seconds * 1000)}ms"
