@@ -25,6 +25,7 @@ from tests.kit.database import TestDatabase
 from tests.kit.eventually import eventually_async
 from tests.kit.kernel import Kernel
 from tests.kit.pgbouncer import PgBouncer
+from tests.kit.server_defaults import assert_overridden, set_unusual_defaults, show
 
 POLLING = DispatcherSettings(recover_every_seconds=0.05, poll_seconds=(0.005, 0.02))
 DEAF_FOR = DispatcherSettings(poll_seconds=(0.005, 60.0))
@@ -188,3 +189,18 @@ def test_our_pools_leave_nothing_in_a_shared_session(pgbouncer: PgBouncer, datab
 
     assert after == before
     assert prepared == (0,)
+
+
+@pytest.mark.req("F84")
+async def test_database_defaults_are_overridden_for_our_transactions_only(pgbouncer, database, kernel):
+    """Events are delivered, and the next client of the server connection still gets the defaults."""
+    append(database.dsn, ORDERED)
+    append(database.dsn, PAID)
+    set_unusual_defaults(kernel.connection)
+    dsn = pgbouncer.dsn(database.dsn)
+    with open_sync_pool(dsn, part="inbox", behind_pooler=True) as pool, pool.connection() as ours, ours.transaction():
+        assert_overridden(ours)
+    async with working(dsn, database.dsn, POLLING):
+        await acknowledged(kernel, 2)
+    with psycopg.connect(dsn, prepare_threshold=None) as other:
+        assert (show(other, "DateStyle"), show(other, "transaction_isolation")) == ("German, DMY", "serializable")

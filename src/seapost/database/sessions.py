@@ -210,7 +210,7 @@ async def _open_async(dsn: str, options: SessionOptions, *, autocommit: bool) ->
 def _last_integer(cursor: psycopg.Cursor | psycopg.AsyncCursor) -> int:
     while cursor.nextset():
         pass
-    return int((cursor.pgresult and cursor.pgresult.get_value(0, 0)) or -1)
+    return -1 if cursor.pgresult is None else int(cursor.pgresult.get_value(0, 0) or -1)
 
 
 def _setup(

@@ -10,7 +10,9 @@ from dataclasses import dataclass
 from threading import Event
 
 import httpx
+import psycopg
 import pytest
+from psycopg_pool import PoolTimeout
 
 from oceanway.reads.call import PATH, encode_request
 from oceanway.reads.endpoint import ReadsEndpoint
@@ -222,3 +224,15 @@ def test_limits_that_let_nothing_through_are_refused(wrong: dict[str, float]) ->
     """Settings name their rule."""
     with pytest.raises(InvalidSetting):
         _ = ReadLimits(**wrong)  # pyright: ignore[reportArgumentType]
+
+
+@pytest.mark.parametrize(
+    ("failure", "status"),
+    [(PoolTimeout, 503), (psycopg.errors.ReadOnlySqlTransaction, 503), (psycopg.errors.DivisionByZero, 500)],
+)
+async def test_only_a_defect_answers_500(failure, status):
+    """A database that is temporarily unavailable answers 503."""
+    async with port() as one:
+        one.harbour.failure = failure()
+        with pytest.raises(OwnerUnreadable, match=f"status {status}"):
+            await one.ask(question())

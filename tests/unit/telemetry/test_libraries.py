@@ -18,6 +18,8 @@ from seapost.telemetry.libraries import LIBRARIES, adopt_library_logs
 def stream() -> Iterator[io.StringIO]:
     """Collect records, and give the libraries' loggers back as they were."""
     before = {name: (standard.getLogger(name).handlers[:], standard.getLogger(name).propagate) for name in LIBRARIES}
+    for name in LIBRARIES:
+        standard.getLogger(name).handlers.clear()
     collected = io.StringIO()
     logging.configure(stream=collected)
     yield collected
@@ -55,3 +57,12 @@ def test_a_librarys_error_keeps_the_exceptions_type(stream: io.StringIO) -> None
     assert record["event"] == LogEvent.LIBRARY_ERROR
     assert record["error"][0]["type"] == "builtins.OSError"
     assert "secret" not in stream.getvalue()
+
+
+def test_a_repeated_warning_is_written_once_per_cause(stream):
+    """A pool that keeps trying to connect does not flood the log."""
+    adopt_library_logs()
+    for error in [OSError(), TimeoutError()] * 50:
+        standard.getLogger("psycopg.pool").warning("error connecting: %s", error)
+    causes = [json.loads(line)["error"][0]["type"] for line in stream.getvalue().splitlines()]
+    assert causes == ["builtins.OSError", "builtins.TimeoutError"]

@@ -6,7 +6,7 @@ the token is valid and has the action. A token counts in the header only; a quer
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Generator
 from urllib.parse import urlsplit
 
 from starlette.requests import HTTPConnection
@@ -54,7 +54,10 @@ def check_request(scope: Scope, origin_rule: OriginRule) -> TokenDigest:
         raise OrbitError(ErrorCode.SUBPROTOCOL_REQUIRED)
     request = HTTPConnection(scope)
     host = request.headers.get("host", "")
-    if not all(origin_rule(origin, host) for origin in request.headers.getlist("origin")):
+    verdicts: list[object] = [origin_rule(origin, host) for origin in request.headers.getlist("origin")]
+    if any(isinstance(one, Awaitable | Generator | AsyncGenerator) for one in verdicts):  # these are always truthy
+        raise TypeError("origin_rule must be a synchronous function that returns a bool")
+    if not all(verdicts):
         raise OrbitError(ErrorCode.ACTION_NOT_ALLOWED, "pages of this Origin may not connect")
     return bearer(request)
 

@@ -1,0 +1,73 @@
+"""Every table can be published, and a subscriber follows deliveries across new partitions and retention."""
+
+from psycopg import sql
+
+from oceanway.installation.layout import OWNERS
+from seapost.database.installer import GuardLevel
+from seapost.upkeep.retention import Retention
+from tests.kit import builders, old_events
+from tests.kit.clock import Clock
+from tests.kit.eventually import eventually
+from tests.kit.kernel import Kernel
+from tests.kit.oceanway.database import clone_of
+from tests.kit.orbit.database import install_orbit
+
+# An identity must not contain a generated column, which is not published by default.
+WITHOUT_IDENTITY = """
+select c.oid::regclass::text from pg_class as c
+left join pg_index as i on i.indexrelid = pg_get_replica_identity_index(c.oid)
+where c.relkind = 'r' and c.relnamespace::regnamespace::text not in ('pg_catalog', 'information_schema')
+  and (c.relreplident <> 'f' and i.indexrelid is null or exists (
+      select from pg_attribute as a
+      where a.attrelid = c.oid and a.attgenerated <> '' and (c.relreplident = 'f' or a.attnum = any(i.indkey))))"""
+ROOT_TABLES = """
+select oid::regclass::text from pg_class
+where relnamespace = 'seapost'::regnamespace and relkind in ('r', 'p') and not relispartition"""
+
+
+def test_every_table_of_every_package_has_a_replica_identity(database_server):
+    """Without one, PostgreSQL refuses UPDATE and DELETE on a published table."""
+    database = clone_of(database_server, [owner for owners in OWNERS.values() for owner in owners])
+    try:
+        install_orbit(database.dsn)
+        assert database.connect().execute(WITHOUT_IDENTITY).fetchall() == []
+    finally:
+        database_server.drop(database)
+
+
+def test_a_subscriber_follows_deliveries_and_retention(own_server):
+    """It receives every row once, and keeps the events whose partition the publisher drops."""
+    source = own_server.create(GuardLevel.STRICT)
+    target = own_server.copy(source)
+    kernel, replica = (Kernel(one.connect(autocommit=True)) for one in (source, target))
+    tables = [name for (name,) in kernel.rows(ROOT_TABLES)]
+    clock = Clock(kernel.connection)
+    kernel.run("alter table test_clock replica identity full")
+    kernel.run("create publication everything for all tables")
+    kernel.run(f"create publication roots for table {', '.join(tables)} with (publish_via_partition_root)")
+    kernel.run("select pg_create_logical_replication_slot('copy', 'pgoutput')")
+    subscribe = "create subscription copy connection {} publication roots with (create_slot = off, copy_data = off)"
+    replica.connection.execute(sql.SQL(subscribe).format(source.dsn))
+
+    def contents(side):
+        return {table: sorted(side.rows(f"select t::text from {table} as t")) for table in tables}  # noqa: S608
+
+    try:
+        kernel.route()
+        retention = Retention(kernel.connection, actor="tester")
+        old = old_events.delivered(kernel, clock, 5)
+        retention.extend()
+        clock.advance(old_events.OLD.total_seconds())
+        old_events.delivered(kernel, clock, 3)
+        old_events.archive(kernel, old)
+        kernel.append(*old_events.envelopes(clock.start, 1))  # undelivered, so retention copies it to a new partition
+        eventually(lambda: contents(replica) == contents(kernel))
+        assert retention.remove("event").left == 5
+        kernel.append_new(builders.PLACED)
+        eventually(lambda: replica.count("event") == 10)
+        assert kernel.count("event") == 5
+        assert kernel.rows(WITHOUT_IDENTITY) == []  # now including the new partitions
+    finally:
+        replica.run("drop subscription copy")
+        own_server.drop(target)
+        own_server.drop(source)
