@@ -94,7 +94,7 @@ async def test_effect_and_receipt_come_together_and_once(consumer: Consumer, lib
 
 
 @pytest.mark.req("F32", "NEG-46")
-@pytest.mark.parametrize("word", ["fail", "retry", "reject", "swallow", "late", "end", "undo", "die"])
+@pytest.mark.parametrize("word", ["fail", "retry", "reject", "swallow", "late", "end", "undo", "commit", "die"])
 async def test_a_failing_handler_leaves_nothing(word: str, consumer: Consumer, library: Kind) -> None:
     """Whatever goes wrong in a handler or at its commit, neither effect nor receipt stays; the next event is fine."""
     bad = claim(do=word)
@@ -118,18 +118,6 @@ async def test_a_refused_receipt_takes_the_effect_with_it(consumer: Consumer) ->
 
     assert isinstance(outcome, Retryable)
     assert consumer.kept() == ([], 0)
-
-
-@pytest.mark.req("F32")
-async def test_a_commit_in_sql_text_is_found(consumer: Consumer, library: Kind) -> None:
-    """It cannot be refused, so it is reported; the redelivery finds the receipt and applies nothing again."""
-    one = claim(do="commit")
-    (outcome,) = await consumer.receive(one)
-    assert isinstance(outcome, Retryable)
-
-    (again,) = await consumer.receive(one)
-    assert isinstance(again, Acknowledged)
-    assert consumer.kept() == ([colour_of(library)], 1)
 
 
 @pytest.mark.req("F32")

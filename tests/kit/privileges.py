@@ -73,7 +73,10 @@ EXECUTE: dict[str, set[str]] = {
         "retention_status_v1",
     },
     "consumer": {
+        "inbox_begin_v1",
         "inbox_committed_at_v1",
+        "inbox_finish_v1",
+        "inbox_inspect_v1",
         "inbox_meet_v1",
         "inbox_read_v1",
         "inbox_receive_v1",

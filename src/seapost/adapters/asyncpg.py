@@ -6,8 +6,9 @@ Arguments, results and errors are those of `seapost.append_async`. What is not a
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncGenerator, Iterable, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Protocol, Unpack
@@ -17,7 +18,11 @@ from typing_extensions import override
 
 from seapost.contracts.envelope import PreparedEvent
 from seapost.contracts.events import Event
+from seapost.database.durability import confirmed_commit
+from seapost.database.statement_monitor import Scope
 from seapost.inbox.drivers import AsyncTransactions, Known
+from seapost.inbox.failures import TransactionLost
+from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction
 from seapost.outbox.append import EventOptions, envelopes_of, prepare
 from seapost.store import other_drivers as store
@@ -62,13 +67,17 @@ class AsyncpgTransaction:
     """One transaction of an inbox on an asyncpg connection, which is what handlers get."""
 
     handed: AsyncpgConnection
+    link: Link | None = None
 
     async def receive(self, consumer: str, receipts: Sequence[NewReceipt]) -> Known:
         """Write the receipts of new events; return the known ones by event, and `committed_at`."""
         return await store.receive_at(self.handed, consumer=consumer, receipts=receipts)
 
     async def flush(self) -> None:
-        """Nothing is kept back: every statement of a handler was sent."""
+        """Check what the handler left; every statement of it was sent."""
+        await asyncio.sleep(0)  # asyncpg reports statements through the event loop
+        if not self.handed.is_in_transaction():
+            raise TransactionLost
 
     async def committed_at(self) -> datetime:
         """The time that receipts written by this transaction carry; raises when the transaction is failed."""
@@ -95,5 +104,23 @@ class AsyncpgTransactions(AsyncTransactions):
 
     @asynccontextmanager
     async def _open(self) -> AsyncGenerator[AsyncpgTransaction]:
-        async with self._pool.acquire() as connection, connection.transaction():
-            yield AsyncpgTransaction(connection)
+        async with self._pool.acquire() as connection:
+            link = Link(connection)
+            link.monitor.floor = Scope.DATA  # asyncpg does not report COPY or prepared statements
+
+            def observe(record: Any) -> None:  # noqa: ANN401 - asyncpg's LoggedQuery
+                link.monitor.observe(record.query)
+
+            try:
+                with confirmed_commit(connection):
+                    async with connection.transaction():
+                        connection.add_query_logger(observe)
+                        try:
+                            yield AsyncpgTransaction(connection, link)
+                        finally:
+                            with suppress(Exception):
+                                connection.remove_query_logger(observe)
+            finally:
+                if not link.release():
+                    with suppress(Exception):  # the pool has taken a lost connection back already
+                        connection.terminate()

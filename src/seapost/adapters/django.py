@@ -7,8 +7,8 @@ and query log see it.
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterable, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from collections.abc import Callable, Generator, Iterable, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final, Unpack, cast
@@ -17,18 +17,22 @@ from uuid import UUID
 import psycopg
 from django import db
 from django.db import transaction
+from psycopg.pq import TransactionStatus
 from typing_extensions import override
 
 from seapost.contracts.envelope import PreparedEvent
 from seapost.contracts.events import Event
-from seapost.inbox.drivers import Known, Transactions
+from seapost.database.statement_monitor import Scope, StatementMonitor
+from seapost.inbox.drivers import CONCURRENCY, Known, Transactions
+from seapost.inbox.failures import TransactionLost
+from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
 from seapost.outbox.append import EventOptions, envelopes_of, prepare
 from seapost.store import inbox as store
 from seapost.store.inbox import NewReceipt
 from seapost.store.other_drivers import APPEND_FORMAT, translated_cause
 
-THREADS: Final = 4
+THREADS: Final = CONCURRENCY
 
 
 def append(
@@ -74,6 +78,7 @@ class DjangoTransaction:
     """
 
     handed: Any
+    link: Link | None = None
 
     def receive(self, consumer: str, receipts: Sequence[NewReceipt]) -> Known:
         """Write the receipts of new events; return the known ones by event, and `committed_at`."""
@@ -81,7 +86,15 @@ class DjangoTransaction:
 
     def flush(self) -> None:
         """Nothing is kept back; but a handler must not leave a transaction that can only be rolled back."""
+        self.note_unsent()
         self.handed.validate_no_broken_transaction()
+        if self._driver().info.transaction_status != TransactionStatus.INTRANS:
+            raise TransactionLost
+
+    def note_unsent(self) -> None:
+        """Django skips the callbacks after one that raises, so only one event of a transaction may register any."""
+        if self.link is not None and (len(self.handed.run_on_commit) != 1 or self.handed.needs_rollback):
+            self.link.monitor.widen(Scope.TRANSACTION)
 
     def committed_at(self) -> datetime:
         """The time that receipts written by this transaction carry; raises when the transaction is failed."""
@@ -96,11 +109,12 @@ class DjangoTransactions(Transactions):
     """For `Inbox(..., transactions=...)`: handlers are plain functions, and their ORM calls join the receipt.
 
     Handlers run inside `transaction.atomic(using=..., durable=True)`, in threads that each have a connection of
-    Django's. `transaction.atomic` inside a handler is a savepoint; `transaction.commit` is refused by Django.
+    Django's. `transaction.atomic` inside a handler is a savepoint; `transaction.commit` is refused by Django. A thread
+    keeps its connections while events keep coming, and applies `CONN_MAX_AGE` when it becomes idle.
 
     Args:
         using: alias of the database. Queries of a handler must go to it; Django must use psycopg 3 for it.
-        threads: how many batches may run at a time.
+        threads: how many transactions may run at a time.
     """
 
     def __init__(self, using: str = db.DEFAULT_DB_ALIAS, *, threads: int = THREADS) -> None:
@@ -108,7 +122,6 @@ class DjangoTransactions(Transactions):
             raise InvalidSetting(f"An inbox has at least one thread, not {threads}.")
         self._using = using
         self._threads = threads
-        self._kept: dict[int, Any] = {}
 
     @property
     @override
@@ -122,32 +135,75 @@ class DjangoTransactions(Transactions):
         return self._open()
 
     @override
-    def close(self) -> None:
+    def idle(self) -> None:
+        """Do what Django does between two requests."""
+        for connection in _connections():
+            connection.close_if_unusable_or_obsolete()
+
+    @override
+    def retire(self) -> None:
         """Close the connections that `CONN_MAX_AGE` has kept open."""
-        while self._kept:
-            _, connection = self._kept.popitem()
+        for connection in _connections():
             connection.close()
-            connection.dec_thread_sharing()
+
+    @override
+    def close(self) -> None:
+        """Nothing is left: each thread closes its own connections."""
 
     @contextmanager
     def _open(self) -> Generator[DjangoTransaction]:
-        connection = self._mine()
-        connection.close_if_unusable_or_obsolete()
-        try:
-            with _atomic(self._using):
-                if not isinstance(connection.connection, psycopg.Connection):
-                    raise InvalidSetting("The inbox needs Django over psycopg 3; psycopg2 cannot carry its receipts.")
-                yield DjangoTransaction(connection)
-        finally:
-            connection.close_if_unusable_or_obsolete()
-
-    def _mine(self) -> Any:  # noqa: ANN401 - Django has no types
-        """This thread's connection, noted so that `close` may close it from another thread."""
         connection = _connection(self._using)
-        if id(connection) not in self._kept:
-            connection.inc_thread_sharing()
-            self._kept[id(connection)] = connection
-        return connection
+        with ExitStack() as stack:
+            stack.callback(_close_if_broken, connection)
+            connection.close_if_health_check_failed()
+            connection.ensure_connection()
+            driver = connection.connection
+            if not isinstance(driver, psycopg.Connection):
+                raise InvalidSetting("The inbox needs Django over psycopg 3; psycopg2 cannot carry its receipts.")
+            driver = cast("psycopg.Connection[Any]", driver)
+            link = Link(driver)
+            stack.callback(lambda: link.release() or driver.close())
+            for alias in cast("Iterable[str]", db.connections):
+                if alias != self._using:
+                    stack.enter_context(_other_connection(cast("Any", db.connections)[alias], link))
+            with link.committing() as committed, _atomic(self._using), link.monitor.attached(driver):
+                connection.on_commit(committed)
+                yield DjangoTransaction(connection, link)
+            if not link.is_committed:  # `atomic` rolls back silently when it was told to
+                raise TransactionLost
+
+
+@contextmanager
+def _other_connection(connection: Any, link: Link) -> Generator[None]:  # noqa: ANN401 - Django has no types
+    """Work on another database is not rolled back with ours, so no later event may make the handler run again."""
+    monitor = StatementMonitor()
+
+    def observe(execute: Callable[..., object], statement: object, *arguments: object) -> object:
+        monitor.observe(str(statement))
+        link.monitor.widen(Scope.TRANSACTION)
+        return execute(statement, *arguments)
+
+    try:
+        with connection.execute_wrapper(observe):
+            yield
+    finally:
+        if monitor.discard or monitor.parameters:
+            connection.close()
+        _close_if_broken(connection)
+
+
+def _close_if_broken(connection: Any) -> None:  # noqa: ANN401 - Django has no types
+    """Also returns a connection to Django's own pool, which may be smaller than the number of threads."""
+    if connection.connection is None:
+        return
+    if getattr(connection.connection, "closed", False) or connection.settings_dict["OPTIONS"].get("pool"):
+        connection.close()
+    elif connection.errors_occurred or not connection.get_autocommit():
+        connection.close_if_unusable_or_obsolete()
+
+
+def _connections() -> list[Any]:
+    return cast("Any", db.connections).all(initialized_only=True)
 
 
 def _atomic(using: str) -> AbstractContextManager[None]:

@@ -11,7 +11,14 @@ holds its lock on the delivery set no longer than needed.
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable, Generator, Iterable, Sequence
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, contextmanager
+from contextlib import (
+    AbstractAsyncContextManager,
+    AbstractContextManager,
+    ExitStack,
+    asynccontextmanager,
+    contextmanager,
+)
+from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final, Unpack, cast
@@ -23,13 +30,16 @@ from sqlalchemy import event as events
 from sqlalchemy.engine import TwoPhaseTransaction
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession, async_scoped_session
 from sqlalchemy.orm import Session, scoped_session
+from sqlalchemy.pool import ConnectionPoolEntry, Pool
 from sqlalchemy.types import UserDefinedType
 from typing_extensions import override
 
 from seapost.contracts.envelope import PreparedEvent
 from seapost.contracts.events import Event
-from seapost.inbox.drivers import AsyncTransactions, Known, Transactions
+from seapost.database.statement_monitor import Scope
+from seapost.inbox.drivers import CONCURRENCY, AsyncTransactions, Known, Transactions
 from seapost.inbox.failures import TransactionLost
+from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
 from seapost.outbox.append import EventOptions, envelopes_of, prepare
 from seapost.store import inbox as store
@@ -39,7 +49,7 @@ from seapost.store.inbox import NewReceipt
 from seapost.store.other_drivers import APPEND_NAMED, COMMITTED_AT, translated_cause
 
 DRIVERS: Final = frozenset({"psycopg", "psycopg_async", "asyncpg"})
-THREADS: Final = 4
+THREADS: Final = CONCURRENCY
 
 AppendTarget = Session | scoped_session[Any] | Connection
 AsyncAppendTarget = AsyncSession | async_scoped_session[Any] | AsyncConnection
@@ -150,6 +160,8 @@ class SessionTransaction:
     """One transaction of an inbox in a Session, which is what handlers get."""
 
     handed: Session
+    link: Link | None = None
+    watch: _SessionWatch | None = None
 
     def receive(self, consumer: str, receipts: Sequence[NewReceipt]) -> Known:
         """Write the receipts of new events; return the known ones by event, and `committed_at`."""
@@ -159,6 +171,12 @@ class SessionTransaction:
     def flush(self) -> None:
         """Send what the handler left in the Session."""
         self.handed.flush()
+        self.note_unsent()
+
+    def note_unsent(self) -> None:
+        """Record what the handler left in the Session."""
+        if self.watch is not None:
+            self.watch.note()
 
     def committed_at(self) -> datetime:
         """The time that receipts written by this transaction carry; raises when the transaction is failed."""
@@ -170,6 +188,8 @@ class AsyncSessionTransaction:
     """One transaction of an inbox in an AsyncSession, which is what handlers get."""
 
     handed: AsyncSession
+    link: Link | None = None
+    watch: _SessionWatch | None = None
 
     async def receive(self, consumer: str, receipts: Sequence[NewReceipt]) -> Known:
         """Write the receipts of new events; return the known ones by event, and `committed_at`."""
@@ -184,6 +204,12 @@ class AsyncSessionTransaction:
     async def flush(self) -> None:
         """Send what the handler left in the Session."""
         await self.handed.flush()
+        self.note_unsent()
+
+    def note_unsent(self) -> None:
+        """Record what the handler left in the Session."""
+        if self.watch is not None:
+            self.watch.note()
 
     async def committed_at(self) -> datetime:
         """The time that receipts written by this transaction carry; raises when the transaction is failed."""
@@ -199,7 +225,7 @@ class SessionTransactions(Transactions):
 
     Args:
         sessions: makes Sessions, for instance a `sessionmaker`, on an engine over psycopg.
-        threads: how many batches may run at a time; the engine's pool should have as many connections.
+        threads: how many transactions may run at a time; the engine's pool should have as many connections.
     """
 
     def __init__(self, sessions: Callable[[], Session], *, threads: int = THREADS) -> None:
@@ -226,9 +252,10 @@ class SessionTransactions(Transactions):
     @contextmanager
     def _open(self) -> Generator[SessionTransaction]:
         with self._sessions() as session:
-            with _kept_open(session.connection()):
-                yield SessionTransaction(session)
-            session.commit()
+            with _watched(session, session.connection()) as watch:
+                yield SessionTransaction(session, watch.link, watch)
+            with watch.committing():
+                session.commit()
 
 
 class AsyncSessionTransactions(AsyncTransactions):
@@ -250,21 +277,100 @@ class AsyncSessionTransactions(AsyncTransactions):
     async def _open(self) -> AsyncGenerator[AsyncSessionTransaction]:
         async with self._sessions() as session:
             connection = await session.connection()
-            opened = AsyncSessionTransaction(session)
-            # Over asyncpg SQLAlchemy begins with its own first statement, and receipts do not go through SQLAlchemy.
-            _ = await opened.committed_at()
-            with _kept_open(connection.sync_connection):
-                yield opened
-            await session.commit()
+            if connection.dialect.driver == "asyncpg":
+                # SQLAlchemy sends BEGIN with its own first statement, and ours do not go through SQLAlchemy.
+                _ = await connection.execute(_COMMITTED_AT)
+            with _watched(session.sync_session, cast("Connection", connection.sync_connection)) as watch:
+                yield AsyncSessionTransaction(session, watch.link, watch)
+            with watch.committing():
+                await session.commit()
+
+
+_LINK: Final[ContextVar[Link | None]] = ContextVar("seapost_link", default=None)
+_LINK_KEY: Final = "seapost_link"
+
+
+@events.listens_for(Pool, "checkout")
+def _on_checkout(*_arguments: object) -> None:
+    """Work on another connection is not rolled back with ours, so no later event may make the handler run again."""
+    if (link := _LINK.get()) is not None:
+        link.monitor.widen(Scope.TRANSACTION)
+
+
+@events.listens_for(Pool, "checkin")
+def _on_checkin(_connection: object, record: ConnectionPoolEntry) -> None:
+    link: Link | None = record.info.pop(_LINK_KEY, None)
+    if link is not None and not link.release():
+        record.invalidate()
+
+
+class _SessionWatch:
+    """Finds the state that a handler leaves in a Session without sending a statement."""
+
+    def __init__(self, session: Session, link: Link) -> None:
+        self.link = link
+        self._session = session
+        self._transaction = session.get_transaction()
+        self._state = self._read()
+
+    def note(self) -> None:
+        """Call after each handler; raises if it ended the transaction."""
+        session = self._session
+        if session.get_transaction() is not self._transaction:
+            raise TransactionLost
+        if self._read() != self._state:
+            self.link.monitor.widen(Scope.TRANSACTION)
+        elif session.new or session.dirty or session.deleted:
+            self.link.monitor.widen(Scope.DATA)
+        else:
+            session.expire_all()  # the next handler reads rows, not this one's objects
+
+    @contextmanager
+    def committing(self) -> Generator[None]:
+        """Surround the commit, so that an error of an `after_commit` listener is told from a failed commit."""
+        with self.link.committing() as committed:
+            events.listen(self._session, "after_commit", committed, insert=True)
+            try:
+                yield
+            finally:
+                events.remove(self._session, "after_commit", committed)
+
+    def _read(self) -> tuple[object, ...]:
+        session, listeners = self._session, cast("Any", self._session.dispatch)
+        counts = len(listeners.before_commit), len(listeners.after_commit), len(listeners.after_transaction_end)
+        return dict(session.info), session.autoflush, counts
 
 
 @contextmanager
-def _kept_open(connection: Connection | None) -> Generator[None]:
+def _watched(session: Session, connection: Connection) -> Generator[_SessionWatch]:
+    """Observe the Session and its connection while handlers run."""
+    pooled = connection.connection
+    driver: Any = pooled.driver_connection
+
+    async def evict() -> None:
+        pooled.detach()
+
+    def observe(_connection: object, _cursor: object, statement: str, *_arguments: object) -> None:
+        link.monitor.observe(statement)
+
+    link = pooled.info[_LINK_KEY] = Link(driver, evict=None if connection.dialect.is_async else evict)
+    with _kept_open(connection), ExitStack() as stack:
+        if connection.dialect.driver == "asyncpg":
+            link.monitor.floor = Scope.DATA
+            events.listen(connection, "before_cursor_execute", observe)
+            stack.callback(events.remove, connection, "before_cursor_execute", observe)
+        else:
+            stack.enter_context(link.monitor.attached(driver))
+        stack.callback(_LINK.reset, _LINK.set(link))
+        yield _SessionWatch(session, link)
+
+
+@contextmanager
+def _kept_open(connection: Connection) -> Generator[None]:
     """Within the block nobody commits the connection's transaction: who tries has it rolled back.
 
-    A rollback needs no guard: whatever comes after it is another transaction, which `committed_at` shows.
+    A rollback needs no guard: whatever comes after it is another transaction, in which no receipt can be written.
     """
-    assert connection is not None  # noqa: S101 - SQLAlchemy's type allows for one that is not started
     _require_driver(connection)
     if _commits_by_itself(connection) or isinstance(connection.get_transaction(), TwoPhaseTransaction):
         raise InvalidSetting("The transactions of an inbox are plain ones: neither AUTOCOMMIT nor two-phase.")

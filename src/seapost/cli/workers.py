@@ -2,7 +2,7 @@
 
 Connections of one process (F79). `dispatch`: one for each lane of each destination, one to renew, one to recover, one
 that listens and, with a monitor, one for its figures; with `--app`, those of `serve` besides. `serve`:
-`consumer.pool_size` (8 by default) for the registry, reads and async handlers, and as many again for plain functions.
+`consumer.pool_size` (16 by default) for the registry, reads and async handlers, and as many again for plain functions.
 Several inboxes of a process divide that evenly, with at least two each: one whose handlers hang waits for its own
 connections and never for another's (F23). `pool_size` of a section lowers what its process may use; work then waits for
 a free connection.
@@ -26,6 +26,7 @@ from seapost.cli.settings import AddressSettings, DatabaseSettings, DestinationE
 from seapost.database.pool import AsyncPool, open_pool, open_sync_pool
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.settings import DestinationSettings
+from seapost.inbox.drivers import CONCURRENCY
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving, needs_sync_pool
 from seapost.inbox.versions import by_place
@@ -37,7 +38,7 @@ from seapost.transport.http import HttpLimits, HttpTransport
 from seapost.transport.inprocess import InProcessTransport
 from seapost.transport.token import TokenSigner, load_private_key
 
-CONSUMER_POOL_SIZE: Final = 8
+CONSUMER_POOL_SIZE: Final = CONCURRENCY
 INBOX_POOL_SIZE_MIN: Final = 2
 BACKOFF_BASE_SECONDS: Final = 0.1
 BACKOFF_MAX_SECONDS: Final = 5.0
@@ -113,7 +114,8 @@ async def _opened_inbox(
                 behind_pooler=database.behind_pooler,
             )
         )
-    return await stack.enter_async_context(Receiving(inbox, pool, sync_pool))
+    concurrency = size if database.pool_size else None  # only an explicit size limits an adapter
+    return await stack.enter_async_context(Receiving(inbox, pool, sync_pool, concurrency=concurrency))
 
 
 def chosen_destinations(

@@ -66,7 +66,9 @@ def driver_error(error: BaseException) -> BaseException | None:
     """The innermost cause that has a SQLSTATE, the error itself included: what a wrapping library was told."""
     found: BaseException | None = None
     cause: BaseException | None = error
-    while cause is not None:
+    seen: set[int] = set()  # `raise error from error` makes a cycle
+    while cause is not None and id(cause) not in seen:
+        seen.add(id(cause))
         found = found if sqlstate_of(cause) is None else cause
         cause = cause.__cause__
     return found

@@ -12,8 +12,8 @@ def advance(transaction, event, context):
     return MeteringReceipt.assemble(**context.common, outcome="work_scheduled")
 ```
 
-Authority: the commit, as for every inbox. `inbox_meet_v1` takes the events of a batch, so that of two copies of one
-event the second waits for the first one's commit and then is answered with its receipt; handlers run; `inbox_record_v1`
+Authority: the commit, as for every inbox. `inbox_begin_v1` takes the events of a batch, so that of two copies of one
+event the second waits for the first one's commit and then is answered with its receipt; handlers run; `inbox_finish_v1`
 writes what they decided, all in one transaction.
 
 What a handler may end in:
@@ -31,17 +31,17 @@ What takes long and needs no lock (reads of another owner) is done by `prepare`,
 from __future__ import annotations
 
 import hmac
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, NoReturn, Protocol
 from uuid import UUID
 
 from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.events import Event
 from seapost.contracts.receipts import Receipt
 from seapost.inbox.decided import DecidedReceipts
-from seapost.inbox.inbox import ARGUMENTS_MAX, Function, Inbox, count_arguments, is_async
+from seapost.inbox.inbox import ARGUMENTS_MAX, HANDLER_TIMEOUT_SECONDS, Function, Inbox, count_arguments, is_async
 from seapost.model.errors import InvalidSetting, Reject, Retry
 from seapost.store import inbox as store
 
@@ -103,6 +103,9 @@ A result that is a `Retry` or `Reject` is the event's outcome. To raise one of t
 
 Verdict = Retry | Reject | None
 
+NOT_STARTED: Final = Retry("the transaction ended before this event", code="deferred")
+"""Among the results of a round: the event's handler did not run, and a later transaction takes the event."""
+
 
 class Round(Protocol):
     """What surrounds the handlers of one transaction; positions are those of the new events it was begun with."""
@@ -132,6 +135,7 @@ class DecidingInbox(Inbox):
             is written which the dispatcher would have to refuse (DLV-19).
         projection: the exact projection that it applies, for a receipt type that proves one (SET-11).
         key: what receipts are kept under, if not the name.
+        transaction_per_event, handler_timeout_seconds: as for `Inbox`.
 
     Raises:
         ContractError: the name or destination breaks its rule, or the receipt type is not registered.
@@ -148,9 +152,16 @@ class DecidingInbox(Inbox):
         receipts: ReceiptRegistry,
         projection: ProjectionTarget | None = None,
         key: str | None = None,
+        transaction_per_event: bool = False,
+        handler_timeout_seconds: float = HANDLER_TIMEOUT_SECONDS,
     ) -> None:
         kind = receipts.get(receipt.__name__, receipt.schema_version)
-        super().__init__(name, destination=destination)
+        super().__init__(
+            name,
+            destination=destination,
+            transaction_per_event=transaction_per_event,
+            handler_timeout_seconds=handler_timeout_seconds,
+        )
         self.key = self.name if key is None else key
         self.projection = projection
         self.decisions = self.receipts = DecidedReceipts(
@@ -182,6 +193,10 @@ class DecidingInbox(Inbox):
 
         return register
 
+    def effect(self, event: type[Event], **_options: Any) -> NoReturn:
+        """Not available: the receipt of a deciding inbox is made inside a transaction."""
+        raise InvalidSetting(f"{event.event_type}: a deciding inbox has no effect handlers; use a plain Inbox.")
+
     @property
     def prepares(self) -> Mapping[type[Event], Prepare]:
         """What is done before the transaction, by event."""
@@ -190,6 +205,10 @@ class DecidingInbox(Inbox):
     def order(self, item: Arrived, /) -> tuple[object, ...]:
         """Where the event stands among those of one transaction."""
         return (item.received.event_id.int,)
+
+    def partition(self, item: Arrived, /) -> Hashable:
+        """Events of one partition run in `order`, never concurrently; by default the first element of `order`."""
+        return repr(self.order(item)[:1])
 
     def begin(self, transaction: Connection[Any], items: Sequence[Arrived], /) -> Round | None:
         """Called once in each transaction, with its new events, before the first handler."""

@@ -1,6 +1,8 @@
 """What another database library offers so that an inbox can live in its transactions; `seapost.adapters` has them.
 
 The library's transaction carries both, the receipts and what the handlers do, so that one commit decides over both.
+An open transaction should have a `link` (`seapost.inbox.link.Link`). Without one the inbox cannot guard or observe it,
+and runs one event per transaction through `receive` and `committed_at`.
 """
 
 from __future__ import annotations
@@ -9,10 +11,13 @@ from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from datetime import datetime
-from typing import Any, Protocol
+from typing import Any, Final, Protocol
 from uuid import UUID
 
 from seapost.store.inbox import KnownReceipt, NewReceipt
+
+CONCURRENCY: Final = 16
+"""Handler transactions that an inbox runs at a time by default."""
 
 Known = tuple[Mapping[UUID, KnownReceipt], datetime]
 """The receipts that were there before, by event, and the `committed_at` of the new ones."""
@@ -72,9 +77,15 @@ class Transactions(ABC):
     def open(self) -> AbstractContextManager[Opened]:
         """Begin; commit at the end of the block, roll back when it raises. Raises unless the commit is certain."""
 
+    def idle(self) -> None:  # noqa: B027 - optional
+        """Called in a handler thread that has run out of work; it may close the connections of that thread."""
+
+    def retire(self) -> None:  # noqa: B027 - optional
+        """Called in a handler thread that is about to end."""
+
     @abstractmethod
     def close(self) -> None:
-        """Give back what was kept for the next transaction; no thread is inside `open` any more."""
+        """Give back what was kept for the next transaction; a handler that hangs may still be inside `open`."""
 
 
 class AsyncTransactions(ABC):

@@ -54,6 +54,7 @@ class Accepted:
     subject: ReceiptSubject
     candidate: bytes
     opened: EnvelopeText
+    consumer: str = ""
     is_prepared: bool = field(default=False, init=False)
     prepared: object = field(default=None, init=False)
     refusal: Exception | None = field(default=None, init=False)
@@ -74,7 +75,7 @@ class Accepted:
     def received(self) -> Received:
         """The envelope for a handler that asks for it; put together once, when it is asked for."""
         if self._received is None:
-            self._received = Received.of(self.envelope, self.delivery.attempt_number)
+            self._received = Received.of(self.envelope, self.delivery.attempt_number, self.consumer)
         return self._received
 
     @property
@@ -116,7 +117,7 @@ class Examiner:
         self._lines: dict[tuple[int, str, str], Handler | Refused] = {}
 
     def examine(self, delivery: IncomingDelivery) -> Accepted | Refused:
-        """Judge one delivery; never raises. The request must live as long as the examiner."""
+        """Validate one delivery; only a validator of the application can raise. The request must outlive this."""
         if delivery.digest_algorithm != ALGORITHM:
             return _ALGORITHM
         if not hmac.compare_digest(sha256(delivery.envelope).digest(), delivery.digest):
@@ -139,7 +140,8 @@ class Examiner:
         except ContractError as error:
             return Refused(NonRetryable(ErrorCode.SCHEMA_INVALID), error.rule, error.pointer)
         subject = ReceiptSubject(opened.event_id, opened.event_type, opened.event_schema_version, delivery.digest.hex())
-        return Accepted(delivery, event, handler, subject, self._inbox.receipts.candidate(subject), opened)
+        inbox = self._inbox
+        return Accepted(delivery, event, handler, subject, inbox.receipts.candidate(subject), opened, inbox.name)
 
     def _find(self, delivery: IncomingDelivery) -> Handler | Refused:
         """The handler for the member that the delivery names and its exact pair (SET-39)."""

@@ -20,6 +20,7 @@ UNREACHABLE: Final = (PoolTimeout, PoolClosed, TooManyRequests, NotOpened)
 """No connection was to be had: says nothing about any event, and trying the next one would wait as long."""
 
 _TIMEOUTS: Final = frozenset({"57014", "55P03", "25P03", "25P04"})
+_LOCK_CONFLICTS: Final = frozenset({"55P03", "40P01", "40001"})
 _OVERLOADED: Final = "53"
 
 _CODES: Final = {code.value: code for code in ErrorCode}
@@ -37,6 +38,24 @@ class TransactionLost(Exception):
     """Signal: a handler ended the transaction it was given, or swallowed the error that aborted it."""
 
 
+class StateChanged(Exception):
+    """Signal: a function or trigger changed a parameter, and later handlers of the transaction may have seen it."""
+
+
+class LockWaitHidden(Exception):
+    """Signal: a handler may have caught the short lock timeout of a shared transaction."""
+
+
+class HandlerTimedOut(Exception):
+    """Signal: a handler has not returned in time."""
+
+
+def is_lock_conflict(error: BaseException) -> bool:
+    """Whether the transaction failed because of a concurrent one."""
+    found = driver_error(error)
+    return isinstance(error, LockWaitHidden) or (found is not None and sqlstate_of(found) in _LOCK_CONFLICTS)
+
+
 def outcome_of(error: BaseException, reference: str) -> Outcome:
     """The outcome for an event whose own transaction failed with `error`.
 
@@ -45,14 +64,17 @@ def outcome_of(error: BaseException, reference: str) -> Outcome:
     """
     match error:
         case Retry():
-            code = _CODES.get(error.code, ErrorCode.DEPENDENCY_UNAVAILABLE)
-            wait = error.after_seconds if error.after_seconds is not None and error.after_seconds >= 0 else None
+            code = _CODES.get(str(error.code), ErrorCode.DEPENDENCY_UNAVAILABLE)
+            after = error.after_seconds
+            wait = after if isinstance(after, int | float) and after >= 0 else None
             retryable = code if code in RETRYABLE_CODES else ErrorCode.DEPENDENCY_UNAVAILABLE
             return Retryable(retryable, reference, wait)
         case Reject():
-            code = _CODES.get(error.code, ErrorCode.VERSION_UNSUPPORTED)
-            non_retryable = code if code in NON_RETRYABLE_CODES else ErrorCode.VERSION_UNSUPPORTED
+            code = _CODES.get(str(error.code), ErrorCode.HANDLER_REJECTED)
+            non_retryable = code if code in NON_RETRYABLE_CODES else ErrorCode.HANDLER_REJECTED
             return NonRetryable(non_retryable, reference)
+        case HandlerTimedOut():
+            return Retryable(ErrorCode.TIMEOUT, reference)
         case TooManyRequests() | SwitchUnderWay():
             return Retryable(ErrorCode.CAPACITY_PROTECTED, reference)
         case psycopg.Error():

@@ -12,12 +12,15 @@ def bill(transaction, event):
 The effect of a handler and the receipt of its event are one transaction. A handler that returns has done
 its work; it raises `Retry` to be asked again, `Reject` to send the event to quarantine, and anything else
 counts as a failure to be retried. It never commits and never rolls back.
+
+Work that a rollback cannot undo, such as sending mail, belongs in `@inbox.effect`, which runs outside any transaction.
 """
 
 from __future__ import annotations
 
 import inspect
 from collections.abc import Awaitable, Callable, Mapping
+from contextvars import copy_context
 from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Final, Protocol, Self, TypeVar, cast
@@ -32,6 +35,12 @@ from seapost.model.errors import InvalidSetting
 
 ARGUMENTS_MIN: Final = 2
 ARGUMENTS_MAX: Final = 3
+HANDLER_TIMEOUT_SECONDS: Final = 600.0
+EFFECT_TIMEOUT_SECONDS: Final = 20.0
+EFFECT_TASKS: Final = 1_000
+EFFECT_THREADS: Final = 256
+EFFECT_CONCURRENCY_MAX: Final = 10_000
+TIMEOUT_SECONDS_MAX: Final = 86_400
 
 Function = TypeVar("Function", bound=Callable[..., object])
 
@@ -46,30 +55,54 @@ class Applied(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
+class EffectLimits:
+    """The limits of one external-effect handler."""
+
+    timeout_seconds: float
+    concurrency: int
+
+
+@dataclass(frozen=True, slots=True)
 class Handler:
-    """One registered handler; its colour decides which kind of connection it gets."""
+    """One registered handler; `effect` is set for one that runs outside a transaction."""
 
     event: type[Event]
     function: Callable[..., object]
     is_async: bool
     wants_received: bool
+    effect: EffectLimits | None = None
 
     def call(self, transaction: object, event: Event, item: Applied) -> None:
-        """Run a synchronous handler."""
-        result = self._call(transaction, event, item)
-        if inspect.isawaitable(result):
-            if inspect.iscoroutine(result):
-                result.close()
-            raise InvalidSetting("A synchronous handler returned an awaitable; declare it with `async def`.")
+        """Run a synchronous handler; context variables that it sets do not reach the next one."""
+        require_finished(copy_context().run(self._call, transaction, event, item))
 
     async def call_async(self, transaction: object, event: Event, item: Applied) -> None:
         """Run an asynchronous handler."""
-        await cast("Awaitable[object]", self._call(transaction, event, item))
+        result = await cast("Awaitable[object]", self._call(transaction, event, item))
+        if result is not None:
+            while inspect.iscoroutine(result):  # `return other(...)` without await
+                result = await result
+            if not inspect.isawaitable(result):
+                require_finished(result)
 
     def _call(self, transaction: object, event: Event, item: Applied) -> object:
+        if self.effect is not None:
+            return self.function(event, item.received) if self.wants_received else self.function(event)
         if self.wants_received:
             return self.function(transaction, event, item.received)
         return self.function(transaction, event)
+
+
+def require_finished(result: object) -> None:
+    """Raise InvalidSetting if calling a handler only created a coroutine or generator, whose body has not run."""
+    if result is None:
+        return
+    if inspect.isawaitable(result):
+        if inspect.iscoroutine(result):
+            result.close()
+        raise InvalidSetting("A synchronous handler returned an awaitable; declare it with `async def`.")
+    if inspect.isgenerator(result) or inspect.isasyncgen(result):
+        raise InvalidSetting("A handler returned a generator, so its body did not run; remove the `yield`.")
 
 
 class Inbox:
@@ -81,9 +114,13 @@ class Inbox:
         receipts: writes the receipts; the kernel's `ConsumerReceipt@1` by default.
         transactions: opens the transactions of the handlers in another database library (`seapost.adapters`); by
             default they are psycopg's, from the pool of the inbox.
+        transaction_per_event: never let two events share a transaction. By default quick handlers do, and one may then
+            be called again because another event rolled their transaction back.
+        handler_timeout_seconds: the transaction of a handler that runs longer is rolled back and its event retried.
 
     Raises:
         ContractError: the name or destination breaks its rule.
+        InvalidSetting: the timeout is out of range.
     """
 
     def __init__(
@@ -93,11 +130,15 @@ class Inbox:
         destination: str | None = None,
         receipts: ReceiptWriter | None = None,
         transactions: Transactions | AsyncTransactions | None = None,
+        transaction_per_event: bool = False,
+        handler_timeout_seconds: float = HANDLER_TIMEOUT_SECONDS,
     ) -> None:
         self.name = check_name(name, "/consumerName")
         self.destination = check_name(name if destination is None else destination, "/destination")
         self.receipts: ReceiptWriter = receipts or ConsumerReceiptWriter(self.name, self.destination)
         self.transactions = transactions
+        self.transaction_per_event = transaction_per_event
+        self.handler_timeout_seconds = _check_timeout("handler_timeout_seconds", handler_timeout_seconds)
         self.key: str = self.name
         """What receipts are kept under: the name, unless several versions of a projection share it."""
         self.projection: ProjectionTarget | None = None
@@ -128,7 +169,39 @@ class Inbox:
 
         return register
 
-    def _register(self, event: type[Event], function: Callable[..., object]) -> Handler:
+    def effect(
+        self, event: type[Event], *, timeout_seconds: float = EFFECT_TIMEOUT_SECONDS, concurrency: int | None = None
+    ) -> Callable[[Function], Function]:
+        """Decorator: the function performs an external effect for this event, such as sending mail.
+
+        It takes `(event)` or `(event, received)` and holds no transaction or connection. The receipt is written after
+        it returns, so it runs **at least once**: a crash or timeout in between repeats it. Pass
+        `received.idempotency_key` to the service it calls.
+
+        Args:
+            timeout_seconds: per event. An `async def` is cancelled then; a plain function is left running.
+            concurrency: calls at a time in one process; by default 1,000 for `async def` and 256 for a plain function.
+
+        Raises:
+            InvalidSetting: a limit is out of range, the event already has a handler, the function takes other
+                arguments, or the inbox has started.
+        """
+        _check_timeout("timeout_seconds", timeout_seconds)
+        if concurrency is not None and (type(concurrency) is not int or not 1 <= concurrency <= EFFECT_CONCURRENCY_MAX):
+            raise InvalidSetting(
+                f"concurrency: must be an integer from 1 to {EFFECT_CONCURRENCY_MAX}, not {concurrency!r}."
+            )
+
+        def register(function: Function) -> Function:
+            default = EFFECT_TASKS if is_async(function) else EFFECT_THREADS
+            self._register(event, function, EffectLimits(timeout_seconds, concurrency or default))
+            return function
+
+        return register
+
+    def _register(
+        self, event: type[Event], function: Callable[..., object], effect: EffectLimits | None = None
+    ) -> Handler:
         """Keep the handler of an event; raises as `consumer` does."""
         if self._is_closed:
             raise InvalidSetting("Handlers are registered before the inbox starts to receive.")
@@ -139,7 +212,8 @@ class Inbox:
             event=event,
             function=function,
             is_async=is_async(function),
-            wants_received=count_arguments(function) == ARGUMENTS_MAX,
+            wants_received=count_arguments(function, is_effect=effect is not None) == ARGUMENTS_MAX,
+            effect=effect,
         )
         self._events.register(event)
         self._handlers[pair] = handler
@@ -161,6 +235,12 @@ class Inbox:
         return self
 
 
+def _check_timeout(field: str, seconds: float) -> float:
+    if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 < seconds <= TIMEOUT_SECONDS_MAX:
+        raise InvalidSetting(f"{field}: must be above 0 and at most {TIMEOUT_SECONDS_MAX}, not {seconds!r}.")
+    return seconds
+
+
 def is_async(function: Callable[..., object]) -> bool:
     """Whether calling it gives an awaitable."""
     return inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(
@@ -168,14 +248,16 @@ def is_async(function: Callable[..., object]) -> bool:
     )
 
 
-def count_arguments(function: Callable[..., object]) -> int:
-    """How many arguments the handler is called with."""
+def count_arguments(function: Callable[..., object], *, is_effect: bool = False) -> int:
+    """How many arguments the handler is called with, counting the transaction that an effect does not get."""
     kinds = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)
     parameters = list(inspect.signature(function).parameters.values())
     taken = [parameter for parameter in parameters if parameter.kind in kinds]
     required = [parameter for parameter in parameters if parameter.default is inspect.Parameter.empty]
     unexpected = [parameter for parameter in required if parameter.kind is inspect.Parameter.KEYWORD_ONLY]
-    number = sum(1 for parameter in taken if parameter.default is inspect.Parameter.empty)
+    number = is_effect + sum(1 for parameter in taken if parameter.default is inspect.Parameter.empty)
     if unexpected or not ARGUMENTS_MIN <= number <= ARGUMENTS_MAX:
+        if is_effect:
+            raise InvalidSetting("An effect handler takes (event) or (event, received).")
         raise InvalidSetting("A handler takes (transaction, event) or (transaction, event, received).")
     return number

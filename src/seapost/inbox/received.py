@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Self
-from uuid import UUID
+from uuid import UUID, uuid5
 
 from seapost.contracts.envelope import Aggregate, Correlation, Envelope, Tenant
 
@@ -17,6 +17,7 @@ class Received:
     Attributes:
         attempt_number: 1 for the first delivery of this event to this consumer. A higher number does not
             mean that an earlier attempt had an effect: whatever an attempt did without committing is gone.
+        consumer: the name of the inbox.
     """
 
     event_id: UUID
@@ -28,9 +29,15 @@ class Received:
     correlation: Correlation
     occurred_at: datetime
     attempt_number: int
+    consumer: str = field(default="", compare=False)
+
+    @property
+    def idempotency_key(self) -> str:
+        """A UUID that is the same on every attempt of this event at this consumer, and different at other consumers."""
+        return str(uuid5(self.event_id, self.consumer))
 
     @classmethod
-    def of(cls, envelope: Envelope, attempt_number: int) -> Self:
+    def of(cls, envelope: Envelope, attempt_number: int, consumer: str = "") -> Self:
         """What this envelope says, delivered for the n-th time."""
         return cls(
             event_id=envelope.event_id,
@@ -42,4 +49,5 @@ class Received:
             correlation=envelope.correlation,
             occurred_at=envelope.occurred_at,
             attempt_number=attempt_number,
+            consumer=consumer,
         )

@@ -1,160 +1,234 @@
-"""The consumer's transaction: receipts first, then the effects of the new events, then one commit (F32).
+"""One handler transaction: lock the events, run their handlers, write the receipts, commit (F32).
 
-Authority: the commit. A receipt means nothing before it, and an effect without a receipt cannot outlive
-it. Receipts are written in event order before any handler runs, so two deliveries of one event meet at the
-receipt: the second waits for the first one's commit and then finds it.
+Receipts are written last, and only for handlers that returned. The transaction ends early, leaving its other events
+unstarted, when time is up or a handler did more than read and write rows. A handler that raises before it has sent
+anything needs no rollback; any other failure rolls everything back.
 
-Failures: any exception leaves nothing. Three ways in which a handler could still break the unit are closed:
-psycopg refuses `commit` and `rollback` inside the block; after the handlers the transaction must still be
-the one that wrote the receipts; and the block must say that it committed, because leaving it over a broken
-connection raises nothing. `commit` sent as SQL text is found by the second check and reported, too late for
-that one event.
-
-There are two colours of the same thing, because psycopg has two kinds of connection.
+The same coroutine serves every driver. Blocking drivers run it in a thread, where it never suspends.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext
-from dataclasses import dataclass, field
+import asyncio
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, AsyncExitStack, nullcontext
 from datetime import datetime
-from time import perf_counter
+from inspect import isawaitable
+from time import monotonic
 from typing import Any, Final
 from uuid import UUID
 
-import psycopg
-from psycopg import AsyncConnection, Connection
-from psycopg.pq import TransactionStatus
-
-from seapost.database.pool import AsyncPool, SyncPool
+from seapost.database.statement_monitor import Scope, StatementMonitor
 from seapost.inbox.examine import Accepted
-from seapost.inbox.failures import HandlerFailed, TransactionLost
+from seapost.inbox.failures import (
+    UNREACHABLE,
+    HandlerFailed,
+    HandlerTimedOut,
+    LockWaitHidden,
+    NotOpened,
+    TransactionLost,
+)
+from seapost.inbox.guard import LOCK_TIMEOUT_MILLISECONDS, DatabaseTraits, Guard
 from seapost.inbox.inbox import Inbox
+from seapost.inbox.link import Link
+from seapost.inbox.pacing import SLOW_SECONDS
 from seapost.model.outcome import Acknowledged
-from seapost.store import inbox as store
 from seapost.store.inbox import KnownReceipt, NewReceipt
 from seapost.telemetry import metrics, tracing
 
+WRITERS_MAX: Final = 16
+"""Handlers per transaction where functions may open subtransactions; PostgreSQL keeps only 64 of those in memory."""
+
+Open = Callable[[], AbstractContextManager[Any] | AbstractAsyncContextManager[Any]]
+
 _NOTHING: Final = nullcontext()
+_UNUSED, _DATA = Scope.NOTHING, Scope.DATA
 
 
-@dataclass(frozen=True, slots=True)
-class Committed:
-    """What a committed batch leaves: the receipts that were there before, and the time of the new ones.
+class HandlerTransaction:
+    """Applies distinct events. The scheduler reads its attributes while it runs, possibly from another thread.
 
     Attributes:
-        decided: the answers that handlers of a deciding inbox made, by event.
-        turned_away: why a new event has no receipt although its transaction committed, by event (AMB-17).
+        position: of the event whose handler is running.
+        since: when the present step began.
+        is_waiting: it has no connection yet.
+        is_aborted: set by the scheduler; no further step starts.
+        known: receipts of the events that were applied before.
+        results: by position: None or the answer for an applied event, else why it has no receipt.
+        durations: seconds that each handler took, by position.
+        isolate: position of a handler that needs a transaction of its own.
+        callback_error: what a commit callback raised.
     """
 
-    known: Mapping[UUID, KnownReceipt]
-    committed_at: datetime | None
-    decided: Mapping[UUID, Acknowledged] = field(default_factory=dict[UUID, Acknowledged])
-    turned_away: Mapping[UUID, Exception] = field(default_factory=dict[UUID, Exception])
+    def __init__(
+        self, inbox: Inbox, items: Sequence[Accepted], traits: DatabaseTraits, *, seconds: float, deadline: float
+    ) -> None:
+        self.items = items
+        self.link: Link | None = None
+        self.position: int | None = None
+        self.since = monotonic()
+        self.is_waiting = True
+        self.is_aborted = False
+        self.known: Mapping[UUID, KnownReceipt] = {}
+        self.committed_at: datetime | None = None
+        self.results: dict[int, Acknowledged | BaseException | None] = {}
+        self.durations: dict[int, float] = {}
+        self.isolate: int | None = None
+        self.callback_error: BaseException | None = None
+        self._inbox = inbox
+        self._traits = traits
+        self._seconds = seconds
+        self._stop_at = deadline
+        self._is_full = False
+        self._writers = 0
+        self._is_traced = tracing.is_recording()
+        self._monitor = StatementMonitor()
+        self._opened: Any = None
 
+    async def run(self, open_transaction: Open) -> None:
+        """Run to the commit.
 
-def apply(pool: SyncPool, inbox: Inbox, items: Sequence[Accepted]) -> Committed:
-    """Run one batch of synchronous handlers; the events of `items` are distinct.
+        Raises:
+            HandlerFailed: a handler raised or ended the transaction; nothing was committed.
+            NotOpened: no transaction could be opened.
+            Exception: the database refused or was lost.
+        """
+        is_finished = False
+        try:
+            async with AsyncExitStack() as stack:
+                await self._open(stack, open_transaction)
+                if self.link is None:
+                    await self._apply_unguarded()
+                else:
+                    guard = Guard(self.link.connection, self._monitor, self._traits, is_shared=len(self.items) > 1)
+                    await self._apply(guard)
+                    if guard.found_change and self.isolate is None:
+                        self.isolate = 0
+                self._step(None)
+                is_finished = True
+        except BaseException as error:
+            if not (is_finished and self.link is not None and self.link.is_committed):
+                raise
+            self.callback_error = error
 
-    Raises:
-        HandlerFailed: a handler raised; nothing of the batch was committed.
-        TransactionLost: a handler ended the transaction.
-        psycopg.Error: the database refused or was lost.
-    """
-    committed_at = None
-    with pool.connection() as connection:
-        with connection.transaction() as block:
-            known, moment = store.receive_at(connection, consumer=inbox.name, receipts=new_receipts(inbox, items))
-            if len(known) < len(items):
-                committed_at = moment
-                traced = tracing.is_recording()
-                for position, item in enumerate(items):
-                    if not known or item.event_id not in known:
-                        _handle(inbox, connection, position, item, traced=traced)
-                require_same(connection, committed_at, store.committed_at(connection))
-        require_committed(block)
-    return Committed(known, committed_at)
+    async def _open(self, stack: AsyncExitStack, open_transaction: Open) -> None:
+        try:
+            block = open_transaction()
+            if isinstance(block, AbstractAsyncContextManager):
+                self._opened = await stack.enter_async_context(block)
+            else:
+                self._opened = stack.enter_context(block)
+        except UNREACHABLE:
+            raise
+        except Exception as error:
+            raise NotOpened from error
+        self.link = getattr(self._opened, "link", None)
+        if self.link is not None:
+            self._monitor = self.link.monitor
+        self.is_waiting = False
+        self._stop_at = min(self._stop_at, self._step(None) + self._seconds)
 
+    async def _begin(self, guard: Guard, *, short_locks: bool) -> list[int]:
+        """Lock the events; the positions of the new ones."""
+        events = [(item.delivery.event_id, item.delivery.digest) for item in self.items]
+        known, self.committed_at = await guard.begin(self._inbox.key, events, short_locks=short_locks)
+        self.known = known
+        return [position for position, event in enumerate(events) if not known or event[0] not in known]
 
-async def apply_async(pool: AsyncPool, inbox: Inbox, items: Sequence[Accepted]) -> Committed:
-    """The same as `apply`, for asynchronous handlers."""
-    committed_at = None
-    async with pool.connection() as connection:
-        async with connection.transaction() as block:
-            known, moment = await store.receive_at_async(
-                connection, consumer=inbox.name, receipts=new_receipts(inbox, items)
+    async def _apply(self, guard: Guard) -> None:
+        is_shared = len(self.items) > 1
+        receipts: list[NewReceipt] = []
+        for position in await self._begin(guard, short_locks=is_shared):
+            try:
+                await self._handle(position)
+            except HandlerFailed as failure:
+                if self._monitor.scope is not _UNUSED or not isinstance(failure.__cause__, Exception):
+                    raise
+                self.results[position] = failure.__cause__
+            else:
+                self.results[position] = None
+                receipts.append(new_receipt(self._inbox, self.items[position]))
+            if self._is_full:
+                break
+        self._step(None)
+        if self.isolate is not None:
+            if is_shared and self.durations[self.isolate] * 1000 >= LOCK_TIMEOUT_MILLISECONDS:
+                raise HandlerFailed(self.isolate) from LockWaitHidden()
+            await guard.restore(at_commit=True)
+        await guard.finish(self._inbox.key, receipts)
+
+    async def _apply_unguarded(self) -> None:
+        """A third-party adapter gives no access to its connection: one event, with its receipt written first."""
+        receipts = [new_receipt(self._inbox, item) for item in self.items[:1]]
+        self.known, self.committed_at = await _resolved(self._opened.receive(self._inbox.name, receipts))
+        if receipts and not self.known:
+            self.isolate = 0
+            await self._handle(0)
+            if await _resolved(self._opened.committed_at()) != self.committed_at:
+                raise TransactionLost
+            self.results[0] = None
+
+    async def _handle(self, position: int) -> object:
+        """Run one handler, and decide whether another may follow it."""
+        item, monitor = self.items[position], self._monitor
+        monitor.reset()
+        started = self._step(position)
+        try:
+            try:
+                with span(self._inbox, item) if self._is_traced or item.opened.traceparent else _NOTHING:
+                    result = self._call(position)
+                    if item.handler.is_async:
+                        await result
+            except Exception:
+                if monitor.scope is _UNUSED:  # the library may hold work that it has not sent
+                    await _resolved(getattr(self._opened, "note_unsent", self._opened.flush)())
+                raise
+            if (flushing := self._opened.flush()) is not None:
+                await flushing
+        except BaseException as error:
+            if isinstance(error, TransactionLost | asyncio.CancelledError):
+                monitor.widen(Scope.SESSION)
+            raise HandlerFailed(position) from error
+        finally:
+            ended = monotonic()
+            self.durations[position] = seconds = ended - started
+            metrics.apply_seconds(self._inbox.name, seconds)
+            if monitor.scope is _DATA:
+                self._writers += self._traits.has_subtransactions
+            elif monitor.scope is not _UNUSED:
+                self.isolate = position
+            self._is_full = (
+                self.isolate is not None
+                or seconds >= SLOW_SECONDS
+                or ended >= self._stop_at
+                or self._writers >= WRITERS_MAX
             )
-            if len(known) < len(items):
-                committed_at = moment
-                traced = tracing.is_recording()
-                for position, item in enumerate(items):
-                    if not known or item.event_id not in known:
-                        await _handle_async(inbox, connection, position, item, traced=traced)
-                require_same(connection, committed_at, await store.committed_at_async(connection))
-        require_committed(block)
-    return Committed(known, committed_at)
+        return result
+
+    def _call(self, position: int) -> Any:  # noqa: ANN401 - an awaitable if the handler is asynchronous
+        item = self.items[position]
+        call = item.handler.call_async if item.handler.is_async else item.handler.call
+        return call(self._opened.handed, item.event, item)
+
+    def _step(self, position: int | None) -> float:
+        if self.is_aborted:
+            raise HandlerTimedOut
+        self.since = now = monotonic()
+        self.position = position
+        return now
 
 
-def _handle(inbox: Inbox, connection: Connection[Any], position: int, item: Accepted, *, traced: bool) -> None:
-    started = perf_counter()
-    try:
-        with span(inbox, item) if traced or item.traceparent else _NOTHING:
-            item.handler.call(connection, item.event, item)
-        require_open(connection)
-    except Exception as error:
-        raise HandlerFailed(position) from error
-    finally:
-        metrics.apply_seconds(inbox.name, perf_counter() - started)
+async def _resolved(value: Any) -> Any:  # noqa: ANN401 - the result of a blocking or an asynchronous adapter
+    return await value if isawaitable(value) else value
 
 
-async def _handle_async(
-    inbox: Inbox, connection: AsyncConnection[Any], position: int, item: Accepted, *, traced: bool
-) -> None:
-    started = perf_counter()
-    try:
-        with span(inbox, item) if traced or item.traceparent else _NOTHING:
-            await item.handler.call_async(connection, item.event, item)
-        require_open(connection)
-    except Exception as error:
-        raise HandlerFailed(position) from error
-    finally:
-        metrics.apply_seconds(inbox.name, perf_counter() - started)
+def new_receipt(inbox: Inbox, item: Accepted) -> NewReceipt:
+    """The receipt to write once the handler has returned."""
+    delivery = item.delivery
+    return NewReceipt(delivery.event_id, delivery.digest, inbox.receipts.reference(item.subject), item.candidate)
 
 
 def span(inbox: Inbox, item: Accepted) -> AbstractContextManager[None]:
-    """What a handler runs in."""
-    return tracing.handling(inbox.name, item.traceparent, span_attributes(item))
-
-
-def new_receipts(inbox: Inbox, items: Sequence[Accepted]) -> list[NewReceipt]:
-    """The receipts to write, in the order of `items`."""
-    reference = inbox.receipts.reference
-    return [
-        NewReceipt(item.delivery.event_id, item.delivery.digest, reference(item.subject), item.candidate)
-        for item in items
-    ]
-
-
-def span_attributes(item: Accepted) -> dict[str, str | int]:
-    """What the span of a handler says about its event."""
-    return {"seapost.event_type": item.subject.event_type, "seapost.attempt_number": item.delivery.attempt_number}
-
-
-def require_open(connection: Connection[Any] | AsyncConnection[Any]) -> None:
-    """The handler left a healthy open transaction; an aborted one would commit as nothing, without an error."""
-    if connection.pgconn.transaction_status != TransactionStatus.INTRANS:
-        raise TransactionLost
-
-
-def require_same(connection: Connection[Any] | AsyncConnection[Any], before: datetime, after: datetime) -> None:
-    """The transaction is still the one that wrote the receipts: its start is."""
-    require_open(connection)
-    if before != after:
-        raise TransactionLost
-
-
-def require_committed(block: psycopg.Transaction | psycopg.AsyncTransaction) -> None:
-    """The block says that it committed: leaving it over a broken connection raises nothing."""
-    if block.status is not block.Status.COMMITTED:
-        raise TransactionLost
+    """The trace context that a handler runs in."""
+    attributes = {"seapost.event_type": item.subject.event_type, "seapost.attempt_number": item.delivery.attempt_number}
+    return tracing.handling(inbox.name, item.traceparent, attributes)

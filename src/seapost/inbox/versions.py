@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from time import monotonic
 from typing import TYPE_CHECKING
 
 from seapost.inbox.directory import MemberDirectory
@@ -42,15 +43,20 @@ class Versions:
         """One outcome for each delivery, in order."""
         if len(self._receivings) == 1:
             return await self._receivings[0].receive(request)
+        started = monotonic()
         try:
             await self._directory.know({delivery.definition.version for delivery in request.deliveries})
         except Exception:  # noqa: BLE001 - the registry cannot be read, as the first inbox will find and say itself
             return await self._receivings[0].receive(request)
+        timeout = request.timeout_seconds and request.timeout_seconds - (monotonic() - started)
         outcomes: dict[int, Outcome] = {}
-        for receiving, positions in zip(self._receivings, self._shares(request), strict=True):
-            if positions:
-                share = replace(request, deliveries=tuple(request.deliveries[position] for position in positions))
-                outcomes.update(zip(positions, await receiving.receive(share), strict=True))
+
+        async def receive_share(receiving: Receiving, positions: list[int]) -> None:
+            deliveries = tuple(request.deliveries[position] for position in positions)
+            share = replace(request, deliveries=deliveries, timeout_seconds=timeout)
+            outcomes.update(zip(positions, await receiving.receive(share), strict=True))
+
+        await asyncio.gather(*map(receive_share, self._receivings, self._shares(request)))
         return [outcomes[position] for position in range(len(request.deliveries))]
 
     async def read(self, request: ReceiptReadRequest) -> ReceiptReadResult:

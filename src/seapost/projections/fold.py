@@ -22,8 +22,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from seapost.contracts.identifiers import write_timestamp
 from seapost.inbox.deciding import Deciding
+from seapost.inbox.guard import DatabaseTraits
 from seapost.model.errors import ContractError, Reject, Retry
 from seapost.model.outcome import ErrorCode
+from seapost.projections.guarded import Mutate, guarded_transaction
 from seapost.projections.receipts import ReceiptTemplates
 from seapost.store import inbox as inbox_store
 from seapost.store import projection_feed as feed_store
@@ -63,6 +65,7 @@ class Fold:
         self._projection = projection
         self._target: ProjectionTarget = projection.target
         self._templates = ReceiptTemplates(projection.inbox.decisions, projection.receipt)
+        self._traits = DatabaseTraits()
 
     def apply(
         self,
@@ -86,7 +89,9 @@ class Fold:
         """
         ordered = sorted(items, key=lambda item: (item.key, item.revision))
         keys = list(dict.fromkeys(item.key for item in ordered))
-        with connection.transaction():
+        with guarded_transaction(
+            connection, self._projection.inbox.key, self._traits, is_shared=len(items) > 1
+        ) as mutate:
             met = store.meet(
                 connection, target=self._target, token=token, event_ids=[item.event_id for item in ordered], keys=keys
             )
@@ -95,7 +100,7 @@ class Fold:
             if passed:
                 self._require_receipts(connection, token, passed)
             moment = inbox_store.committed_at(connection)
-            done, held = self._mutate(connection, due, prepared, write_timestamp(moment))
+            done, held = self._mutate(mutate, due, prepared, write_timestamp(moment))
             if done:
                 _ = store.advance(connection, target=self._target, advances=_advances(done, reached))
                 self._record(connection, done)  # after it, as a delivery does: both write a row of this session's slot
@@ -118,7 +123,7 @@ class Fold:
             raise Reject(reason, code=ErrorCode.IDENTITY_CONFLICT)
 
     def _mutate(
-        self, connection: Connection[Any], due: Sequence[Folded], prepared: dict[UUID, object], committed_at: str
+        self, mutate: Mutate, due: Sequence[Folded], prepared: dict[UUID, object], committed_at: str
     ) -> tuple[list[tuple[Folded, bytes]], int]:
         """Run the mutations in order, runs of one set-based function at once; what was applied, with its receipt."""
         done: list[tuple[Folded, bytes]] = []
@@ -130,11 +135,11 @@ class Fold:
             if function is not None:
                 free = [item for item in items if item.key not in held]
                 waiting += len(items) - len(free)
-                function(connection, free)
+                mutate(function, free)
                 done += [(item, self._candidate(item, committed_at)) for item in free]
                 continue
             for item in items:
-                candidate = None if item.key in held else self._one(connection, item, prepared, committed_at)
+                candidate = None if item.key in held else self._one(mutate, item, prepared, committed_at)
                 if candidate is None:
                     held.add(item.key)
                     waiting += 1
@@ -142,9 +147,7 @@ class Fold:
                     done.append((item, candidate))
         return done, waiting
 
-    def _one(
-        self, connection: Connection[Any], item: Folded, prepared: dict[UUID, object], committed_at: str
-    ) -> bytes | None:
+    def _one(self, mutate: Mutate, item: Folded, prepared: dict[UUID, object], committed_at: str) -> bytes | None:
         """Run the mutation of one event; the candidate of its receipt, or None when it has to wait."""
         receipts = self._projection.inbox.decisions
         common = receipts.common(item.subject, committed_at)
@@ -154,7 +157,7 @@ class Fold:
         if isinstance(found, Exception):
             raise found
         context = Deciding(item.received, item.envelope, item.envelope_sha256, committed_at, found, common)
-        result = item.handler.function(connection, item.event, context)
+        result = mutate(item.handler.function, item.event, context)
         if isinstance(result, Retry):
             return None
         return receipts.check(result, common, item.whole).candidate

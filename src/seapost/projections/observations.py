@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 from uuid import UUID
 
+from seapost.inbox.guard import DatabaseTraits
+from seapost.projections.guarded import guarded_transaction
 from seapost.store import observations as store
 
 if TYPE_CHECKING:
@@ -62,11 +64,11 @@ def apply_observations(
         SwitchUnderWay: a switch holds the version for a moment.
     """
     name = projection.target.name
-    with connection.transaction():
+    with guarded_transaction(connection, projection.inbox.key, DatabaseTraits(), is_shared=False) as mutate:
         found = store.feed(connection, target=projection.target, limit=limit)
         if not found:
             return 0
         store.record(connection, target=projection.target, observations=[(one, digest) for one, _, digest in found])
         for observation_id, envelope, _ in found:
-            apply(connection, Observation(observation_id, name, envelope))
+            mutate(apply, Observation(observation_id, name, envelope))
     return len(found)

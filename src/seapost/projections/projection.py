@@ -35,7 +35,7 @@ revision where it was; later events of the aggregate then wait as behind a gap.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Final, LiteralString, TypeVar
 
@@ -45,6 +45,7 @@ from seapost.contracts.identifiers import check_name, check_version
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
 from seapost.contracts.receipts import ProjectionAppliedReceipt
 from seapost.inbox.deciding import Arrived, Deciding, DecidingInbox, Prepare, Round
+from seapost.inbox.inbox import HANDLER_TIMEOUT_SECONDS, require_finished
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import ContractError, InvalidSetting, Retry
 from seapost.projections.fold import Many
@@ -84,6 +85,7 @@ class Projection:
         tables: what the view stands in, as `schema.table`; a proof of completeness covers their rows.
         migration: SQL that makes these tables, run once, in the transaction that registers the version.
         semantic_check: looks at the view inside the snapshot of a proof and says whether it makes sense (ORD-05).
+        transaction_per_event, handler_timeout_seconds: as for `Inbox`; they apply to deliveries, not to rebuilds.
 
     Raises:
         ContractError: a name or version breaks its rule, or the receipt type is not registered.
@@ -104,6 +106,8 @@ class Projection:
         tables: Sequence[str] = (),
         migration: LiteralString | None = None,
         semantic_check: SemanticCheck | None = None,
+        transaction_per_event: bool = False,
+        handler_timeout_seconds: float = HANDLER_TIMEOUT_SECONDS,
     ) -> None:
         self.target = ProjectionTarget(
             check_name(name, "/projectionName"), check_version(version, "/projectionVersion")
@@ -124,6 +128,8 @@ class Projection:
             receipts=receipts,
             projection=self.target,
             key=f"{consumer}@{name}@{version}",
+            transaction_per_event=transaction_per_event,
+            handler_timeout_seconds=handler_timeout_seconds,
         )
 
     def on(self, event: type[Event], *, prepare: Prepare | None = None) -> Callable[[MutationT], MutationT]:
@@ -171,7 +177,7 @@ class Projection:
     def _register_many(self, event: type[Event], mutation: Many) -> None:
         def apply(transaction: Connection[Any], event: Event, context: Deciding) -> Receipt:
             pair = (event.event_type, event.event_schema_version)
-            mutation(transaction, [Folded.of(event, context, self.inbox.handlers[pair])])
+            require_finished(mutation(transaction, [Folded.of(event, context, self.inbox.handlers[pair])]))
             return self._applied(context)
 
         _ = self.inbox.consumer(event)(apply)
@@ -223,6 +229,10 @@ class _ProjectionInbox(DecidingInbox):
     @override
     def order(self, item: Arrived, /) -> tuple[object, ...]:
         return (*key_of(item), item.received.aggregate.revision, item.received.event_id.int)
+
+    @override
+    def partition(self, item: Arrived, /) -> Hashable:
+        return key_of(item)
 
     @override
     def begin(self, transaction: Connection[Any], items: Sequence[Arrived], /) -> Round:

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
+from seapost.inbox.deciding import NOT_STARTED
 from seapost.model.errors import Reject, Retry
 from seapost.model.outcome import ErrorCode
 from seapost.store import projections as store
@@ -51,6 +52,8 @@ class Revisions:
 
     def verdict(self, position: int, results: Sequence[object]) -> Verdict:
         """None for the next revision of the aggregate."""
+        if results and results[-1] is NOT_STARTED:
+            return NOT_STARTED  # its predecessor is only postponed, which is no gap
         self._take(results)
         key, revision = self._keys[position], self._items[position].received.aggregate.revision
         expected = self._reached[key] + 1

@@ -14,6 +14,7 @@ from psycopg import AsyncCursor, Cursor
 from psycopg.rows import class_row, tuple_row
 
 from seapost.database.sqlstates import translated
+from seapost.database.statement_monitor import announce
 from seapost.store.uuids import UUID_OID, UuidLoader
 
 if TYPE_CHECKING:
@@ -27,12 +28,14 @@ RecordT = TypeVar("RecordT")
 
 def call(connection: psycopg.Connection[Any], query: LiteralString, arguments: Sequence[object] = ()) -> list[Row]:
     """Run one statement on a sync connection and return its rows."""
+    announce(connection, query)
     with translated():
         return Cursor(connection, row_factory=tuple_row).execute(query, arguments, binary=True).fetchall()
 
 
 def send(connection: psycopg.Connection[Any], query: LiteralString, arguments: Sequence[object] = ()) -> None:
     """Run one statement whose result nobody needs; within a pipeline, go on before it is done."""
+    announce(connection, query)
     with translated():
         _ = Cursor(connection, row_factory=tuple_row).execute(query, arguments, binary=True)
 
@@ -45,6 +48,7 @@ async def call_async(
     many_identifiers: bool = False,
 ) -> list[Row]:
     """Run one statement on an async connection and return its rows."""
+    announce(connection, query)
     with translated():
         cursor = AsyncCursor(connection, row_factory=tuple_row)
         if many_identifiers:

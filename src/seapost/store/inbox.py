@@ -19,10 +19,6 @@ _RECEIVE_AT: Final = (
     "select seapost.inbox_committed_at_v1(), r.* from (values (1)) as one (n)"
     " left join seapost.inbox_receive_v1(%b, %b, %b, %b, %b) as r on true"
 )
-_MEET: Final = (
-    "select seapost.inbox_committed_at_v1(), r.* from (values (1)) as one (n)"
-    " left join seapost.inbox_meet_v1(%b, %b, %b) as r on true"
-)
 _RECORD: Final = "select seapost.inbox_record_v1(%b, %b, %b, %b, %b)"
 _COMMITTED_AT: Final = "select seapost.inbox_committed_at_v1()"
 _READ: Final = "select * from seapost.inbox_read_v1(%b, %b, %b, %b, %b)"
@@ -63,25 +59,14 @@ def receive_at(
     connection: psycopg.Connection[Any], *, consumer: str, receipts: Sequence[NewReceipt]
 ) -> tuple[dict[UUID, KnownReceipt], datetime]:
     """Write the receipts of new events; return the known ones by event, and `committed_at` (DLV-14, DLV-20)."""
-    return _known_at(call(connection, _RECEIVE_AT, _arguments(consumer, receipts)))
+    return _known_at(call(connection, _RECEIVE_AT, receipt_arguments(consumer, receipts)))
 
 
 async def receive_at_async(
     connection: psycopg.AsyncConnection[Any], *, consumer: str, receipts: Sequence[NewReceipt]
 ) -> tuple[dict[UUID, KnownReceipt], datetime]:
     """The same as `receive_at`, on an async connection."""
-    return _known_at(await call_async(connection, _RECEIVE_AT, _arguments(consumer, receipts)))
-
-
-def meet(
-    connection: psycopg.Connection[Any], *, consumer: str, events: Sequence[tuple[UUID, bytes]]
-) -> tuple[dict[UUID, KnownReceipt], datetime]:
-    """Take events for this transaction, each with its digest; return the known receipts by event, and `committed_at`.
-
-    A copy that another transaction holds is waited for, and known afterwards if that one committed (DLV-14, DLV-20).
-    """
-    event_ids, digests = UuidArray(item[0] for item in events), ByteaArray(item[1] for item in events)
-    return _known_at(call(connection, _MEET, (consumer, event_ids, digests)))
+    return _known_at(await call_async(connection, _RECEIVE_AT, receipt_arguments(consumer, receipts)))
 
 
 def record(connection: psycopg.Connection[Any], *, consumer: str, receipts: Sequence[NewReceipt]) -> datetime:
@@ -90,7 +75,7 @@ def record(connection: psycopg.Connection[Any], *, consumer: str, receipts: Sequ
     Raises:
         psycopg.errors.UniqueViolation: an event already has a receipt.
     """
-    [(moment,)] = call(connection, _RECORD, _arguments(consumer, receipts))
+    [(moment,)] = call(connection, _RECORD, receipt_arguments(consumer, receipts))
     return moment
 
 
@@ -140,7 +125,8 @@ def _known_at(rows: list[Row]) -> tuple[dict[UUID, KnownReceipt], datetime]:
     return {row[1]: KnownReceipt(*row[1:]) for row in rows if row[1] is not None}, moment
 
 
-def _arguments(consumer: str, receipts: Sequence[NewReceipt]) -> tuple[object, ...]:
+def receipt_arguments(consumer: str, receipts: Sequence[NewReceipt]) -> tuple[object, ...]:
+    """The arguments of the SQL functions that write receipts."""
     return (
         consumer,
         UuidArray(item.event_id for item in receipts),

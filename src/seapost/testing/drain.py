@@ -131,7 +131,7 @@ async def _receiver(stack: AsyncExitStack, consumer: Inbox | FakeConsumer, datab
         threads = stack.enter_context(
             open_sync_pool(database.dsn, part="testing-inbox", role="seapost_consumer", size_max=CONNECTIONS)
         )
-    return (await stack.enter_async_context(Receiving(consumer, pool, threads))).receive
+    return (await stack.enter_async_context(Receiving(consumer, pool, threads, concurrency=1))).receive
 
 
 @dataclass(slots=True)

@@ -9,10 +9,11 @@ from contextlib import AbstractAsyncContextManager, AbstractContextManager
 import pytest
 
 from seapost.contracts.events import Event
-from seapost.inbox.borrowed import apply, apply_async
 from seapost.inbox.drivers import AsyncOpened, AsyncTransactions, Opened, Transactions
 from seapost.inbox.failures import UNREACHABLE, NotOpened, outcome_of
+from seapost.inbox.guard import DatabaseTraits
 from seapost.inbox.inbox import Inbox
+from seapost.inbox.transaction import HandlerTransaction
 from seapost.model.errors import InvalidSetting
 from seapost.model.outcome import ErrorCode, Retryable
 
@@ -73,10 +74,11 @@ def test_handlers_have_the_colour_of_their_transactions() -> None:
 
 async def test_a_library_that_is_down_says_nothing_about_any_event() -> None:
     """The failure to open is told apart, so that no batch is split over it; the outcome follows the driver's code."""
+    transaction = HandlerTransaction(Inbox("billing"), [], DatabaseTraits(), seconds=1, deadline=0)
     with pytest.raises(NotOpened) as failure:
-        apply(Down(), Inbox("billing"), [])
+        await transaction.run(Down().open)
     with pytest.raises(NotOpened):
-        await apply_async(AsyncDown(), Inbox("billing"), [])
+        await transaction.run(AsyncDown().open)
 
     assert NotOpened in UNREACHABLE
     assert outcome_of(failure.value, "r") == Retryable(ErrorCode.CAPACITY_PROTECTED, "r")

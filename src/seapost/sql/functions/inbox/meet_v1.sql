@@ -27,4 +27,7 @@ begin
     cross join lateral (  -- limit: keeps one probe per event, where a join planned on an empty table would read it whole
         select i.* from seapost.inbox_receipt as i
         where i.consumer = p_consumer and i.event_id = g.event_id limit 1) as i;
+    if found then
+        perform seapost.durability_barrier();
+    end if;
 end $$;

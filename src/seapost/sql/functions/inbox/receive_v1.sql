@@ -33,6 +33,7 @@ begin
         if (select count(distinct e) from unnest(p_event_ids) as e) < cardinality(p_event_ids) then
             raise exception using errcode = 'SP013', message = 'an event stands twice in one call';
         end if;
+        perform seapost.durability_barrier();
         return query
         select g.event_id, case when i.event_digest = g.event_digest then 'duplicate' else 'conflict' end,
             i.receipt_ref, i.receipt_candidate, i.committed_at, i.event_digest

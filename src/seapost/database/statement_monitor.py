@@ -1,0 +1,174 @@
+"""Observes the statements that application code sends on a connection, and how far their effects reach.
+
+Events can share a transaction only while their handlers do nothing but read and write rows. Asking the server after
+each handler would double the round trips, so the client classifies statements instead. An exchange whose text the
+monitor did not see counts as changing the transaction.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Generator
+from contextlib import contextmanager
+from enum import IntEnum
+from functools import cache, lru_cache
+from typing import Any, Final
+
+from psycopg import AsyncConnection, AsyncCursor, Connection, sql
+
+CACHED_LENGTH_MAX: Final = 8_192
+OWN_STATEMENT: Final = "/* seapost */"
+"""Prefix of the statement that restores parameters, which is not a change of its own."""
+
+_ATTRIBUTE: Final = "seapost_monitor"
+_COMMENT_OR_LITERAL: Final = re.compile(
+    r"""--[^\n]*|/\*.*?\*/|\be'(?:[^'\\]|\\.)*'|'[^']*'|("[^"]*")|(\$(?:[a-z_]\w*)?\$).*?\2""", re.DOTALL
+)
+_DATA: Final = re.compile(r"[\s(]*(?:(?:select|insert|update|delete|merge|with|values|table|call|show)\b|$)")
+_TRANSACTION: Final = re.compile(r"set_config|advisory_xact_lock|pg_notify")
+_SESSION: Final = re.compile(
+    r"^\s*(?:begin|start|commit|end|abort|rollback(?!.*\bto\b)|listen|prepare|deallocate|discard|load|reset\s+all"
+    r"|set\s+session\s+(?:authorization|characteristics))\b"
+    r"|\b(?:create|into|local|global|replace)\s+temp(?:orary)?\s(?!.*\bon\s+commit\s+drop)|\bpg_temp\."
+    r"|\bwith\s+hold\b|advisory_lock|set_config\s*\((?!\s*'|[^)]*(?:\)s[^)]*)*,\s*true\s*\))",
+    re.DOTALL,
+)
+_SET: Final = re.compile(r'\s*(?:re)?set\s+(?:local\s+|session\s+)?([\w."]+)\s*(?:=|to\b|$)')
+_SET_IN_TEXT: Final = re.compile(r"set_config\s*\(\s*'([\w.]+)'|\bset\s+(?:local\s+)?(\w+(?:\.\w+)+)")
+
+
+class Scope(IntEnum):
+    """The widest thing that statements may have changed."""
+
+    NOTHING = 0
+    DATA = 1
+    TRANSACTION = 2
+    """Savepoints, parameters, cursors, commit callbacks: the next event needs a new transaction."""
+    SESSION = 3
+    """Temporary tables, session locks, LISTEN: the next event needs a new connection."""
+
+
+def classify(text: str) -> tuple[Scope, frozenset[str]]:
+    """The scope of one or more statements, and the parameters they set."""
+    if text.startswith(OWN_STATEMENT):
+        return Scope.DATA, frozenset()
+    text = text.lower()
+    scope, names = Scope.DATA, set[str]()
+    for statement in _COMMENT_OR_LITERAL.sub(_blank, text).split(";"):
+        if _SESSION.search(statement):
+            scope = Scope.SESSION
+        elif not _DATA.match(statement) or _TRANSACTION.search(statement):
+            scope = max(scope, Scope.TRANSACTION)
+        if found := _SET.match(statement):
+            names.add(found[1].replace('"', ""))
+    if scope > Scope.DATA:
+        names.update(called or assigned for called, assigned in _SET_IN_TEXT.findall(text))
+    return scope, frozenset(name for name in names if not name.startswith("transaction_") or name.endswith("timeout"))
+
+
+def _blank(found: re.Match[str]) -> str:
+    return found[1] or (" " if found[0][0] in "-/" else "''")
+
+
+_classify_cached: Final = lru_cache(maxsize=1_024)(classify)
+
+
+class StatementMonitor:
+    """What has been sent on one connection.
+
+    Attributes:
+        scope: of everything since the last `reset`.
+        floor: assumed of every handler, where the driver does not report all statements.
+        parameters: names of the parameters that were set.
+        discard: the connection must be closed instead of reused.
+        announced: exchanges still to come whose text was seen.
+    """
+
+    def __init__(self) -> None:
+        self.scope = self.floor = Scope.NOTHING
+        self.parameters: set[str] = set()
+        self.discard = False
+        self.announced = 0
+
+    def reset(self) -> None:
+        """Start observing the next handler."""
+        self.scope, self.announced = self.floor, 0
+
+    def widen(self, scope: Scope) -> None:
+        """Record an effect."""
+        if scope > self.scope:
+            self.scope = scope
+            self.discard |= scope is Scope.SESSION
+
+    def observe(self, text: str) -> None:
+        """Record a statement."""
+        scope, names = _classify_cached(text) if len(text) <= CACHED_LENGTH_MAX else classify(text)
+        self.widen(scope)
+        self.parameters |= names
+        self.announced += 1
+
+    @contextmanager
+    def attached(self, connection: Connection[Any] | AsyncConnection[Any]) -> Generator[None]:
+        """Observe a psycopg connection, and afterwards restore the factories that a handler may have replaced."""
+        target: Any = connection
+        cursor_factory, row_factory, wait = target.cursor_factory, target.row_factory, target.wait
+
+        def observed_wait(*args: Any, **kwargs: Any) -> object:
+            if self.announced:
+                self.announced -= 1
+            else:
+                self.widen(Scope.TRANSACTION)
+            return wait(*args, **kwargs)
+
+        setattr(target, _ATTRIBUTE, self)
+        target.cursor_factory, target.wait = _announcing(cursor_factory), observed_wait
+        try:
+            yield
+        finally:
+            target.cursor_factory, target.row_factory = cursor_factory, row_factory
+            del target.wait
+            delattr(target, _ATTRIBUTE)
+
+
+def announce(connection: Connection[Any] | AsyncConnection[Any], query: object) -> StatementMonitor | None:
+    """Show the connection's monitor, if it has one, the statement that is about to be sent."""
+    monitor: StatementMonitor | None = getattr(connection, _ATTRIBUTE, None)
+    if monitor is not None:
+        if isinstance(query, str):
+            monitor.observe(query)
+        elif isinstance(query, bytes):
+            monitor.observe(query.decode(errors="replace"))
+        elif isinstance(query, sql.Composable):
+            monitor.observe(query.as_string(connection))
+    return monitor
+
+
+@contextmanager
+def _announced_many(connection: Connection[Any] | AsyncConnection[Any], query: object) -> Generator[None]:
+    """`executemany` takes several exchanges for one statement."""
+    monitor = announce(connection, query) or StatementMonitor()
+    monitor.announced = -monitor.announced  # counts down without reaching zero
+    try:
+        yield
+    finally:
+        monitor.announced = 0
+
+
+@cache
+def _announcing(base: Any) -> type:  # noqa: ANN401 - any psycopg cursor class
+    """A subclass of the connection's cursor class that announces its statements."""
+
+    def execute(self: Any, query: object, *args: Any, **kwargs: Any) -> object:  # noqa: ANN401 - as above
+        announce(self.connection, query)
+        return base.execute(self, query, *args, **kwargs)
+
+    def executemany(self: Any, query: object, *args: Any, **kwargs: Any) -> object:  # noqa: ANN401 - as above
+        with _announced_many(self.connection, query):
+            return base.executemany(self, query, *args, **kwargs)
+
+    async def executemany_async(self: Any, query: object, *args: Any, **kwargs: Any) -> object:  # noqa: ANN401 - as above
+        with _announced_many(self.connection, query):
+            return await base.executemany(self, query, *args, **kwargs)
+
+    many = executemany_async if AsyncCursor in base.__mro__ else executemany
+    return type(base.__name__, (base,), {"__slots__": (), "execute": execute, "executemany": many})

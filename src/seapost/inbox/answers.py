@@ -1,0 +1,132 @@
+"""Turns what happened to an event into its outcome, with the log record that the outcome refers to."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import datetime
+from typing import Final
+
+from seapost.inbox.examine import Accepted, Refused
+from seapost.inbox.failures import HandlerFailed, HandlerTimedOut, TransactionLost, outcome_of
+from seapost.inbox.inbox import Inbox
+from seapost.model.errors import Reject, Retry
+from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
+from seapost.store.inbox import KnownReceipt
+from seapost.telemetry import metrics
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger, new_reference
+from seapost.transport.protocol import IncomingDelivery
+
+DEFERRED: Final = Retryable(ErrorCode.DEFERRED)
+
+_log = get_logger("seapost.inbox")
+
+_SCHEMA_CODES = frozenset({ErrorCode.SCHEMA_UNKNOWN, ErrorCode.SCHEMA_INVALID, ErrorCode.VERSION_UNSUPPORTED})
+
+
+class Answers:
+    """The outcomes of one inbox."""
+
+    def __init__(self, inbox: Inbox) -> None:
+        self.inbox = inbox
+
+    def applied(self, item: Accepted, committed_at: datetime) -> Outcome:
+        """The event's receipt has just been committed."""
+        writer = self.inbox.receipts
+        reference = writer.reference(item.subject)
+        return writer.answer(item.subject, candidate=item.candidate, reference=reference, committed_at=committed_at)
+
+    def known(self, item: Accepted, known: KnownReceipt) -> Outcome:
+        """The event had a receipt already, and the transaction that found it has committed."""
+        if known.result != "duplicate":
+            return self._conflict(item, known)
+        metrics.received(self.inbox.name, "duplicate")
+        return self.inbox.receipts.answer(
+            item.subject, candidate=known.candidate, reference=known.receipt_ref, committed_at=known.committed_at
+        )
+
+    def _conflict(self, item: Accepted, known: KnownReceipt) -> Outcome:
+        reference = new_reference()
+        _log.error(
+            LogEvent.DIGEST_CONFLICT,
+            consumer=self.inbox.name,
+            event_id=item.event_id,
+            applied_digest=known.event_digest.hex(),
+            received_digest=item.subject.digest,
+            reference=reference,
+        )
+        return NonRetryable(ErrorCode.DIGEST_CONFLICT, reference)
+
+    def failed(self, delivery: IncomingDelivery, error: BaseException, *, by_handler: bool = True) -> Outcome:
+        """The event failed for a reason of its own."""
+        cause = _cause(error)
+        reference = new_reference()
+        fields = {**self._fields(delivery), "reference": reference, "exc_info": cause}
+        match cause:
+            case Retry():
+                _log.info(LogEvent.HANDLER_FAILED, code=cause.code, **fields)
+            case Reject():
+                _log.warning(LogEvent.HANDLER_REJECTED, code=cause.code, **fields)
+            case HandlerTimedOut():
+                _log.error(LogEvent.HANDLER_TIMED_OUT, **fields)
+            case _ if by_handler or isinstance(error, HandlerFailed | TransactionLost):
+                _log.error(LogEvent.HANDLER_FAILED, **fields)
+            case _:
+                _log.error(LogEvent.TRANSACTION_FAILED, **fields)
+        return outcome_of(cause, reference)
+
+    def split(self, delivery: IncomingDelivery | None, error: BaseException, events: int) -> None:
+        """Log why a shared transaction was rolled back; the error may not recur when its events run again."""
+        fields = {"consumer": self.inbox.name} if delivery is None else self._fields(delivery)
+        log = _log.info if isinstance(_cause(error), Retry) else _log.warning
+        log(LogEvent.BATCH_SPLIT, events=events, exc_info=_cause(error), **fields)
+
+    def callback_failed(self, delivery: IncomingDelivery, error: BaseException) -> None:
+        """Log an error raised after the commit; the event stays applied."""
+        _log.error(LogEvent.CALLBACK_FAILED, exc_info=error, **self._fields(delivery))
+
+    def _fields(self, delivery: IncomingDelivery) -> dict[str, object]:
+        return {"consumer": self.inbox.name, "event_id": delivery.event_id, "event_type": delivery.event_type}
+
+    def refused(self, delivery: IncomingDelivery, refused: Refused) -> Outcome:
+        """Log a delivery that never reached a transaction; the outcome refers to the record."""
+        reference = new_reference()
+        outcome = refused.outcome
+        assert not isinstance(outcome, Acknowledged)  # noqa: S101 - only a commit acknowledges
+        _log.warning(
+            LogEvent.EVENT_REFUSED,
+            consumer=self.inbox.name,
+            event_id=delivery.event_id,
+            event_type=delivery.event_type,
+            schema_version=delivery.schema_version,
+            code=outcome.code,
+            rule=refused.rule,
+            pointer=refused.pointer,
+            reference=reference,
+        )
+        if outcome.code in _SCHEMA_CODES:
+            metrics.schema_reject(self.inbox.name, delivery.event_type, delivery.schema_version, outcome.code)
+        if isinstance(outcome, Retryable):
+            return Retryable(outcome.code, reference)
+        return NonRetryable(outcome.code, reference)
+
+    def unavailable(self, error: BaseException) -> Outcome:
+        """The database cannot be asked; that says nothing about any of the events."""
+        reference = new_reference()
+        _log.error(LogEvent.INBOX_UNAVAILABLE, consumer=self.inbox.name, reference=reference, exc_info=error)
+        return outcome_of(error, reference)
+
+    def count(self, outcomes: Iterable[Outcome]) -> None:
+        """Count the failures of a call."""
+        for outcome in outcomes:
+            match outcome:
+                case Acknowledged():
+                    pass  # counted as applied or duplicate where that was known
+                case Retryable():
+                    metrics.received(self.inbox.name, "retryable", outcome.code)
+                case NonRetryable():
+                    metrics.received(self.inbox.name, "non_retryable", outcome.code)
+
+
+def _cause(error: BaseException) -> BaseException:
+    return error.__cause__ if isinstance(error, HandlerFailed) and error.__cause__ is not None else error

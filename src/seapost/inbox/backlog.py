@@ -1,0 +1,128 @@
+"""The events that wait for a transaction, from all calls of one inbox, and how transactions are cut from them."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections import deque
+from collections.abc import Hashable, Iterable, Sequence
+from dataclasses import dataclass
+from operator import attrgetter
+from time import monotonic
+from typing import Any, Final
+
+from seapost.inbox.examine import Accepted
+from seapost.inbox.pacing import EVENTS_MAX, Pace
+from seapost.model.outcome import Outcome
+
+DEADLINE_MARGIN: Final = 1.25
+
+_BY_ORDER: Final = attrgetter("order")
+
+
+class Call:
+    """One request: its deadline and the outcomes found so far, by position.
+
+    Attributes:
+        unanswered: events that the scheduler has yet to answer; `answered` is set when there are none.
+        is_closed: the caller no longer waits for the scheduler.
+    """
+
+    def __init__(self, timeout_seconds: float | None) -> None:
+        self.timeout_seconds = math.inf if timeout_seconds is None else timeout_seconds
+        self.deadline = monotonic() + self.timeout_seconds
+        self.outcomes: dict[int, Outcome] = {}
+        self.unanswered = 0
+        self.answered = asyncio.Event()
+        self.is_closed = False
+
+    @property
+    def seconds_left(self) -> float | None:
+        """Time to the deadline, if there is one."""
+        return None if self.deadline == math.inf else self.deadline - monotonic()
+
+    def has_time_for(self, seconds: float | None) -> bool:
+        """Whether to start a handler that usually takes so long. In the first half of a call any handler starts."""
+        return self.deadline - monotonic() >= min((seconds or 0.0) * DEADLINE_MARGIN, self.timeout_seconds / 2)
+
+
+@dataclass(slots=True, eq=False)
+class Pending:
+    """An event without an outcome.
+
+    Attributes:
+        order: its place within a transaction.
+        partition: events with the same one never overtake each other; None: no such rule.
+        size_max: the largest transaction it may join; lowered to find the cause of a rollback.
+    """
+
+    item: Accepted
+    call: Call
+    position: int
+    pace: Pace
+    order: Any
+    partition: Hashable = None
+    size_max: int = EVENTS_MAX
+    is_answered: bool = False
+
+    def answer(self, outcome: Outcome) -> None:
+        """Give the event its outcome, unless it has one."""
+        if not self.is_answered:
+            self.is_answered = True
+            call = self.call
+            call.outcomes[self.position] = outcome
+            call.unanswered -= 1
+            if not call.unanswered:
+                call.answered.set()
+
+
+class Backlog:
+    """First in, first out, except for events whose partition is busy."""
+
+    def __init__(self) -> None:
+        self._events: deque[Pending] = deque()
+
+    def __bool__(self) -> bool:
+        return bool(self._events)
+
+    def add(self, events: Iterable[Pending]) -> None:
+        """Queue the events of a call."""
+        self._events.extend(sorted(events, key=_BY_ORDER))
+
+    def put_back(self, events: Sequence[Pending]) -> None:
+        """Return the unanswered events of a transaction to the front."""
+        self._events.extendleft(event for event in reversed(events) if not event.is_answered)
+
+    def remove(self, call: Call | None = None) -> list[Pending]:
+        """Take out the events of one call, or all."""
+        removed = [event for event in self._events if call in {None, event.call}]
+        self._events = deque(event for event in self._events if call not in {None, event.call})
+        return removed
+
+    def first(self, busy: set[Hashable]) -> Pending | None:
+        """The event that `take` would start with."""
+        return next((event for event in self._events if event.partition not in busy), None)
+
+    def take(self, busy: set[Hashable]) -> list[Pending]:
+        """The events of the next transaction: of one call, and all synchronous or all asynchronous."""
+        taken: list[Pending] = []
+        skipped: list[Pending] = []
+        events, size, pace = self._events, EVENTS_MAX, None
+        while events:
+            event = events[0]
+            if busy and event.partition in busy:
+                skipped.append(events.popleft())
+                continue
+            if event.pace is not pace:
+                if taken and event.item.handler.is_async is not taken[0].item.handler.is_async:
+                    break
+                pace = event.pace
+                size = min(size, pace.size)
+            if event.size_max < size:  # noqa: PLR1730 - runs for every event, and `min` is slower
+                size = event.size_max
+            if taken and (len(taken) >= size or event.call is not taken[0].call):
+                break
+            taken.append(events.popleft())
+        self.put_back(skipped)
+        taken.sort(key=_BY_ORDER)
+        return taken

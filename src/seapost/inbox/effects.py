@@ -1,0 +1,222 @@
+"""Runs external-effect handlers: look for a receipt, call the handler without a connection, then write the receipt.
+
+Delivery is at least once, because a crash between the call and its receipt repeats the call. Without a fault it runs
+once: an effect that outlives its request still gets its receipt, and a redelivery to this process waits for it.
+Effects that finish together share the transaction that writes their receipts.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import partial
+from time import monotonic
+from typing import Final
+from uuid import UUID
+
+from seapost.database.pool import AsyncPool
+from seapost.inbox.answers import DEFERRED, Answers
+from seapost.inbox.backlog import Call
+from seapost.inbox.examine import Accepted
+from seapost.inbox.failures import HandlerTimedOut
+from seapost.inbox.inbox import EffectLimits, Inbox
+from seapost.inbox.link import require_committed
+from seapost.inbox.pacing import EVENTS_MAX
+from seapost.inbox.transaction import new_receipt, span
+from seapost.inbox.workers import CLOSE_SECONDS, Ended, Workers, error_of
+from seapost.model.outcome import Outcome
+from seapost.store import handler_transaction as store
+from seapost.store.inbox import KnownReceipt
+from seapost.telemetry import metrics
+
+UNRECORDED_MAX: Final = 100_000
+
+
+@dataclass(slots=True, eq=False)
+class _Effect:
+    """One event, from its arrival to its outcome."""
+
+    item: Accepted
+    call: Call
+    outcome: asyncio.Future[Outcome]
+    started_at: float | None = None
+
+
+@dataclass(slots=True)
+class _Queue:
+    """The calls of one handler; `seconds` is their moving average."""
+
+    limits: EffectLimits
+    waiting: deque[_Effect] = field(default_factory=deque[_Effect])
+    running: dict[Ended, tuple[_Effect, asyncio.TimerHandle]] = field(
+        default_factory=dict[Ended, tuple[_Effect, asyncio.TimerHandle]]
+    )
+    seconds: float = 0.0
+
+
+class Effects:
+    """The external effects of one inbox; all methods run on the event loop."""
+
+    def __init__(self, inbox: Inbox, pool: AsyncPool, workers: Workers) -> None:
+        self._inbox = inbox
+        self._pool = pool
+        self._workers = workers
+        self._answers = Answers(inbox)
+        self._queues = {one.event: _Queue(one.effect) for one in inbox.handlers.values() if one.effect is not None}
+        self._open: dict[int, _Effect] = {}
+        self._performed: list[_Effect] = []
+        self._unrecorded: set[bytes] = set()  # digests of events whose effect is done but whose receipt failed
+        self._recorder: asyncio.Task[None] | None = None
+
+    def ready(self) -> None:
+        """Raise while no effect could run."""
+        self._workers.ready()
+
+    async def apply(self, call: Call, items: Mapping[int, Accepted]) -> None:
+        """Find the outcomes of distinct events, by position, until the call's deadline."""
+        loop = asyncio.get_running_loop()
+        effects: dict[int, _Effect] = {}
+        for position, item in items.items():
+            effect = self._open.setdefault(item.event_id.int, _Effect(item, call, loop.create_future()))
+            if effect.item.delivery.digest == item.delivery.digest:  # other content waits for the receipt
+                effects[position] = effect
+        own = [effect for effect in effects.values() if effect.call is call and effect.started_at is None]
+        try:
+            for start in range(0, len(own), EVENTS_MAX):
+                await self._admit(call, own[start : start + EVENTS_MAX])
+            if effects:
+                await asyncio.wait([effect.outcome for effect in effects.values()], timeout=call.seconds_left)
+        finally:
+            for effect in own:
+                if effect.started_at is None:
+                    self._answer(effect, DEFERRED)
+        for position, effect in effects.items():
+            call.outcomes[position] = effect.outcome.result() if effect.outcome.done() else DEFERRED
+
+    async def aclose(self) -> None:
+        """Wait briefly for running effects and their receipts, and abandon the rest."""
+        for queue in self._queues.values():
+            while queue.waiting:
+                self._answer(queue.waiting.pop(), DEFERRED)
+        if self._open:
+            await asyncio.wait([effect.outcome for effect in self._open.values()], timeout=CLOSE_SECONDS)
+        for queue in self._queues.values():
+            for ended in list(queue.running):
+                self._ended(queue, ended)
+        if self._recorder is not None:
+            self._recorder.cancel()
+            await asyncio.wait([self._recorder], timeout=CLOSE_SECONDS)
+        for effect in list(self._open.values()):
+            self._answer(effect, DEFERRED)
+        await self._workers.aclose()
+
+    async def _admit(self, call: Call, effects: Sequence[_Effect]) -> None:
+        """Answer the events that have a receipt, and queue the others."""
+        try:
+            async with asyncio.timeout(call.seconds_left):
+                known, _ = await self._transact(effects, write=False)
+        except Exception as error:  # noqa: BLE001 - whatever the database raises, no effect has run
+            self._fail(effects, error)
+            return
+        for effect in effects:
+            item = effect.item
+            if known and item.event_id in known:
+                self._unrecorded.discard(item.delivery.digest)
+                self._answer(effect, self._answers.known(item, known[item.event_id]))
+            elif item.delivery.digest in self._unrecorded:
+                effect.started_at = monotonic()
+                self._record(effect)
+            else:
+                self._queues[item.handler.event].waiting.append(effect)
+        for queue in self._queues.values():
+            self._pump(queue)
+
+    def _pump(self, queue: _Queue) -> None:
+        while queue.waiting and len(queue.running) < queue.limits.concurrency:
+            effect = queue.waiting.popleft()
+            item = effect.item
+            if effect.outcome.done() or not effect.call.has_time_for(queue.seconds):
+                self._answer(effect, DEFERRED)
+            elif self._workers.refuses(item.event_id):
+                self._answer(effect, self._answers.failed(item.delivery, HandlerTimedOut()))
+            else:
+                effect.started_at = monotonic()
+                ended = self._workers.start(partial(self._perform, item), is_async=item.handler.is_async)
+                timer = ended.get_loop().call_later(queue.limits.timeout_seconds, self._ended, queue, ended)
+                queue.running[ended] = effect, timer
+                ended.add_done_callback(partial(self._ended, queue))
+
+    async def _perform(self, item: Accepted) -> None:
+        with span(self._inbox, item):
+            if item.handler.is_async:
+                await item.handler.call_async(None, item.event, item)
+            else:
+                item.handler.call(None, item.event, item)
+
+    def _ended(self, queue: _Queue, ended: Ended) -> None:
+        """The handler returned or its time is up, whichever came first."""
+        if ended not in queue.running:
+            return
+        effect, timer = queue.running.pop(ended)
+        timer.cancel()
+        seconds = monotonic() - (effect.started_at or 0.0)
+        metrics.apply_seconds(self._inbox.name, seconds)
+        queue.seconds = (3 * (queue.seconds or seconds) + seconds) / 4
+        error = error_of(ended) if ended.done() else HandlerTimedOut()
+        if error is None:
+            self._record(effect)
+        else:
+            self._workers.abandon(ended, effect.item.event_id)
+            self._answer(effect, self._answers.failed(effect.item.delivery, error))
+        self._pump(queue)
+
+    def _record(self, effect: _Effect) -> None:
+        self._performed.append(effect)
+        if self._recorder is None or self._recorder.done():
+            self._recorder = asyncio.create_task(self._write_receipts())
+
+    async def _write_receipts(self) -> None:
+        while effects := self._performed[:EVENTS_MAX]:
+            del self._performed[:EVENTS_MAX]
+            digests = {effect.item.delivery.digest for effect in effects}
+            try:
+                known, committed_at = await self._transact(effects, write=True)
+                self._unrecorded -= digests
+                metrics.received(self._inbox.name, "applied", number=len(effects) - len(known))
+                for effect in effects:
+                    item = effect.item
+                    if known and item.event_id in known:
+                        self._answer(effect, self._answers.known(item, known[item.event_id]))
+                    else:
+                        self._answer(effect, self._answers.applied(item, committed_at))
+            except Exception as error:  # noqa: BLE001 - the redelivery writes the receipt without repeating the effect
+                if len(self._unrecorded) < UNRECORDED_MAX:
+                    self._unrecorded |= digests
+                self._fail(effects, error)
+
+    async def _transact(self, effects: Sequence[_Effect], *, write: bool) -> tuple[dict[UUID, KnownReceipt], datetime]:
+        """Read the receipts of these events and, with `write`, add the missing ones."""
+        inbox, items = self._inbox, [effect.item for effect in effects]
+        events = [(item.event_id, item.delivery.digest) for item in items]
+        async with self._pool.connection() as connection:
+            async with connection.transaction() as block:
+                known, committed_at, _ = await store.begin(
+                    connection, consumer=inbox.key, events=events, lock_timeout=None, parameters=()
+                )
+                receipts = [new_receipt(inbox, item) for item in items if write and item.event_id not in known]
+                await store.finish(connection, consumer=inbox.key, receipts=receipts, parameters=())
+            require_committed(block)
+        return known, committed_at
+
+    def _fail(self, effects: Sequence[_Effect], error: Exception) -> None:
+        outcome = self._answers.unavailable(error)
+        for effect in effects:
+            self._answer(effect, outcome)
+
+    def _answer(self, effect: _Effect, outcome: Outcome) -> None:
+        if not effect.outcome.done():
+            effect.outcome.set_result(outcome)
+            del self._open[effect.item.event_id.int]

@@ -1,0 +1,144 @@
+"""Protects a transaction from the application code that runs inside it.
+
+The server refuses COMMIT between `begin` and `finish`, and refuses `finish` in any other transaction. Parameters that
+a handler changed are restored. The statement monitor sees most changes as they happen; one made inside a function or
+trigger is found by comparing values at the end.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Coroutine, Iterable, Sequence
+from datetime import datetime
+from time import monotonic
+from typing import Any, Final, TypeVar
+from uuid import UUID
+
+from seapost.database.sqlstates import sqlstate_of
+from seapost.database.statement_monitor import StatementMonitor
+from seapost.inbox.failures import StateChanged, TransactionLost
+from seapost.store import handler_transaction as store
+from seapost.store.inbox import KnownReceipt, NewReceipt
+
+LOCK_TIMEOUT_MILLISECONDS: Final = 50
+"""A transaction of several events gives up its locks long before the server would look for a deadlock."""
+INSPECT_EVERY_SECONDS: Final = 60.0
+PARAMETERS_MAX: Final = 200
+
+_LOCK_TIMEOUT: Final = f"{LOCK_TIMEOUT_MILLISECONDS}ms"
+_NO_GUARD: Final = "34000"
+_NEEDED_BY_RECEIPT: Final = ("role", "client_encoding", "synchronous_commit", "statement_timeout", "lock_timeout")
+_BUILT_IN: Final = (*_NEEDED_BY_RECEIPT, "search_path", "timezone", "datestyle", "session_replication_role")
+
+ResultT = TypeVar("ResultT")
+
+
+class DatabaseTraits:
+    """What an inbox has learned about the code in its database; shared by its transactions.
+
+    Attributes:
+        parameters: compared before and after the handlers.
+        has_subtransactions: a function has an EXCEPTION block, so any statement may open a subtransaction.
+    """
+
+    def __init__(self) -> None:
+        self.parameters: tuple[str, ...] = _BUILT_IN
+        self.has_subtransactions = False
+        self._inspected_at = -math.inf
+
+    async def refresh(self, connection: store.AnyConnection) -> None:
+        """Read the catalog, unless that was done recently."""
+        if monotonic() - self._inspected_at > INSPECT_EVERY_SECONDS:
+            names, self.has_subtransactions = await store.inspect(connection)
+            self.watch(names)
+            self._inspected_at = monotonic()
+
+    def watch(self, names: Iterable[str]) -> None:
+        """Compare these parameters too."""
+        self.parameters = tuple(dict.fromkeys((*self.parameters, *names)))[:PARAMETERS_MAX]
+
+
+class Guard:
+    """The guard of one open transaction.
+
+    Args:
+        is_shared: more than one event runs in the transaction.
+    """
+
+    def __init__(
+        self, connection: store.AnyConnection, monitor: StatementMonitor, traits: DatabaseTraits, *, is_shared: bool
+    ) -> None:
+        self._connection = connection
+        self._monitor = monitor
+        self._traits = traits
+        self._is_shared = is_shared
+        self._values: dict[str, str] = {}
+        self._restored_at_commit: set[str] = set()
+        self.found_change = False
+
+    async def begin(
+        self, consumer: str, events: Sequence[tuple[UUID, bytes]], *, short_locks: bool = False
+    ) -> tuple[dict[UUID, KnownReceipt], datetime]:
+        """Lock the events and block COMMIT; return the known receipts and the time that new ones will carry."""
+        await self._traits.refresh(self._connection)
+        names = self._traits.parameters
+        lock_timeout = _LOCK_TIMEOUT if short_locks else None
+        known, committed_at, values = await store.begin(
+            self._connection, consumer=consumer, events=events, lock_timeout=lock_timeout, parameters=names
+        )
+        self._values = dict(zip(names, values, strict=True))
+        return known, committed_at
+
+    async def accept(self) -> None:
+        """Take the present parameter values as those that every handler should see."""
+        names = list({*self._values, *self._monitor.parameters})
+        self._values = dict(zip(names, await store.read(self._connection, names), strict=True))
+        self._monitor.parameters.clear()
+
+    async def restore(self, *, at_commit: bool) -> None:
+        """Undo changes to parameters; with `at_commit`, deferred triggers still see the handler's values.
+
+        Raises:
+            StateChanged: a change in a shared transaction cannot be attributed to the last handler.
+        """
+        seen = set(self._monitor.parameters)
+        unknown = seen - self._values.keys()
+        values: dict[str, str | None] = {**self._values, **dict.fromkeys(unknown)}
+        late = [name for name in values if at_commit and name not in _NEEDED_BY_RECEIPT]
+        changed = await store.restore(self._connection, values, at_commit=late) - {"lock_timeout"}
+        self._restored_at_commit.update(late)
+        self._traits.watch(unknown)
+        self._monitor.parameters.clear()
+        self._monitor.discard |= bool(unknown)  # their earlier values may not have been the defaults
+        self.found_change |= bool(changed)
+        if self._is_shared and changed - seen:
+            raise StateChanged
+
+    async def finish(self, consumer: str, receipts: Sequence[NewReceipt]) -> None:
+        """Write the receipts and allow COMMIT.
+
+        Raises:
+            TransactionLost: a handler ended the transaction.
+            StateChanged: as `restore`.
+        """
+        names = [name for name in self._values if name not in self._restored_at_commit]
+        try:
+            values = await store.finish(self._connection, consumer=consumer, receipts=receipts, parameters=names)
+        except Exception as error:
+            if sqlstate_of(error) == _NO_GUARD:
+                raise TransactionLost from error
+            raise
+        found = set(zip(names, values, strict=True)) - {("lock_timeout", _LOCK_TIMEOUT)}
+        if not found <= self._values.items():
+            if self._values["synchronous_commit"] == "off":
+                del self._values["synchronous_commit"]  # `finish` turned it on for this commit
+            await self.restore(at_commit=True)
+
+
+def run_blocking(coroutine: Coroutine[Any, Any, ResultT]) -> ResultT:
+    """Run a coroutine that works on a blocking connection and therefore never suspends."""
+    try:
+        coroutine.send(None)
+    except StopIteration as stop:
+        return stop.value
+    raise AssertionError("a coroutine on a blocking connection suspended")

@@ -1,0 +1,161 @@
+"""The driver connection under a handler's transaction, and the transactions of the inbox's own pools."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
+from dataclasses import dataclass, field
+from threading import Lock
+from typing import Any, Final, cast
+
+import psycopg
+from psycopg import AsyncConnection, Connection
+from psycopg.pq import TransactionStatus
+
+from seapost.database.durability import confirmed_commit
+from seapost.database.pool import AsyncPool, SyncPool
+from seapost.database.statement_monitor import Scope, StatementMonitor
+from seapost.inbox.failures import TransactionLost
+from seapost.store.handler_transaction import AnyConnection
+
+CANCEL_SECONDS: Final = 1.0
+
+_OPEN: Final = int(TransactionStatus.INTRANS)
+
+
+@dataclass(slots=True)
+class Link:
+    """What the inbox needs to guard, observe and interrupt one open transaction.
+
+    Attributes:
+        connection: psycopg's or asyncpg's.
+        evict: gives the pool back the slot of a connection whose handler never returns.
+        is_committed: the server has committed; the library may still be running commit callbacks.
+    """
+
+    connection: AnyConnection
+    monitor: StatementMonitor = field(default_factory=StatementMonitor)
+    evict: Callable[[], Awaitable[None]] | None = None
+    is_committed: bool = False
+    _is_released: bool = False
+    _lock: Lock = field(default_factory=Lock)
+
+    @contextmanager
+    def committing(self) -> Generator[Callable[..., None]]:
+        """Surround a library's commit. Register the yielded function as the first of its commit callbacks."""
+        with ExitStack() as confirmation:
+            confirmation.enter_context(confirmed_commit(cast("Any", self.connection)))
+
+            def committed(*_arguments: object) -> None:
+                confirmation.close()  # raises if no synchronous standby has the commit
+                self.is_committed = True
+
+            yield committed
+
+    def release(self) -> bool:
+        """Call before the connection goes back to its pool; whether it may be used again."""
+        with self._lock:
+            was_interrupted, self._is_released = self._is_released, True
+        return not (was_interrupted or self.monitor.discard)
+
+    async def interrupt(self) -> None:
+        """End the server session, so that the transaction releases its locks whatever its handler is doing."""
+        with self._lock:
+            if self._is_released:
+                return
+            self._is_released = True
+        connection: Any = self.connection
+        with suppress(Exception):  # the connection may be closed already
+            if isinstance(self.connection, Connection | AsyncConnection):
+                await _disconnect(self.connection)
+            else:
+                await connection.close(timeout=CANCEL_SECONDS)
+        if self.evict is not None:
+            with suppress(Exception):
+                await self.evict()
+
+
+async def _disconnect(connection: Connection[Any] | AsyncConnection[Any]) -> None:
+    """Cancel first: a backend that is running a statement does not notice a closed socket."""
+    with socket.socket(fileno=socket.dup(connection.pgconn.socket)) as duplicate:
+        with suppress(psycopg.Error):
+            if connection.pgconn.transaction_status == TransactionStatus.ACTIVE:
+                if isinstance(connection, Connection):
+                    await asyncio.to_thread(connection.cancel_safe, timeout=CANCEL_SECONDS)
+                else:
+                    await connection.cancel_safe(timeout=CANCEL_SECONDS)
+        duplicate.shutdown(socket.SHUT_RDWR)
+
+
+class PsycopgTransaction:
+    """An open transaction whose handlers get the psycopg connection itself."""
+
+    def __init__(self, connection: Connection[Any] | AsyncConnection[Any], link: Link) -> None:
+        self.handed = connection
+        self.link = link
+        self._factories = (connection.row_factory, connection.cursor_factory)
+
+    def flush(self) -> None:
+        """Check what the handler left; an aborted transaction would commit as nothing, without an error."""
+        connection = self.handed
+        if connection.pgconn.transaction_status != _OPEN:
+            raise TransactionLost
+        if (connection.row_factory, connection.cursor_factory) != self._factories:
+            self.link.monitor.widen(Scope.TRANSACTION)
+
+
+@contextmanager
+def open_transaction(pool: SyncPool) -> Generator[PsycopgTransaction]:
+    """A transaction on a pooled connection; raises unless the commit is certain."""
+    connection, once = pool.getconn(), Lock()
+
+    def put_back() -> None:
+        if once.acquire(blocking=False):
+            if not link.release():
+                is_locked = connection.lock.acquire(timeout=CANCEL_SECONDS)  # the handler's thread may be in libpq
+                connection.close()
+                if is_locked:
+                    connection.lock.release()
+            pool.putconn(connection)
+
+    link = Link(connection, evict=lambda: asyncio.to_thread(put_back))
+    try:
+        with connection.transaction() as block, link.monitor.attached(connection):
+            yield PsycopgTransaction(connection, link)
+        require_committed(block)
+    finally:
+        put_back()
+
+
+@asynccontextmanager
+async def open_transaction_async(pool: AsyncPool) -> AsyncGenerator[PsycopgTransaction]:
+    """The same as `open_transaction`, on an asynchronous pool."""
+    connection, once = await pool.getconn(), Lock()
+
+    async def put_back() -> None:
+        if once.acquire(blocking=False):
+            if not link.release():
+                await connection.close()
+            await pool.putconn(connection)
+
+    async def evict() -> None:
+        async with asyncio.timeout(CANCEL_SECONDS), connection.lock:  # no statement is waiting on the socket
+            await connection.close()
+        await put_back()
+
+    link = Link(connection, evict=evict)
+    try:
+        async with connection.transaction() as block:
+            with link.monitor.attached(connection):
+                yield PsycopgTransaction(connection, link)
+        require_committed(block)
+    finally:
+        await put_back()
+
+
+def require_committed(block: psycopg.Transaction | psycopg.AsyncTransaction) -> None:
+    """Leaving a transaction block on a broken connection raises nothing, so its status must be checked."""
+    if block.status is not block.Status.COMMITTED:
+        raise TransactionLost

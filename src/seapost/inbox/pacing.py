@@ -1,0 +1,93 @@
+"""How many events share a transaction and how many transactions run at once, learned separately for each handler.
+
+| Observed | Response |
+|---|---|
+| nothing yet | one event, to measure it |
+| quick calls | as many events as fit the time budget, in few transactions: more would only compete for the CPU |
+| slow calls | fewer events, down to one, on every connection |
+| a rollback | half as many events |
+| a lock conflict | one transaction at a time; if that conflicts too, or is slow, one event each |
+| a savepoint, a changed parameter, a commit callback | one event each, until the handler has stopped doing that |
+"""
+
+from __future__ import annotations
+
+import math
+from time import monotonic
+from typing import Final
+
+TRANSACTION_SECONDS: Final = 0.1
+DECIDING_TRANSACTION_SECONDS: Final = 0.5
+"""Longer, because a round reads and writes for all its events at once."""
+EVENTS_MAX: Final = 256
+"""Each event takes an entry of the server's shared lock table."""
+SLOW_SECONDS: Final = 0.05
+SERIAL_SECONDS: Final = 5.0
+SERIAL_CALL_SECONDS_MAX: Final = 0.002
+ISOLATED_EVENTS: Final = 32
+ISOLATED_EVENTS_AFTER_ROLLBACK: Final = 500
+WIDTH_MIN: Final = 2
+CALLS_PER_BUDGET: Final = 200
+"""One transaction of calls this quick keeps a processor busy; slower calls get proportionally more transactions."""
+
+
+class Pace:
+    """What is known about one handler.
+
+    Attributes:
+        seconds: moving average of a call; None before the first.
+    """
+
+    def __init__(self, budget_seconds: float, events_max: int) -> None:
+        self.seconds: float | None = None
+        self._budget_seconds = budget_seconds
+        self._events_max = self._events = events_max
+        self._isolated = 0
+        self._serial_until = -math.inf
+
+    @property
+    def size(self) -> int:
+        """Events for the next transaction."""
+        if self.seconds is None or self.seconds >= SLOW_SECONDS or self._isolated > 0:
+            return 1
+        return min(self._events, int(self._budget_seconds / max(self.seconds, 1e-6)))
+
+    @property
+    def is_serial(self) -> bool:
+        """Whether shared transactions take turns because they need the same locks."""
+        return monotonic() < self._serial_until
+
+    @property
+    def width(self) -> float:
+        """Transactions worth running at once."""
+        if self.seconds is None:
+            return 1
+        if self.size == 1:
+            return math.inf
+        return 1 if self.is_serial else max(WIDTH_MIN, int(self.seconds * CALLS_PER_BUDGET / self._budget_seconds))
+
+    def measured(self, seconds: float, calls: int, *, was_serial: bool) -> None:
+        """A transaction spent `seconds` in `calls` calls of the handler."""
+        mean, weight = seconds / calls, calls / (calls + 3)
+        self.seconds = mean if self.seconds is None else self.seconds + weight * (mean - self.seconds)
+        self._isolated = max(0, self._isolated - calls)
+        if was_serial and mean > SERIAL_CALL_SECONDS_MAX and seconds > SLOW_SECONDS:
+            self.isolate(ISOLATED_EVENTS_AFTER_ROLLBACK)
+
+    def committed(self) -> None:
+        """A transaction committed."""
+        self._events = min(self._events_max, self._events + max(1, self._events // 4))
+
+    def rolled_back(self, events: int) -> None:
+        """A failure rolled back a transaction of so many events."""
+        self._events = max(1, min(self._events, events) // 2)
+
+    def conflicted(self, *, was_serial: bool) -> None:
+        """A shared transaction lost a lock conflict."""
+        self._serial_until = monotonic() + SERIAL_SECONDS
+        if was_serial:  # the other party is not this inbox
+            self.isolate(ISOLATED_EVENTS_AFTER_ROLLBACK)
+
+    def isolate(self, events: int = ISOLATED_EVENTS) -> None:
+        """Give each of the next events a transaction of its own."""
+        self._isolated = max(self._isolated, events)

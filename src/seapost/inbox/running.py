@@ -1,0 +1,121 @@
+"""A transaction in progress, and what its end means for its events.
+
+An event gets a failure as its outcome only if it was alone in the transaction, or raised before using it. After any
+other failure the suspected event runs again alone; if no event is suspected, the transaction is halved.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from dataclasses import dataclass, field
+from time import monotonic
+from typing import Final
+
+from seapost.inbox.answers import Answers
+from seapost.inbox.backlog import Call, Pending
+from seapost.inbox.deciding_transaction import DecidingTransaction
+from seapost.inbox.failures import HandlerFailed, HandlerTimedOut, StateChanged, is_lock_conflict
+from seapost.inbox.pacing import ISOLATED_EVENTS_AFTER_ROLLBACK, Pace
+from seapost.inbox.transaction import HandlerTransaction
+from seapost.inbox.workers import Ended
+from seapost.telemetry import metrics
+
+STALL_SECONDS: Final = 2.0
+
+
+@dataclass(slots=True, eq=False)
+class Running:
+    """One started transaction.
+
+    Attributes:
+        was_serial: it started while shared transactions were taking turns.
+    """
+
+    events: list[Pending]
+    transaction: HandlerTransaction
+    ended: Ended
+    answers: Answers
+    was_serial: bool
+    started_at: float = field(default_factory=monotonic)
+
+    @property
+    def call(self) -> Call:
+        """The request that its events came in."""
+        return self.events[0].call
+
+    @property
+    def current(self) -> Pending | None:
+        """The event that the present step belongs to, if it is a single event's."""
+        position = 0 if len(self.events) == 1 else self.transaction.position
+        return None if position is None else self.events[position]
+
+    @property
+    def step_seconds(self) -> float:
+        """Time spent in the present step, such as a handler call or the commit; waiting for a connection is none."""
+        return 0.0 if self.transaction.is_waiting else monotonic() - self.transaction.since
+
+    @property
+    def is_stalled(self) -> bool:
+        """Whether the step has taken so long that other events should stop waiting for it."""
+        return self.step_seconds > min(STALL_SECONDS, self.call.timeout_seconds / 3)
+
+    @property
+    def is_overdue(self) -> bool:
+        """Whether the step has taken longer than a whole call may."""
+        return self.step_seconds > self.call.timeout_seconds
+
+    def measure(self) -> None:
+        """Tell each handler's pace what the transaction observed."""
+        durations: defaultdict[Pace, list[float]] = defaultdict(list)
+        for position, seconds in self.transaction.durations.items():
+            durations[self.events[position].pace].append(seconds)
+        for pace, found in durations.items():
+            pace.measured(sum(found), len(found), was_serial=self.was_serial)
+        if self.transaction.isolate is not None:
+            self.events[self.transaction.isolate].pace.isolate()
+
+    def committed(self) -> None:
+        """Answer the events that the transaction reached."""
+        transaction, answers, applied = self.transaction, self.answers, 0
+        committed_at = transaction.committed_at
+        assert committed_at is not None  # noqa: S101 - set when the transaction began
+        results, transaction.results = transaction.results, {}
+        for position, result in results.items():
+            event = self.events[position]
+            if isinstance(result, BaseException):
+                event.answer(answers.failed(event.item.delivery, result))
+            else:
+                event.answer(result or answers.applied(event.item, committed_at))
+                applied += 1
+        metrics.received(answers.inbox.name, "applied", number=applied)
+        for event in self.events if transaction.known else ():
+            if not event.is_answered and (known := transaction.known.get(event.item.event_id)) is not None:
+                event.answer(answers.known(event.item, known))
+        if transaction.callback_error is not None:
+            answers.callback_failed(self.events[transaction.isolate or 0].item.delivery, transaction.callback_error)
+        for pace in {event.pace for event in self.events}:
+            pace.committed()
+
+    def failed(self, error: BaseException) -> None:
+        """Answer what is certain, and limit the next transactions of the other events."""
+        events, answers = self.events, self.answers
+        if len(events) == 1:
+            events[0].answer(answers.failed(events[0].item.delivery, error, by_handler=False))
+            return
+        if not isinstance(self.transaction, DecidingTransaction):
+            for position, result in self.transaction.results.copy().items():
+                if isinstance(result, BaseException):
+                    events[position].answer(answers.failed(events[position].item.delivery, result))
+        suspect = events[error.position] if isinstance(error, HandlerFailed) else self.current
+        answers.split(suspect and suspect.item.delivery, error, len(events))
+        suspects = events if suspect is None else [suspect]
+        for event in suspects:
+            event.size_max = max(1, len(suspects) // 2)
+        cause = error.__cause__ if isinstance(error, HandlerFailed) else error
+        for pace in {event.pace for event in suspects}:
+            if isinstance(cause, StateChanged | HandlerTimedOut):
+                pace.isolate(ISOLATED_EVENTS_AFTER_ROLLBACK)
+            elif suspect is not None and cause is not None and is_lock_conflict(cause):
+                pace.conflicted(was_serial=self.was_serial)
+            else:
+                pace.rolled_back(len(events))

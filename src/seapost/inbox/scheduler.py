@@ -1,0 +1,306 @@
+"""Runs the transactions of one inbox concurrently, and answers each call by its deadline.
+
+At the deadline, committed events are acknowledged, unstarted ones are deferred, and one whose handler is still running
+gets a timeout. That handler may still commit; the redelivery then finds its receipt.
+
+A watchdog rolls back:
+
+- a shared transaction in which one handler stalls, so that the other events go on;
+- an `async def` handler that takes longer than a whole call;
+- a plain handler that does so, once such handlers hold more than half the connections and other events are waiting;
+- any step that exceeds the inbox's `handler_timeout_seconds`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Hashable, Mapping
+from contextlib import suppress
+from functools import partial
+from time import monotonic
+from typing import Final
+
+from psycopg_pool import PoolClosed, PoolTimeout
+
+from seapost.inbox.answers import DEFERRED, Answers
+from seapost.inbox.backlog import Backlog, Call, Pending
+from seapost.inbox.deciding import DecidingInbox
+from seapost.inbox.deciding_transaction import arrived
+from seapost.inbox.examine import Accepted
+from seapost.inbox.failures import UNREACHABLE, HandlerTimedOut, NotOpened
+from seapost.inbox.inbox import Inbox
+from seapost.inbox.launcher import Launcher
+from seapost.inbox.pacing import SLOW_SECONDS
+from seapost.inbox.running import Running
+from seapost.inbox.workers import CLOSE_SECONDS, Ended, error_of
+from seapost.model.errors import SeapostError
+
+WATCH_SECONDS: Final = 0.05
+JOIN_SECONDS: Final = 0.5
+"""How long a redelivery waits for the transaction that an earlier call left running."""
+REDUCED_SECONDS: Final = 5.0
+SUSPECTS_MAX: Final = 10_000
+
+
+class Scheduler:
+    """All methods run on the event loop."""
+
+    def __init__(self, inbox: Inbox, launcher: Launcher) -> None:
+        self._inbox = inbox
+        self._launcher = launcher
+        self._answers = Answers(inbox)
+        self._paces = {handler.event: launcher.new_pace() for handler in inbox.handlers.values()}
+        self._backlog = Backlog()
+        self._running: list[Running] = []
+        self._aborting: set[asyncio.Task[None]] = set()
+        self._suspects: dict[int, None] = {}  # ids of events that caused a rollback, oldest first
+        self._limit = launcher.concurrency
+        self._reduced_at = -math.inf
+        self._open_failures = 0
+        self._timer: asyncio.TimerHandle | None = None
+
+    @property
+    def is_saturated(self) -> bool:
+        """Whether handlers are running on every connection there is."""
+        transactions = [running.transaction for running in self._running]
+        is_full = len(transactions) >= self._limit or any(one.is_waiting for one in transactions)
+        return is_full and any(one.position is not None for one in transactions)
+
+    async def ready(self) -> None:
+        """Raise while no event could be applied."""
+        self._launcher.workers.ready()
+        overdue = [running.transaction for running in self._running if running.is_overdue]
+        if len(overdue) >= self._limit:
+            raise SeapostError(f"Every connection of {self._inbox.name} is held by a handler that does not return.")
+        if any(one.position is None and one.link is not None and not one.link.is_committed for one in overdue):
+            raise SeapostError(f"A commit of {self._inbox.name} does not complete; check the synchronous standby.")
+        if self._open_failures:
+            await self._launcher.probe()
+            self._open_failures = 0
+
+    async def apply(self, call: Call, items: Mapping[int, Accepted]) -> None:
+        """Find the outcomes of distinct events, by position, until the call's deadline."""
+        events = self._admit(call, items, await self._still_running(call, items))
+        if not events:
+            return
+        call.unanswered, call.is_closed = len(events), False
+        call.answered.clear()
+        self._backlog.add(events)
+        try:
+            self._pump()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(call.seconds_left):
+                    await call.answered.wait()
+            if call.unanswered:
+                self._expire(call, events)
+        except asyncio.CancelledError:
+            for running in self._running:
+                if running.call is call and _is_in_async_handler(running):
+                    self._abort(running)
+            raise
+        finally:
+            call.is_closed = True
+            if call.unanswered:
+                self._withdraw(call, events)
+
+    async def aclose(self) -> None:
+        """Refuse what is queued, wait briefly for what is running, and roll back the rest."""
+        self._fail_backlog(PoolClosed("the inbox was closed"))
+        if self._running:
+            await asyncio.wait([running.ended for running in self._running], timeout=CLOSE_SECONDS)
+        self._fail_backlog(PoolClosed("the inbox was closed"))
+        for running in self._running:
+            for event in running.events:
+                event.answer(DEFERRED)
+            self._abort(running)
+        await asyncio.gather(*self._aborting)
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        await self._launcher.aclose()
+
+    async def _still_running(self, call: Call, items: Mapping[int, Accepted]) -> set[int]:
+        """The events whose transaction outlived an earlier call; another one would only wait for its locks."""
+        late = {
+            event.item.event_id.int: running
+            for running in self._running
+            if running.call.is_closed and not running.transaction.is_aborted
+            for event in running.events
+            if running.transaction.link is None or not running.transaction.link.is_committed
+        }
+        if late and (found := late.keys() & {item.event_id.int for item in items.values()}):
+            await asyncio.wait({late[key].ended for key in found}, timeout=min(JOIN_SECONDS, call.timeout_seconds / 4))
+            return {key for key in found if late[key] in self._running}
+        return set()
+
+    def _admit(self, call: Call, items: Mapping[int, Accepted], still_running: set[int]) -> list[Pending]:
+        inbox, refuses = self._inbox, self._launcher.workers.refuses
+        events: list[Pending] = []
+        for position, item in items.items():
+            event_id, handler = item.delivery.event_id, item.handler
+            event = Pending(item, call, position, self._paces[handler.event], (handler.is_async, event_id.int))
+            try:
+                if event_id.int in still_running or refuses(event_id):
+                    raise HandlerTimedOut
+                if isinstance(inbox, DecidingInbox):
+                    seen = arrived(item)
+                    event.order, event.partition = inbox.order(seen), inbox.partition(seen)
+            except Exception as error:  # noqa: BLE001 - `order` is application code
+                call.outcomes[position] = self._answers.failed(item.delivery, error)
+                continue
+            if event_id.int in self._suspects:
+                event.size_max = 1
+            events.append(event)
+        return events
+
+    def _expire(self, call: Call, events: list[Pending]) -> None:
+        """At the deadline, answer the events for which more can be said than that they were not started."""
+        if call.unanswered == len(events) and self._running and all(r.transaction.is_waiting for r in self._running):
+            self._open_failures += 1
+            outcome = self._answers.unavailable(PoolTimeout("no connection before the deadline of the call"))
+            self._withdraw(call, events)
+            call.outcomes.update((event.position, outcome) for event in events)
+        for running in self._running:
+            if running.call is call and not running.transaction.is_waiting:
+                current = running.current
+                for event in [current] if current else running.events if running.is_stalled else []:
+                    if not event.is_answered:
+                        event.answer(self._answers.failed(event.item.delivery, HandlerTimedOut()))
+
+    def _withdraw(self, call: Call, events: list[Pending]) -> None:
+        """Start nothing more for a call that has ended."""
+        self._backlog.remove(call)
+        for event in events:
+            event.answer(DEFERRED)
+        for running in self._running:
+            if running.call is call and running.transaction.is_waiting:
+                self._abort(running)
+
+    def _pump(self) -> None:
+        """Start transactions while there are events, and more concurrency would help."""
+        while self._backlog and len(self._running) < self._limit:
+            busy = self._busy_partitions()
+            first = self._backlog.first(busy)
+            recent = monotonic() - 3 * self._launcher.seconds
+            if first is None or sum(running.started_at > recent for running in self._running) >= first.pace.width:
+                break
+            events = self._backlog.take(busy)
+            if not first.call.has_time_for(first.pace.seconds):
+                for event in events:
+                    event.answer(DEFERRED)
+                continue
+            transaction, ended = self._launcher.start([event.item for event in events], first.call.deadline)
+            running = Running(events, transaction, ended, self._answers, first.pace.is_serial and len(events) > 1)
+            self._running.append(running)
+            ended.add_done_callback(partial(self._ended, running))
+        if self._running and self._timer is None:
+            self._timer = asyncio.get_running_loop().call_later(WATCH_SECONDS, self._watch)
+
+    def _busy_partitions(self) -> set[Hashable]:
+        if not isinstance(self._inbox, DecidingInbox):
+            return set()
+        return {event.partition for running in self._running if not running.is_overdue for event in running.events}
+
+    def _ended(self, running: Running, ended: Ended) -> None:
+        if running.transaction.is_aborted:
+            return
+        self._running.remove(running)
+        error = error_of(ended)
+        try:
+            running.measure()
+            if running.transaction.is_waiting and isinstance(error, UNREACHABLE):
+                self._not_opened(running, error)
+            else:
+                self._settle(running, error)
+        except Exception as defect:  # noqa: BLE001 - a custom receipt writer may raise; the call must still end
+            for event in running.events:
+                if not event.is_answered:
+                    event.answer(self._answers.failed(event.item.delivery, defect, by_handler=False))
+        self._pump()
+
+    def _settle(self, running: Running, error: BaseException | None) -> None:
+        self._open_failures = 0
+        if monotonic() - self._reduced_at > REDUCED_SECONDS:
+            self._limit = min(self._limit + 1, self._launcher.concurrency)
+        if error is None:
+            running.committed()
+        else:
+            running.failed(error)
+            if len(running.events) == 1:
+                self._suspects[running.events[0].item.event_id.int] = None
+                if len(self._suspects) > SUSPECTS_MAX:
+                    del self._suspects[next(iter(self._suspects))]
+        self._backlog.put_back(running.events)
+
+    def _not_opened(self, running: Running, error: Exception) -> None:
+        """Go on with the connections there are; without any, answer every waiting event at once."""
+        self._backlog.put_back(running.events)
+        self._open_failures += 1
+        if self._running:
+            self._limit, self._reduced_at = len(self._running), monotonic()
+        elif self._open_failures > 1 or not isinstance(error, NotOpened):  # one stale connection is no outage
+            self._limit = self._launcher.concurrency
+            self._fail_backlog(error)
+
+    def _fail_backlog(self, error: Exception) -> None:
+        if events := self._backlog.remove():
+            outcome = self._answers.unavailable(error)
+            for event in events:
+                event.answer(outcome)
+
+    def _watch(self) -> None:
+        self._timer = None
+        watched = [running for running in self._running if not running.transaction.is_aborted]
+        for running in watched:
+            transaction, current = running.transaction, running.current
+            in_handler = transaction.position is not None
+            if in_handler and current and current.pace.seconds is None and running.step_seconds >= SLOW_SECONDS:
+                current.pace.seconds = running.step_seconds
+            if running.is_stalled and transaction.link is not None and transaction.link.is_committed:
+                self._release_from_callback(running)
+            is_holding_others = len(running.events) > 1 and (
+                running.is_stalled if in_handler else transaction.link is None and running.is_overdue
+            )
+            if (
+                is_holding_others
+                or (running.is_overdue and _is_in_async_handler(running))
+                or running.step_seconds > self._inbox.handler_timeout_seconds
+            ):
+                self._abort(running)
+        overdue = [running for running in watched if running.is_overdue]
+        connected = sum(not running.transaction.is_waiting for running in watched)
+        if connected < len(watched) or (self._backlog and connected >= self._limit):
+            for running in overdue[connected // 2 :]:
+                self._abort(running)
+        self._pump()
+
+    def _release_from_callback(self, running: Running) -> None:
+        """A commit callback is slow; the events need not wait for it."""
+        if running.transaction.results:
+            running.measure()
+            self._settle(running, None)
+            running.events = [running.events[running.transaction.isolate or 0]]
+            running.transaction.durations, running.transaction.isolate = {}, 0
+
+    def _abort(self, running: Running) -> None:
+        if not running.transaction.is_aborted:
+            running.transaction.is_aborted = True
+            task = asyncio.create_task(self._roll_back(running, was_waiting=running.transaction.is_waiting))
+            self._aborting.add(task)
+            task.add_done_callback(self._aborting.discard)
+
+    async def _roll_back(self, running: Running, *, was_waiting: bool) -> None:
+        """Free the transaction's locks and slot. Should its commit win the race, the next try finds the receipts."""
+        link, current = running.transaction.link, None if was_waiting else running.current
+        if link is not None:
+            await link.interrupt()
+        self._launcher.workers.abandon(running.ended, current and current.item.event_id)
+        self._running.remove(running)
+        if not was_waiting:
+            self._settle(running, HandlerTimedOut())
+        self._pump()
+
+
+def _is_in_async_handler(running: Running) -> bool:
+    return running.transaction.position is not None and running.events[0].item.handler.is_async

@@ -1,0 +1,142 @@
+"""Runs application code in tasks and daemon threads, and keeps count of the calls that never came back.
+
+Python cannot stop a thread, and `concurrent.futures` joins its threads at exit, so one hung handler would keep the
+process alive. These threads are started on demand and can be abandoned.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
+from queue import Empty, SimpleQueue
+from threading import Thread
+from time import monotonic
+from typing import Any, Final
+from uuid import UUID
+
+from seapost.inbox.drivers import Transactions
+from seapost.inbox.failures import NotOpened
+from seapost.inbox.guard import run_blocking
+from seapost.inbox.inbox import Inbox
+from seapost.model.errors import SeapostError
+
+IDLE_SECONDS: Final = 0.25
+CLOSE_SECONDS: Final = 1.0
+"""How long closing an inbox waits for handlers; the dispatcher or receiver has drained before."""
+ABANDONED_MAX: Final = 512
+ABANDONED_PER_EVENT_MAX: Final = 2
+
+Work = Callable[[], Coroutine[Any, Any, None]]
+Ended = asyncio.Future[BaseException | None]
+"""Resolves to what the work raised; even SystemExit stays a value."""
+_Queue = SimpleQueue[tuple[Work, Ended] | None]
+
+
+class Workers:
+    """The tasks and threads of one inbox; all methods are called on its event loop."""
+
+    def __init__(self, inbox: Inbox) -> None:
+        self._name = inbox.name
+        self._adapter = inbox.transactions if isinstance(inbox.transactions, Transactions) else None
+        self._idle: list[_Queue] = []
+        self._threads: dict[_Queue, Thread] = {}
+        self._abandoned: dict[Ended, UUID | None] = {}
+        self._per_event: Counter[UUID | None] = Counter()
+
+    def start(self, work: Work, *, is_async: bool) -> Ended:
+        """Run `work` in a task, or in a thread if it blocks."""
+        if is_async:
+            return asyncio.create_task(_caught(work))
+        ended: Ended = asyncio.get_running_loop().create_future()
+        if not self._idle:
+            queue: _Queue = SimpleQueue()
+            thread = Thread(target=self._serve, args=(queue,), name=f"seapost-inbox-{self._name}", daemon=True)
+            try:
+                thread.start()
+            except RuntimeError as error:  # the operating system allows no more threads
+                ended.set_result(error)
+                return ended
+            self._threads[queue] = thread
+            self._idle.append(queue)
+        self._idle.pop().put((work, ended))
+        return ended
+
+    def abandon(self, ended: Ended, event_id: UUID | None) -> None:
+        """Stop waiting for work: cancel it if it is a task, and count it until it ends."""
+        if isinstance(ended, asyncio.Task):
+            ended.cancel()
+        if not ended.done() and ended not in self._abandoned:
+            self._abandoned[ended] = event_id
+            self._per_event[event_id] += 1
+            ended.add_done_callback(self._forget)
+
+    def refuses(self, event_id: UUID) -> bool:
+        """Whether another call for this event would leak one thread too many."""
+        return bool(self._abandoned) and (
+            len(self._abandoned) >= ABANDONED_MAX or self._per_event[event_id] >= ABANDONED_PER_EVENT_MAX
+        )
+
+    def ready(self) -> None:
+        """Raise if every event is refused."""
+        if len(self._abandoned) >= ABANDONED_MAX:
+            raise SeapostError(f"{ABANDONED_MAX} handler calls of {self._name} never returned; restart the process.")
+
+    async def aclose(self) -> None:
+        """End idle threads now, and busy ones when their work returns."""
+        idle = [self._threads[queue] for queue in self._idle]
+        for queue in self._threads:
+            queue.put(None)
+        self._idle, self._threads = [], {}
+        if tasks := [ended for ended in self._abandoned if isinstance(ended, asyncio.Task)]:
+            await asyncio.wait(tasks, timeout=CLOSE_SECONDS)
+        if idle:
+            await asyncio.to_thread(_join, idle)
+
+    def _forget(self, ended: Ended) -> None:
+        self._per_event -= Counter([self._abandoned.pop(ended)])
+
+    def _serve(self, queue: _Queue) -> None:
+        while (job := self._next(queue)) is not None:
+            work, ended = job
+            error = run_blocking(_caught(work))
+            with suppress(RuntimeError):  # the loop was closed meanwhile
+                ended.get_loop().call_soon_threadsafe(self._ended, queue, ended, error)
+            del job, work, ended, error  # an idle thread must not keep a batch of envelopes alive
+        if self._adapter is not None:
+            with suppress(Exception):
+                self._adapter.retire()
+
+    def _next(self, queue: _Queue) -> tuple[Work, Ended] | None:
+        if self._adapter is not None:
+            with suppress(Empty):
+                return queue.get(timeout=IDLE_SECONDS)
+            with suppress(Exception):  # a connection that fails to close fails the next transaction, which logs it
+                self._adapter.idle()
+        return queue.get()
+
+    def _ended(self, queue: _Queue, ended: Ended, error: BaseException | None) -> None:
+        if queue in self._threads:
+            # Threads that already have a connection of their own are used first.
+            self._idle.insert(0 if isinstance(error, NotOpened) else len(self._idle), queue)
+        ended.set_result(error)
+
+
+def error_of(ended: Ended) -> BaseException | None:
+    """What finished work raised."""
+    return asyncio.CancelledError() if ended.cancelled() else ended.result()
+
+
+async def _caught(work: Work) -> BaseException | None:
+    try:
+        await work()
+    except BaseException as error:  # noqa: BLE001 - application code may raise anything
+        return error
+    return None
+
+
+def _join(threads: list[Thread]) -> None:
+    deadline = monotonic() + CLOSE_SECONDS
+    for thread in threads:
+        thread.join(max(0.0, deadline - monotonic()))

@@ -1,0 +1,26 @@
+-- Purpose: ends what inbox_begin_v1 started: writes the receipts of the events whose handlers completed and allows COMMIT.
+-- It fails in any other transaction, so no receipt is written for work that a handler rolled back. The commit is
+-- synchronous whatever the session's setting. Returns the committed_at of the receipts.
+-- Locks: those of inbox_record_v1.
+-- Errors: 34000 when inbox_begin_v1 did not run in this transaction; those of inbox_record_v1.
+create or replace function seapost.inbox_finish_v1(
+    p_consumer text, p_event_ids uuid[], p_event_digests bytea[], p_receipt_refs text[], p_receipt_candidates bytea[]
+)
+returns timestamptz
+language plpgsql
+security definer
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+    v_guard refcursor := 'seapost_commit_guard';
+begin
+    close v_guard;
+    if current_setting('synchronous_commit') = 'off' then
+        perform set_config('synchronous_commit', 'on', true);
+    end if;
+    if cardinality(p_event_ids) = 0 then
+        return now();
+    end if;
+    perform seapost.durability_barrier();
+    return seapost.inbox_record_v1(p_consumer, p_event_ids, p_event_digests, p_receipt_refs, p_receipt_candidates);
+end $$;

@@ -1,0 +1,88 @@
+"""The statements around inbox handlers, on a psycopg or asyncpg connection.
+
+On a blocking connection these coroutines never suspend, so one implementation serves both kinds of handler.
+Parameters are read and restored by plain SQL: a function of ours would hide the caller's `search_path` and role.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from typing import Any, Final, LiteralString
+from uuid import UUID
+
+from psycopg import AsyncConnection, Connection
+
+from seapost.database.statement_monitor import OWN_STATEMENT
+from seapost.store.arrays import ByteaArray, TextArray, UuidArray
+from seapost.store.calls import call, call_async
+from seapost.store.inbox import KnownReceipt, NewReceipt, receipt_arguments
+from seapost.store.other_drivers import AsyncpgConnection, translated_cause
+
+AnyConnection = Connection[Any] | AsyncConnection[Any] | AsyncpgConnection
+
+_VALUES: Final = "array(select coalesce(pg_catalog.current_setting(n, true), '') from unnest(%b::text[]) as n)"
+_BEGIN: Final = (  # offset 0: the values are read before the function changes lock_timeout
+    f"select pg_catalog.now(), p.found, r.* from (select {_VALUES} as found offset 0) as p"  # noqa: S608 - constants
+    " left join seapost.inbox_begin_v1(%b, %b, %b, %b) as r on true"
+)
+_FINISH: Final = f"select {_VALUES}, seapost.inbox_finish_v1(%b, %b, %b, %b, %b)"
+_READ: Final = f"select {_VALUES}"
+_RESTORE: Final = f"""{OWN_STATEMENT}
+select p.name, pg_catalog.set_config(p.name, p.wanted, false),
+    case when p.name = any (%b::text[]) then pg_catalog.set_config(p.name, p.found, true) end
+from (select g.*, coalesce(pg_catalog.current_setting(g.name, true), '') as found
+      from unnest(%b::text[], %b::text[]) as g (name, wanted) offset 0) as p
+where p.found <> coalesce(p.wanted, '')"""  # noqa: S608 - constants
+_INSPECT: Final = "select * from seapost.inbox_inspect_v1()"
+
+
+async def begin(
+    connection: AnyConnection,
+    *,
+    consumer: str,
+    events: Sequence[tuple[UUID, bytes]],
+    lock_timeout: str | None,
+    parameters: Sequence[str],
+) -> tuple[dict[UUID, KnownReceipt], datetime, list[str]]:
+    """Lock the events and block COMMIT; return the known receipts, `committed_at` and the values of `parameters`."""
+    event_ids, digests = UuidArray([event[0] for event in events]), ByteaArray([event[1] for event in events])
+    rows = await _fetch(connection, _BEGIN, TextArray(parameters), consumer, event_ids, digests, lock_timeout)
+    return {row[2]: KnownReceipt(*row[2:]) for row in rows if row[2] is not None}, rows[0][0], rows[0][1]
+
+
+async def finish(
+    connection: AnyConnection, *, consumer: str, receipts: Sequence[NewReceipt], parameters: Sequence[str]
+) -> list[str]:
+    """Write the receipts and allow COMMIT; return the values of `parameters`."""
+    return (await _fetch(connection, _FINISH, TextArray(parameters), *receipt_arguments(consumer, receipts)))[0][0]
+
+
+async def read(connection: AnyConnection, parameters: Sequence[str]) -> list[str]:
+    """The values of `parameters`."""
+    return (await _fetch(connection, _READ, TextArray(parameters)))[0][0]
+
+
+async def restore(connection: AnyConnection, values: Mapping[str, str | None], *, at_commit: Sequence[str]) -> set[str]:
+    """Set parameters back to `values` (None: their default); return those that differed.
+
+    Those named in `at_commit` keep their present value until the transaction ends.
+    """
+    rows = await _fetch(connection, _RESTORE, TextArray(at_commit), TextArray(values), TextArray(values.values()))
+    return {row[0] for row in rows}
+
+
+async def inspect(connection: AnyConnection) -> tuple[list[str], bool]:
+    """The custom parameters that functions of this database set, and whether any function opens subtransactions."""
+    [(parameters, has_subtransactions)] = await _fetch(connection, _INSPECT)
+    return parameters, has_subtransactions
+
+
+async def _fetch(connection: AnyConnection, query: LiteralString, *arguments: object) -> list[Any]:
+    if isinstance(connection, Connection):
+        return call(connection, query, arguments)
+    if isinstance(connection, AsyncConnection):
+        return await call_async(connection, query, arguments)
+    numbered = query.replace("%b", "${}").format(*range(1, len(arguments) + 1))
+    with translated_cause():
+        return await connection.fetch(numbered, *arguments)
