@@ -1,6 +1,6 @@
 """The automatic consumer: pulls, runs handlers, acknowledges what a handler has returned from, and reconnects.
 
-It acknowledges only after the handler has returned without an exception (SDK-09), so the handler commits its own
+It acknowledges only after the handler has completed without an exception (SDK-09), so the handler commits its own
 inbox first. Delivery is at least once: the same event may come again, and the handler decides by its inbox (SDK-10).
 All decisions are made in `consuming.py`; here are the two ways to wait for sockets and to run handlers.
 """
@@ -19,14 +19,13 @@ from websockets.asyncio.client import ClientConnection as AsyncSocket
 from websockets.exceptions import ConnectionClosed as SocketClosed
 from websockets.sync.client import ClientConnection as Socket
 
-from orbit.sdk.addresses import Access
-from orbit.sdk.connection import WAIT_SECONDS_MAX, checked_capacity
-from orbit.sdk.consuming import GRACE_SECONDS, Consumption, ErrorReport
+from orbit.sdk.callbacks import CANCEL_SECONDS, CallbackLoop, complete, is_pending
+from orbit.sdk.consumer_base import BaseConsumer
+from orbit.sdk.consuming import GRACE_SECONDS, ErrorReport
 from orbit.sdk.dialing import broken, closing, dial, dial_async, ended_by
 from orbit.sdk.errors import OrbitSdkError
 from orbit.sdk.frames import BadFrame
-from orbit.sdk.values import ConsumerStats, ReceivedEvent
-from orbit.sdk.waiting import Backoff
+from orbit.sdk.values import ReceivedEvent
 
 OPEN_SECONDS: Final = 10.0
 LOOK_SECONDS: Final = 1.0
@@ -35,38 +34,7 @@ TICK_SECONDS: Final = 0.1
 """How often the synchronous consumer looks up from its socket."""
 
 
-class _Consumer:
-    """What both consumers have: their arguments, their state, their figures."""
-
-    def __init__(
-        self,
-        base_url: str,
-        token: str,
-        subscription_id: str,
-        *,
-        capacity: int,
-        wait: float,
-        on_error: ErrorReport | None,
-    ) -> None:
-        if not 0 < wait <= WAIT_SECONDS_MAX:
-            raise ValueError(f"wait must be more than 0 and at most {WAIT_SECONDS_MAX:g} seconds")
-        self._access = Access.of(base_url, token)
-        self._capacity = checked_capacity(capacity)
-        self._core = Consumption(subscription_id, capacity=capacity, wait=wait, on_error=on_error, backoff=Backoff())
-        self._has_run = False
-
-    @property
-    def stats(self) -> ConsumerStats:
-        """Whether it is connected and when something came last: tells an idle consumer from a broken one (SDK-18)."""
-        return self._core.stats
-
-    def _begin(self) -> None:
-        if self._has_run:
-            raise RuntimeError("a consumer runs once; make another one")
-        self._has_run = True
-
-
-class AsyncEventConsumer(_Consumer):
+class AsyncEventConsumer(BaseConsumer):
     """Runs the coroutine `handler` for every event, at most `capacity` at once.
 
     Args:
@@ -74,7 +42,7 @@ class AsyncEventConsumer(_Consumer):
         capacity: 1 to 32 handlers at once.
         wait: how long a pull stays open on the server, seconds, up to 30.
         on_error: told of every failed handler, with its event, and of every lost connection, with None; else the
-            logger `orbit.sdk.consumer` is.
+            logger `orbit.sdk.consumer` is. It may be a coroutine function.
     """
 
     def __init__(
@@ -82,14 +50,13 @@ class AsyncEventConsumer(_Consumer):
         base_url: str,
         token: str,
         subscription_id: str,
-        handler: Callable[[ReceivedEvent], Awaitable[None]],
+        handler: Callable[[ReceivedEvent], Awaitable[object]],
         *,
         capacity: int = 8,
         wait: float = 20.0,
         on_error: ErrorReport | None = None,
     ) -> None:
-        super().__init__(base_url, token, subscription_id, capacity=capacity, wait=wait, on_error=on_error)
-        self._handler = handler
+        super().__init__(base_url, token, subscription_id, handler, capacity=capacity, wait=wait, on_error=on_error)
         self._events: asyncio.Queue[ReceivedEvent] = asyncio.Queue()
         self._places = asyncio.Event()
         self._nudge = asyncio.Event()
@@ -103,24 +70,23 @@ class AsyncEventConsumer(_Consumer):
         HistoryExpired is raised after the running handlers and their ACKs are done; nothing is skipped by itself.
         """
         self._begin()
-        for _ in range(self._capacity):
-            self._spawn(self._work())
         serving = asyncio.create_task(self._serve())
         try:
             await self._watch(serving)
             await self._end(serving)
+            await self._let_handlers_end()
         except OrbitSdkError:
-            self._core.stop(GRACE_SECONDS)
+            self._core.wind_down()
             await self._let_handlers_end()
             raise
         finally:
-            serving.cancel()
-            for task in self._tasks:
+            self._is_closed = True
+            for task in (serving, *self._tasks):
                 task.cancel()
-            await asyncio.wait({serving, *self._tasks})
+            await asyncio.wait({serving, *self._tasks}, timeout=CANCEL_SECONDS)
             self._core.ended()
             self._ended.set()
-        self._core.raise_end()
+        self._raise_end()
 
     async def stop(self, *, grace: float = GRACE_SECONDS) -> None:
         """Pull no more, let running handlers end within `grace` seconds, send their ACKs, close with 1000.
@@ -132,13 +98,34 @@ class AsyncEventConsumer(_Consumer):
         if self._has_run and asyncio.current_task() not in self._tasks:
             await self._ended.wait()
 
-    def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
-        self._tasks.add(asyncio.create_task(coroutine))
+    def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        task = asyncio.create_task(coroutine)
+        self._tasks.add(task)
+        task.add_done_callback(self._forget)
+        return task
+
+    def _forget(self, task: asyncio.Task[None]) -> None:
+        self._tasks.discard(task)
+        self._reports.discard(task)
+        self._places.set()
+        self._nudge.set()
+
+    def _call_on_error(self, event: ReceivedEvent | None, error: Exception) -> None:
+        async def finish(result: object) -> None:
+            with self._guarding_on_error():
+                await complete("on_error", result)
+
+        with self._guarding_on_error():
+            if is_pending("on_error", result := self._on_error(event, error)):
+                self._reports.add(self._spawn(finish(result)))
 
     async def _watch(self, serving: asyncio.Task[None]) -> None:
         """Wait until nothing is left to be done, and give up a connection that has stopped answering."""
         was_silent = False
         while not serving.done() and not self._core.finished_draining:
+            while len(self._tasks) - len(self._reports) < self._capacity:  # also replaces a task that was cancelled
+                self._spawn(self._work())
+            self._core.log_slow_handlers()
             nudged = asyncio.create_task(self._nudge.wait())
             until = self._core.deadline
             seconds = LOOK_SECONDS if until is None else min(LOOK_SECONDS, max(0.0, until - time.monotonic()))
@@ -160,7 +147,7 @@ class AsyncEventConsumer(_Consumer):
             await serving
 
     async def _let_handlers_end(self) -> None:
-        while self._core.is_running and not self._core.overdue:
+        while self._is_finishing:
             self._nudge.clear()
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._nudge.wait(), LOOK_SECONDS)
@@ -212,24 +199,27 @@ class AsyncEventConsumer(_Consumer):
 
     async def _work(self) -> None:
         """Run one handler after another."""
-        while True:
+        while not self._is_closed:
             event = await self._events.get()
             try:
-                await self._handler(event)
-            except asyncio.CancelledError as error:
+                await self._handle(event)
+            except BaseException as error:
                 self._core.failed(event)
-                task = asyncio.current_task()
-                if task is None or task.cancelling():
+                self._handler_raised(event, error)
+                if isinstance(error, asyncio.CancelledError):
                     raise
-                self._core.report(event, RuntimeError(f"the handler was cancelled: {error}"))
-            except Exception as error:  # noqa: BLE001 - the user's code
-                self._core.failed(event)
-                self._core.report(event, error)
             else:
                 await self._acknowledge(event)
             self._places.set()
             if self._core.draining:
                 self._nudge.set()
+
+    async def _handle(self, event: ReceivedEvent) -> None:
+        if not is_pending("handler", result := self._handler(event)):
+            raise TypeError("handler must return an awaitable; use EventConsumer for a synchronous function")
+        await complete("handler", result)
+        if self._is_closed:  # it suppressed its cancellation, so returning does not show that its work is done
+            raise asyncio.CancelledError
 
     async def _acknowledge(self, event: ReceivedEvent) -> None:
         ack = self._core.finished(event)
@@ -238,11 +228,11 @@ class AsyncEventConsumer(_Consumer):
                 await self._socket.send(ack)
 
 
-class EventConsumer(_Consumer):
+class EventConsumer(BaseConsumer):
     """Runs the function `handler` for every event, in a pool of `capacity` threads; as `AsyncEventConsumer`.
 
     `run` blocks. The threads are daemons: a handler that is still busy when the process ends is cut off like by a
-    crash, and its event is delivered again.
+    crash, and its event is delivered again. Coroutines of `handler` and `on_error` run on one shared event loop.
     """
 
     def __init__(
@@ -250,61 +240,71 @@ class EventConsumer(_Consumer):
         base_url: str,
         token: str,
         subscription_id: str,
-        handler: Callable[[ReceivedEvent], None],
+        handler: Callable[[ReceivedEvent], object],
         *,
         capacity: int = 8,
         wait: float = 20.0,
         on_error: ErrorReport | None = None,
     ) -> None:
-        super().__init__(base_url, token, subscription_id, capacity=capacity, wait=wait, on_error=on_error)
-        self._handler = handler
+        super().__init__(base_url, token, subscription_id, handler, capacity=capacity, wait=wait, on_error=on_error)
         self._events: queue.SimpleQueue[ReceivedEvent | None] = queue.SimpleQueue()
         self._lock = threading.Lock()
         self._ended = threading.Event()
         self._socket: Socket | None = None
-        self._threads: list[threading.Thread] = []
         self._inside: set[int] = set()
-        self._exit: BaseException | None = None
+        self._errors: queue.SimpleQueue[Exception | None] = queue.SimpleQueue()
+        self._loop = CallbackLoop(self._exit_with)
 
     def run(self) -> None:
         """As `AsyncEventConsumer.run`; blocks."""
         self._begin()
         self._inside.add(threading.get_ident())
         for number in range(self._capacity):
-            thread = threading.Thread(target=self._work, name=f"orbit-handler-{number}", daemon=True)
-            self._threads.append(thread)
-            thread.start()
+            threading.Thread(target=self._work, name=f"orbit-handler-{number}", daemon=True).start()
+        threading.Thread(target=self._report_connection_errors, name="orbit-on-error", daemon=True).start()
         try:
             self._serve()
+            self._let_handlers_end()
         except OrbitSdkError:
-            self._core.stop(GRACE_SECONDS)
+            self._core.wind_down()
             self._let_handlers_end()
             raise
         finally:
-            for _ in self._threads:
+            self._is_closed = True
+            for _ in range(self._capacity):
                 self._events.put(None)
+            self._errors.put(None)
             self._core.ended()
+            self._loop.close()
             self._ended.set()
-        if self._exit is not None:
-            raise self._exit
-        self._core.raise_end()
+        self._raise_end()
 
     def stop(self, *, grace: float = GRACE_SECONDS) -> None:
         """As `AsyncEventConsumer.stop`; called by a handler, or by a signal handler, it only gives the order."""
         self._core.stop(grace)
-        if self._has_run and threading.get_ident() not in self._inside:
+        if self._has_run and threading.get_ident() not in self._inside and not self._loop.is_current:
             self._ended.wait()
 
-    def _failed(self, event: ReceivedEvent, error: BaseException) -> None:
-        """Report what a handler raised; what asks the process to end (SystemExit) ends `run` with it."""
-        if isinstance(error, Exception):
-            self._core.report(event, error)
-        else:
-            self._exit = error
-            self._core.stop(0)
+    def _call_on_error(self, event: ReceivedEvent | None, error: Exception) -> None:
+        if event is None:  # the connection's thread holds the lock and must not wait for the application
+            self._reports.add(error)
+            self._errors.put(error)
+            return
+        with self._guarding_on_error():
+            self._loop.complete("on_error", self._on_error(event, error))
+
+    def _report_connection_errors(self) -> None:
+        self._inside.add(threading.get_ident())
+        while (error := self._errors.get()) is not None:
+            with self._guarding_on_error():
+                try:
+                    raise error  # so that `logging.exception` in the callback finds it
+                except Exception:  # noqa: BLE001
+                    self._loop.complete("on_error", self._on_error(None, error))
+            self._reports.discard(error)
 
     def _let_handlers_end(self) -> None:
-        while self._core.is_running and not self._core.overdue:
+        while self._is_finishing:
             time.sleep(TICK_SECONDS)
 
     def _serve(self) -> None:
@@ -344,6 +344,8 @@ class EventConsumer(_Consumer):
         except TimeoutError:
             if (silent := self._core.silent) is not None:
                 raise silent from None
+            with self._lock:
+                self._core.log_slow_handlers()
             self._pull(socket)  # the last one may not have been sent because a handler had yet to take its event
             return
         with self._lock:
@@ -368,11 +370,13 @@ class EventConsumer(_Consumer):
         self._inside.add(threading.get_ident())
         while (event := self._events.get()) is not None:
             try:
-                self._handler(event)
+                self._loop.complete("handler", self._handler(event))
             except BaseException as error:  # noqa: BLE001 - the user's code
+                self._reports.add(threading.current_thread())
                 with self._lock:
                     self._core.failed(event)
-                self._failed(event, error)
+                self._handler_raised(event, error)
+                self._reports.discard(threading.current_thread())
                 ack = None
             else:
                 with self._lock:

@@ -16,10 +16,11 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from orbit.model.codes import ErrorCode
+from orbit.model.limits import LEASE_SECONDS
 from orbit.sdk import frames
 from orbit.sdk.addresses import CLIENT_NAME
 from orbit.sdk.calls import ack_outcome, refusal_of
@@ -33,9 +34,15 @@ PATIENCE_SECONDS: Final = 20.0
 """How long after its `wait` a pull, or an ACK, may stay without a frame before the connection counts as lost (F60)."""
 GRACE_SECONDS: Final = 25.0
 
-ErrorReport = Callable[[ReceivedEvent | None, Exception], None]
+ErrorReport = Callable[[ReceivedEvent | None, Exception], object]
 
 _log: Final = logging.getLogger("orbit.sdk.consumer")
+
+
+def log_failure(event: ReceivedEvent | None, error: Exception) -> None:
+    """The default `on_error`."""
+    what = "the event connection" if event is None else f"the handler of {event!r}"
+    _log.warning("%s failed: %s", what, error, exc_info=error if event is not None else None)
 
 
 @dataclass(slots=True)
@@ -44,6 +51,8 @@ class _Place:
 
     event: ReceivedEvent
     newest: ReceivedEvent
+    started_at: float = field(default_factory=time.monotonic)
+    is_logged: bool = False
 
 
 class Consumption:
@@ -62,7 +71,7 @@ class Consumption:
         self._subscription_id = subscription_id
         self._capacity = capacity
         self._wait = wait
-        self._on_error = on_error
+        self._on_error = log_failure if on_error is None else on_error
         self._running: dict[str, _Place] = {}
         self._unanswered: dict[str, Proof] = {}
         self._numbers = 0
@@ -131,6 +140,7 @@ class Consumption:
             self._answered(frame)
         elif isinstance(frame, PullDone):
             self._last_pull_reason = frame.reason
+            self.log_slow_handlers()
             if frame.request_id == self._pull:
                 self._pull = None
         elif isinstance(frame, HelloOk):
@@ -186,7 +196,8 @@ class Consumption:
         if frame.request_id == self._pull:
             self._pull = None
         if isinstance(refusal, HistoryExpired):
-            self._end, self.draining = refusal, True
+            self._end = refusal
+            self.wind_down()
         elif frame.code != ErrorCode.PULL_IN_PROGRESS:
             self.report(None, refusal)
 
@@ -200,12 +211,15 @@ class Consumption:
         """The handler raised: no ACK."""
         self._running.pop(event.event_id, None)
 
+    def log_slow_handlers(self) -> None:
+        """Warn once of each handler that outlasts its lease: `capacity` hung handlers stop all consumption."""
+        for place in self._running.values():
+            if not place.is_logged and time.monotonic() - place.started_at > LEASE_SECONDS:
+                place.is_logged = True
+                _log.warning("the handler of %r is still running after %g s", place.event, LEASE_SECONDS)
+
     def report(self, event: ReceivedEvent | None, error: Exception) -> None:
         """Tell `on_error`, or the log where there is none; neither can stop the consumer."""
-        if self._on_error is None:
-            what = "the event connection" if event is None else f"the handler of {event!r}"
-            _log.warning("%s failed: %s", what, error, exc_info=error if event is not None else None)
-            return
         try:
             self._on_error(event, error)
         except Exception:  # noqa: BLE001 - the user's code
@@ -228,6 +242,11 @@ class Consumption:
         """Pull no more; what runs has `grace` seconds. Takes no lock, so that a signal handler may call it."""
         self.deadline = time.monotonic() + grace
         self.draining = True
+
+    def wind_down(self) -> None:
+        """Stop after a terminal error; a grace period that the application has set stands."""
+        if self.deadline is None:
+            self.stop(GRACE_SECONDS)
 
     @property
     def is_running(self) -> bool:

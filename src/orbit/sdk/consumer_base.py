@@ -1,0 +1,107 @@
+"""What the asynchronous and the threaded consumer share: arguments, statistics, and what a callback's failure means."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Generator
+from concurrent.futures import CancelledError
+from contextlib import contextmanager
+from typing import Final
+
+from orbit.sdk.addresses import Access
+from orbit.sdk.callbacks import check_callback
+from orbit.sdk.connection import WAIT_SECONDS_MAX, checked_capacity
+from orbit.sdk.consuming import Consumption, ErrorReport, log_failure
+from orbit.sdk.values import ConsumerStats, ReceivedEvent
+from orbit.sdk.waiting import Backoff
+
+REPORTS_MAX: Final = 1_000
+"""Unfinished calls of `on_error`; further errors are logged instead."""
+
+_log: Final = logging.getLogger("orbit.sdk.consumer")
+
+
+class BaseConsumer(ABC):
+    """The part of a consumer that does not depend on how it waits."""
+
+    def __init__(
+        self,
+        base_url: str,
+        token: str,
+        subscription_id: str,
+        handler: Callable[[ReceivedEvent], object],
+        *,
+        capacity: int,
+        wait: float,
+        on_error: ErrorReport | None,
+    ) -> None:
+        if not 0 < wait <= WAIT_SECONDS_MAX:
+            raise ValueError(f"wait must be more than 0 and at most {WAIT_SECONDS_MAX:g} seconds")
+        self._access = Access.of(base_url, token)
+        self._capacity = checked_capacity(capacity)
+        self._handler = handler
+        self._on_error: ErrorReport = log_failure if on_error is None else on_error
+        check_callback("handler", handler)
+        check_callback("on_error", self._on_error)
+        self._core = Consumption(
+            subscription_id, capacity=capacity, wait=wait, on_error=self._report, backoff=Backoff()
+        )
+        self._reports: set[object] = set()
+        self._exit: BaseException | None = None
+        self._has_run = False
+        self._is_closed = False
+
+    @property
+    def stats(self) -> ConsumerStats:
+        """Whether it is connected and when something came last: tells an idle consumer from a broken one (SDK-18)."""
+        return self._core.stats
+
+    @property
+    def _is_finishing(self) -> bool:
+        """A handler or `on_error` is running, and the grace period is not over."""
+        return (self._core.is_running or bool(self._reports)) and not self._core.overdue
+
+    def _begin(self) -> None:
+        if self._has_run:
+            raise RuntimeError("a consumer runs once; make another one")
+        self._has_run = True
+
+    def _report(self, event: ReceivedEvent | None, error: Exception) -> None:
+        if len(self._reports) < REPORTS_MAX:
+            self._call_on_error(event, error)
+        else:
+            log_failure(event, error)
+
+    @abstractmethod
+    def _call_on_error(self, event: ReceivedEvent | None, error: Exception) -> None:
+        """Run `on_error`, keeping an entry in `_reports` for as long as it is unfinished."""
+
+    @contextmanager
+    def _guarding_on_error(self) -> Generator[None]:
+        try:
+            yield
+        except (Exception, asyncio.CancelledError):  # noqa: BLE001 - the user's code
+            _log.exception("on_error failed")
+        except BaseException as error:  # noqa: BLE001 - `run` raises it
+            self._exit_with(error)
+
+    def _handler_raised(self, event: ReceivedEvent, error: BaseException) -> None:
+        """Report a failure; SystemExit and the like end `run` instead."""
+        if isinstance(error, asyncio.CancelledError | CancelledError):
+            if not self._is_closed:
+                self._core.report(event, RuntimeError(f"the handler was cancelled: {error}"))
+        elif isinstance(error, Exception):
+            self._core.report(event, error)
+        else:
+            self._exit_with(error)
+
+    def _exit_with(self, error: BaseException) -> None:
+        self._exit = error
+        self._core.stop(0)
+
+    def _raise_end(self) -> None:
+        if self._exit is not None:
+            raise self._exit
+        self._core.raise_end()
