@@ -9,7 +9,7 @@ first. What a step holds is leased, so a process that dies instead of stopping l
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass
 from threading import Event, Thread
 from typing import Final
@@ -62,7 +62,7 @@ class WorkLoop:
 
     Args:
         name: for logs and threads.
-        step: see `Step`; what it raises never ends the loop.
+        step: see `Step`; an Exception that it raises never ends the loop.
     """
 
     def __init__(self, name: str, step: Step, pace: Pace | None = None) -> None:
@@ -95,7 +95,7 @@ class WorkLoop:
     def _stepped(self) -> int | None:
         """What one step did; None when it raised."""
         try:
-            return self._step(self._pace.batch)
+            return _count(self._step(self._pace.batch))
         except Retry as error:
             _log.warning("step_postponed", loop=self.name, code=error.code, reason=error.message)
         except Exception as error:  # noqa: BLE001 - a lost database or one bad work must not end the worker
@@ -105,12 +105,35 @@ class WorkLoop:
 
 
 def run_loops(loops: Sequence[WorkLoop], stop: Event) -> None:
-    """Run several loops, each in a thread of its own, until `stop` is set and every running step has ended."""
-    threads = [Thread(target=loop.run, args=(stop,), name=f"oceanway-{loop.name}", daemon=True) for loop in loops]
+    """Run several loops, each in a thread of its own, until `stop` is set and every running step has ended.
+
+    SystemExit and the like from one step stop all loops and are raised here, so no worker runs on with a loop missing.
+    """
+    raised: list[BaseException] = []
+
+    def run(loop: WorkLoop) -> None:
+        try:
+            loop.run(stop)
+        except BaseException as error:  # noqa: BLE001 - raised below
+            raised.append(error)
+            stop.set()
+
+    threads = [Thread(target=run, args=(loop,), name=f"oceanway-{loop.name}", daemon=True) for loop in loops]
     for thread in threads:
         thread.start()
     for thread in threads:
         thread.join()
+    if raised:
+        raise raised[0]
+
+
+def _count(result: object) -> int:
+    """What a step returned; a coroutine or a generator means that its body has not run."""
+    if isinstance(result, int):
+        return result
+    if isinstance(result, Coroutine):
+        result.close()
+    raise InvalidSetting("step must be a synchronous function that returns the number of work items done.")
 
 
 def _jittered(seconds: float) -> float:

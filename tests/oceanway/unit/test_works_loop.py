@@ -149,3 +149,31 @@ def test_a_pace_that_never_works_or_never_rests_is_refused(wrong: dict[str, floa
     """Settings name their rule."""
     with pytest.raises(InvalidSetting):
         _ = Pace(**wrong)  # pyright: ignore[reportArgumentType]
+
+
+async def _coroutine_step(_limit):
+    return 1
+
+
+def _generator_step(_limit):
+    yield 1
+
+
+@pytest.mark.parametrize("lazy", [_coroutine_step, _generator_step])
+def test_a_step_whose_body_did_not_run_is_a_failure(lazy):
+    """It is counted as failed and does not end the loop's thread."""
+    stop = Event()
+    loop = WorkLoop("lazy", lambda limit: stop.set() or lazy(limit), SHORT)
+    loop.run(stop)
+    assert (loop.done, loop.failures) == (0, 1)
+
+
+def test_system_exit_in_one_loop_ends_all_loops():
+    """The worker does not go on with one of its loops missing."""
+    stop = Event()
+
+    def exits(_limit):
+        raise SystemExit(3)
+
+    with pytest.raises(SystemExit, match="3"):
+        run_loops([WorkLoop("exits", exits), WorkLoop("idle", lambda _: 0, LONG)], stop)
