@@ -1,0 +1,25 @@
+"""`make rivals` is marked as done only when the installers succeeded."""
+
+import os
+import shutil
+import subprocess
+
+import pytest
+
+from tests.kit.tree import ROOT
+
+
+@pytest.mark.parametrize(("pip", "npm", "is_done"), [(0, 0, True), (1, 0, False), (0, 1, False)])
+def test_a_failed_installation_is_tried_again(tmp_path, pip, npm, is_done):
+    """The real Makefile and script, with installers that only exit."""
+    for folder in ("benchmarks/systems", "requirements"):
+        shutil.copytree(ROOT / folder, tmp_path / folder)
+    shutil.copy(ROOT / "Makefile", tmp_path)
+    programs = tmp_path / "build/bench-venv/bin"
+    programs.mkdir(parents=True)
+    for name, code in (("python", pip), ("npm", npm)):
+        (programs / name).write_text(f"#!/bin/sh\nexit {code}\n")
+        (programs / name).chmod(0o755)
+    environment = {"PATH": f"{programs}:{os.environ['PATH']}", "PYTHON": "true"}
+    done = subprocess.run(["make", "rivals"], cwd=tmp_path, env=environment, capture_output=True, check=False)
+    assert (done.returncode == 0, (tmp_path / "build/.rivals").exists()) == (is_done, is_done)
