@@ -20,6 +20,9 @@ from typing import Final, TypeVar
 from benchmarks import chart, contest, cost, counters, decay, machine, producers, report
 from benchmarks.entrants import ENTRANTS, ROOT, Entrant
 from benchmarks.goals import goals
+from benchmarks.handlers import report as handler_report
+from benchmarks.handlers.measure import QUICK_SCALE, compare
+from benchmarks.handlers.workloads import WORKLOADS
 from benchmarks.orbit import plan
 from benchmarks.results import Results
 from benchmarks.server import fresh_database, measured_server
@@ -35,9 +38,9 @@ ResultT = TypeVar("ResultT")
 
 
 def main(arguments: list[str] | None = None) -> int:
-    """Measure, and write report.md, report.json and bench.svg into build/bench."""
+    """Measure, and write report.md, report.json, handlers.md, handlers.json and bench.svg into build/bench."""
     parser = argparse.ArgumentParser(prog="benchmarks")
-    _ = parser.add_argument("--quick", action="store_true", help="about three minutes; ratios are rough")
+    _ = parser.add_argument("--quick", action="store_true", help="about five minutes; ratios are rough")
     _ = parser.add_argument(
         "--only", action="append", default=[], metavar="TEXT", help="systems with this in their name"
     )
@@ -73,6 +76,10 @@ def measure(settings: Settings, dsn: str, entrants: list[Entrant]) -> Results:
             results.failures[name] = f"{type(error).__name__}: {error}"
             return None
 
+    scale, repetitions = (QUICK_SCALE, 1) if settings.name == "quick" else (1.0, settings.repetitions)
+    results.handlers = part(
+        "handlers", lambda: compare(dsn, list(WORKLOADS.values()), say, scale=scale, repetitions=repetitions)
+    )
     if is_here:
         results.cost = part("server CPU", lambda: cost.measure(dsn, deliveries, settings.repetitions))
     else:
@@ -97,6 +104,8 @@ def write(results: Results, folder: Path) -> None:
     _ = (folder / "report.md").write_text(report.page(results), encoding="utf-8")
     _ = (folder / "report.json").write_text(json.dumps(results.document(), indent=1) + "\n", encoding="utf-8")
     _ = (folder / report.CHART).write_text(chart.chart(results), encoding="utf-8")
+    if results.handlers is not None:
+        handler_report.write(results.handlers, results.machine | results.server, folder)
 
 
 def _latency(dsn: str, events: int) -> list[float]:
@@ -123,14 +132,12 @@ class _Clock:
 
 
 def _summary(results: Results) -> None:
-    rows = goals(results)
+    rows = [*goals(results), *map(handler_report.goal, results.handlers or ())]
     print(
         f"goals: {sum(row.met is True for row in rows)} met, {sum(row.met is False for row in rows)} missed, ", end=""
     )
-    print(
-        f"{sum(row.met is None for row in rows)} not measured; rows where a rival leads: {len(report.losses(results))}"
-    )
-    print(f"the report is {(OUTPUT / 'report.md').relative_to(ROOT)}")
+    print(f"{sum(row.met is None for row in rows)} not measured; rows where others lead: {len(report.losses(results))}")
+    print(f"the report is {(OUTPUT / 'report.md').relative_to(ROOT)}, with handlers.md beside it")
 
 
 if __name__ == "__main__":

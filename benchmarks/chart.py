@@ -95,8 +95,8 @@ def _legend(y: float) -> list[str]:
     lines: list[str] = []
     for place, (text, colour) in enumerate(
         (
-            ("Seapost, with receipts and facts per destination", OURS),
-            ("rivals, without them", RIVAL),
+            ("Seapost, with receipts and delivery records", OURS),
+            ("other systems", RIVAL),
             ("raw SQL limit", LIMIT),
         )
     ):

@@ -9,6 +9,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Any, Final
 
 from benchmarks.events import Measured
+from seapost.cli.workers import CONSUMER_POOL_SIZE
 from seapost.database.pool import open_pool
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.dispatcher import Dispatcher
@@ -60,7 +61,7 @@ def consumer(arrived: list[tuple[int, float]] | None = None) -> Inbox:
 async def inbox_transport(dsn: str, inbox: Inbox) -> AsyncGenerator[InProcessTransport]:
     """The inbox in this process, with a pool of its own."""
     async with AsyncExitStack() as stack:
-        pool = await stack.enter_async_context(open_pool(dsn, part="inbox", size_max=4))
+        pool = await stack.enter_async_context(open_pool(dsn, part="inbox", size_max=CONSUMER_POOL_SIZE))
         receiving = await stack.enter_async_context(Receiving(inbox, pool))
         yield InProcessTransport(receiving.receive)
 

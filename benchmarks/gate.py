@@ -19,6 +19,7 @@ from rich.console import Console
 from rich.table import Table
 
 from benchmarks.counters import COUNTERS, measure
+from benchmarks.formatting import quantity
 from seapost.telemetry import logging
 
 BASELINE: Final = Path(__file__).with_name("baseline.json")
@@ -104,7 +105,9 @@ def _show(judged: list[Judged]) -> None:
         table.add_column(column, justify="right" if column in {"baseline", "measured", "change"} else "left")
     for one in judged:
         change = "" if one.change is None else f"{one.change:+.1%}"
-        table.add_row(one.name, _figure(one.baseline), _figure(one.measured), change, one.verdict, units.get(one.name))
+        table.add_row(
+            one.name, quantity(one.baseline), quantity(one.measured), change, one.verdict, units.get(one.name)
+        )
     Console(width=150).print(table)
     for one in judged:
         if one.verdict in {Verdict.WORSE, Verdict.MISSING}:
@@ -113,10 +116,6 @@ def _show(judged: list[Judged]) -> None:
         names = ", ".join(one.name for one in judged if one.verdict is Verdict.BETTER)
         print(f"better by more than {TOLERANCE:.0%}: {names}")
         print("run `make bench-baseline` and commit benchmarks/baseline.json")
-
-
-def _figure(value: float | None) -> str:
-    return "-" if value is None else f"{value:,.4g}" if value < 10_000 else f"{value:,.0f}"  # noqa: PLR2004 - width
 
 
 if __name__ == "__main__":

@@ -9,6 +9,7 @@ from typing import Final
 from benchmarks.contest import APPEND_MANY, APPEND_ONE, DRAIN
 from benchmarks.entrants import FASTSTREAM, OVERLAPPED, PGQUEUER, RAW, RAW_LARGE, SYNCHRONOUS, TWICE, Entrant
 from benchmarks.events import ENVELOPE_BYTES
+from benchmarks.formatting import quantity
 from benchmarks.results import Results, percentile
 from orbit.bench.tables import OrbitFigures
 
@@ -24,6 +25,7 @@ class Goal:
         measured: None: it could not be measured here.
         unit: printed after both figures.
         at_least: whether more is better; otherwise the limit is a ceiling.
+        failed: the work was not completed, so the goal is missed whatever was measured.
     """
 
     text: str
@@ -31,10 +33,13 @@ class Goal:
     measured: float | None
     unit: str
     at_least: bool
+    failed: bool = False
 
     @property
     def met(self) -> bool | None:
         """Whether the goal was reached; None when nobody knows."""
+        if self.failed:
+            return False
         if self.measured is None:
             return None
         return self.measured >= self.limit if self.at_least else self.measured <= self.limit
@@ -42,10 +47,18 @@ class Goal:
     @property
     def verdict(self) -> str:
         """In words: met or missed, and by how much of the goal."""
+        if self.failed:
+            return "**missed**, did not finish"
         if self.measured is None:
             return "not measured"
         distance = abs(self.measured / self.limit - 1)
         return f"{'met' if self.met else '**missed**'}, by {distance:.0%}"
+
+    @property
+    def cells(self) -> tuple[str, str, str]:
+        """Target, measurement and verdict, for a table."""
+        target = f"{'≥' if self.at_least else '≤'} {quantity(self.limit, self.unit)}"
+        return target, quantity(self.measured, self.unit), self.verdict
 
 
 def _at_least(text: str, limit: float, measured: float | None, unit: str = "×") -> Goal:
@@ -105,7 +118,7 @@ def _waking(results: Results) -> list[Goal]:
         _at_most("commit to handler at 50/s, p50", 3.0, statistics.median(latency) if latency else None, "ms"),
         _at_most("commit to handler at 50/s, p99", 10.0, percentile(latency, 99) if latency else None, "ms"),
         _at_least(
-            "32 producers, against never notifying",
+            "32 producers, against NOTIFY disabled",
             0.85,
             None if producers is None else _ratio(producers.shipped, producers.never),
         ),
@@ -120,7 +133,7 @@ def _decay(results: Results) -> list[Goal]:
         _at_most(f"old snapshot, {churn:,} churned: claim p50", 1.3, pinned and pinned.claim),
         _at_most(f"old snapshot, {churn:,} churned: settle p50", 1.3, pinned and pinned.settle),
         _at_most(f"{rows:,} finished: claim p50, against empty", 1.25, finished and finished.claim),
-        _at_most(f"{rows:,} waiting: claim p50, against empty", 1.6, waiting and waiting.claim),
+        _at_most(f"{rows:,} pending: claim p50, against empty", 1.6, waiting and waiting.claim),
     ]
 
 

@@ -18,20 +18,20 @@ Connection = psycopg.Connection[Any]
 
 def wal_position(connection: Connection) -> int:
     """Bytes of write-ahead log so far, of the whole server."""
-    return int(_value(connection, "select pg_current_wal_insert_lsn() - '0/0'"))
+    return int(scalar(connection, "select pg_current_wal_insert_lsn() - '0/0'"))
 
 
 def page_images(connection: Connection) -> int:
     """Full-page images so far, of the whole server; a figure of WAL bytes is only good if none were added."""
     _ = connection.execute("select pg_stat_clear_snapshot()")
-    return int(_value(connection, "select wal_fpi from pg_stat_wal"))
+    return int(scalar(connection, "select wal_fpi from pg_stat_wal"))
 
 
 def wal_fsyncs(connection: Connection) -> int:
     """Flushes of the write-ahead log so far that somebody waited for, of sessions that have ended (PostgreSQL 18)."""
     _ = connection.execute("select pg_stat_clear_snapshot()")
     return int(
-        _value(
+        scalar(
             connection,
             "select coalesce(sum(fsyncs), 0) from pg_stat_io where object = 'wal' and backend_type = 'client backend'",
         )
@@ -42,7 +42,7 @@ def dead_rows(connection: Connection) -> int:
     """Dead rows of the kernel's tables, as sessions that have ended reported them."""
     _ = connection.execute("select pg_stat_clear_snapshot()")
     return int(
-        _value(connection, "select coalesce(sum(n_dead_tup), 0) from pg_stat_user_tables where schemaname = 'seapost'")
+        scalar(connection, "select coalesce(sum(n_dead_tup), 0) from pg_stat_user_tables where schemaname = 'seapost'")
     )
 
 
@@ -50,7 +50,7 @@ def rows_scanned(connection: Connection, table: str) -> int:
     """Index entries and rows that scans of a kernel table have read, by sessions that have ended."""
     _ = connection.execute("select pg_stat_clear_snapshot()")
     return int(
-        _value(
+        scalar(
             connection,
             "select (select coalesce(sum(idx_tup_read), 0) from pg_stat_user_indexes where relid = r.oid)"
             " + (select seq_tup_read from pg_stat_user_tables where relid = r.oid)"
@@ -64,6 +64,15 @@ def cpu_seconds(process_id: int) -> float | None:
     """CPU time, user and system, that a process of this machine has used; None where /proc does not say."""
     fields = _accounting(process_id)
     return None if fields is None else (int(fields[11]) + int(fields[12])) / CLOCK_TICKS
+
+
+def peak_mib(process_id: int) -> float | None:
+    """Peak resident memory of a running process, as the kernel recorded it; None where /proc does not say."""
+    try:
+        lines = Path(f"/proc/{process_id}/status").read_text(encoding="ascii", errors="replace").splitlines()
+    except OSError:
+        return None
+    return next((int(line.split()[1]) / 1_024 for line in lines if line.startswith("VmHWM:")), None)
 
 
 def ended_cpu_seconds(connection: Connection) -> float | None:
@@ -82,7 +91,8 @@ def _accounting(process_id: int) -> list[str] | None:
     return text.rpartition(")")[2].split()
 
 
-def _value(connection: Connection, query: str, *arguments: object) -> Any:  # noqa: ANN401 - what the column holds
+def scalar(connection: Connection, query: str, *arguments: object) -> Any:  # noqa: ANN401 - what the column holds
+    """The first column of a query's only row."""
     row = connection.execute(query.encode(), arguments).fetchone()
     assert row is not None  # noqa: S101 - each of these queries has one row
     return row[0]

@@ -1,6 +1,6 @@
-"""`make bench-publish`: put the last full run's report and chart into the documentation.
+"""`make bench-publish`: put the reports of the last full runs into the documentation.
 
-A quick run is refused: its figures are too rough to be shown.
+A quick or partial run is not published: its figures are too rough.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from benchmarks.report import CHART
 
 BUILT: Final = ROOT / "build" / "bench"
 DOCUMENTATION: Final = ROOT / "docs"
+PAGES: Final = {"report": "comparison.md", "handlers": "handlers.md"}
 
 
 class NothingToPublish(Exception):
@@ -23,24 +24,30 @@ class NothingToPublish(Exception):
 
 
 def publish(built: Path, documentation: Path) -> list[Path]:
-    """Copy report and chart; returns the files written.
+    """Copy each report whose last run was a full one; returns the files written.
 
     Raises:
-        NothingToPublish: the last run was not a full one.
+        NothingToPublish: there is no such report.
     """
-    try:
-        name = json.loads((built / "report.json").read_text(encoding="utf-8"))["settings"]["name"]
-    except FileNotFoundError:
-        message = "there is no report; run `make bench` first"
-        raise NothingToPublish(message) from None
-    if name != "full":
-        message = f"the last run was a {name} one; run `make bench` first"
+    written: list[Path] = []
+    reason = "there is no report"
+    for stem, target in PAGES.items():
+        figures, page = built / f"{stem}.json", documentation / "benchmarks" / target
+        if not figures.exists():
+            continue
+        if (name := json.loads(figures.read_text(encoding="utf-8"))["settings"]["name"]) != "full":
+            reason = f"the last run was a {name} one"
+            continue
+        text = (built / f"{stem}.md").read_text(encoding="utf-8")
+        page.parent.mkdir(parents=True, exist_ok=True)
+        _ = page.write_text(text.replace(f"]({CHART})", f"](../assets/{CHART})"), encoding="utf-8")
+        written.append(page)
+        if CHART in text:
+            written.append(shutil.copyfile(built / CHART, documentation / "assets" / CHART))
+    if not written:
+        message = f"{reason}; run `make bench` or `make bench-handlers` first"
         raise NothingToPublish(message)
-    page, picture = documentation / "explanation" / "bench-report.md", documentation / "assets" / CHART
-    text = (built / "report.md").read_text(encoding="utf-8")
-    _ = page.write_text(text.replace(f"]({CHART})", f"](../assets/{CHART})"), encoding="utf-8")
-    _ = shutil.copyfile(built / CHART, picture)
-    return [page, picture]
+    return written
 
 
 def main() -> int:

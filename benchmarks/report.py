@@ -7,41 +7,43 @@ from collections.abc import Iterable, Sequence
 
 from benchmarks.contest import LATENCY, LESS_IS_BETTER, WORKER_CPU, Measured
 from benchmarks.entrants import RAW
+from benchmarks.formatting import quantity, table
 from benchmarks.goals import Goal, goals
 from benchmarks.orbit.chapter import chapter
 from benchmarks.results import Results, median, percentile, workloads
 
 CHART = "bench.svg"
 LEGEND = (
-    "Per second, medians; in brackets the part of the raw limit. Worker CPU is what the worker's own process used per "
-    "delivery. Latency is from the call of append to the handler."
+    "Medians; in parentheses, the ratio to raw SQL at batch 100. Worker CPU is the CPU time of the worker process per "
+    "delivery. Latency runs from the call of append to the handler."
 )
 HEADS = {LATENCY: "latency, p50 / p99", WORKER_CPU: "worker CPU per delivery"}
+UNITS = {LATENCY: "ms", WORKER_CPU: "µs"}
 
 
 def page(results: Results) -> str:
     """The report in Markdown."""
     parts = [
-        "# Benchmark report",
+        "# Comparison with other systems",
         _opening(results),
         f"![Appends, drains and latency of every system]({CHART})",
         "## Goals",
         _goals(goals(results)),
-        "## Beside each other",
+        "## Throughput and latency",
         LEGEND,
         _systems(results),
-        "## Where we lose",
+        "## Where other systems are faster",
         _losses(results),
-        "## Many producers",
+        "## Concurrent producers",
         _producers(results),
         "## Counters",
         _counters(results),
         "## Orbit",
         "Not measured." if results.orbit is None else chapter(results.orbit),
-        "## Who ran, and how",
+        "## Versions and settings",
         _entrants(results.systems),
         "## Machine and server",
-        _table(("what", "value"), [*results.machine.items(), *results.server.items()]),
+        table(("property", "value"), [*results.machine.items(), *results.server.items()]),
         _failures(results),
     ]
     return "\n\n".join(part for part in parts if part) + "\n"
@@ -50,26 +52,16 @@ def page(results: Results) -> str:
 def _opening(results: Results) -> str:
     settings = results.settings
     return (
-        f"A {settings['name']} run, medians of {settings['repetitions']}, all systems interleaved on one server. "
-        "Rates of one machine move by two from hour to hour: believe the ratios of one run, CPU time and counters. "
-        "[How we measure](how-we-measure.md) says what each workload does. The rivals keep no receipts and no facts "
-        "per destination; every figure of Seapost includes them."
+        f"`make {'bench' if settings['name'] == 'full' else 'bench-quick'}`: medians of {settings['repetitions']}, "
+        "all systems interleaved on one server. Absolute rates can vary twofold between runs, so compare ratios within "
+        "one run, CPU time and counters. Seapost's figures include inbox receipts and per-destination delivery "
+        "records, which the other systems do not keep. [Benchmark method](method.md) describes the workloads. The "
+        "handlers here do nothing; [Handler benchmarks](handlers.md) measures handlers that write, wait and fail."
     )
 
 
 def _goals(rows: Sequence[Goal]) -> str:
-    return _table(
-        ("goal", "asked", "measured", ""),
-        [
-            (
-                one.text,
-                f"{'≥' if one.at_least else '≤'} {one.limit:g} {one.unit}".strip(),
-                "–" if one.measured is None else f"{one.measured:.3g} {one.unit}".strip(),
-                one.verdict,
-            )
-            for one in rows
-        ],
-    )
+    return table(("goal", "target", "measured", "result"), [(one.text, *one.cells) for one in rows])
 
 
 def _systems(results: Results) -> str:
@@ -81,7 +73,7 @@ def _systems(results: Results) -> str:
         else:
             rows.append((one.entrant.name, *(_cell(results, one, name) for name in names)))
     heads = [HEADS.get(name, name) for name in names]
-    return _table(("system", *heads), rows)
+    return table(("system", *heads), rows)
 
 
 def _cell(results: Results, one: Measured, workload: str) -> str:
@@ -91,9 +83,9 @@ def _cell(results: Results, one: Measured, workload: str) -> str:
     if workload == LATENCY:
         return f"{statistics.median(figures):.1f} / {percentile(figures, 99):.1f} ms"
     if workload == WORKER_CPU:
-        return f"{statistics.median(figures):.0f} µs"
+        return quantity(statistics.median(figures), "µs")
     rate, limit = statistics.median(figures), results.median(RAW, workload)
-    return f"{rate:,.0f}" + (f" ({rate / limit:.2f})" if limit else "")
+    return quantity(rate, "/s") + (f" ({rate / limit:.2f})" if limit else "")
 
 
 def losses(results: Results) -> list[tuple[str, str, float, str, float]]:
@@ -119,13 +111,19 @@ def losses(results: Results) -> list[tuple[str, str, float, str, float]]:
 
 def _losses(results: Results) -> str:
     rows = [
-        (workload, rival, f"{theirs:,.4g}", f"{ours:,.4g} ({form})", f"{max(theirs, ours) / min(theirs, ours):.2f} ×")
+        (
+            workload,
+            rival,
+            quantity(theirs, UNITS.get(workload, "/s")),
+            f"{quantity(ours, UNITS.get(workload, '/s'))} ({form})",
+            f"{max(theirs, ours) / min(theirs, ours):.2f} ×",
+        )
         for workload, rival, theirs, form, ours in losses(results)
     ]
     if not rows:
-        return "No rival beat our best form in any workload of this run."
-    return "Every row where a rival's median is better than our best form.\n\n" + _table(
-        ("workload", "rival", "it", "we", "ahead by"), rows
+        return "No other system beat Seapost's best configuration in any workload of this run."
+    return "Every median that is better than that of Seapost's best configuration.\n\n" + table(
+        ("workload", "system", "its result", "Seapost", "ratio"), rows
     )
 
 
@@ -134,11 +132,11 @@ def _producers(results: Results) -> str:
     if found is None:
         return "Not measured."
     rows = [
-        ("nobody notifies", f"{found.never:,.0f}", "1.00"),
-        ("as it ships, nobody asleep", f"{found.shipped:,.0f}", f"{found.shipped / found.never:.2f}"),
-        ("as it ships, a dispatcher asleep all the time", f"{found.asleep:,.0f}", f"{found.asleep / found.never:.2f}"),
+        ("NOTIFY disabled", f"{found.never:,.0f}", "1.00"),
+        ("default, dispatcher busy", f"{found.shipped:,.0f}", f"{found.shipped / found.never:.2f}"),
+        ("default, dispatcher always idle", f"{found.asleep:,.0f}", f"{found.asleep / found.never:.2f}"),
     ]
-    return _table(("32 clients, 1 event per transaction", "events/s", "×"), rows)
+    return table(("32 clients, 1 event per transaction", "events/s", "ratio"), rows)
 
 
 def _counters(results: Results) -> str:
@@ -146,11 +144,11 @@ def _counters(results: Results) -> str:
 
     if results.counters is None:
         return "Not measured."
-    return _table(("counter", "value"), [(one.unit, f"{results.counters[one.name]:,.4g}") for one in COUNTERS])
+    return table(("counter", "value"), [(one.unit, quantity(results.counters[one.name])) for one in COUNTERS])
 
 
 def _entrants(systems: Iterable[Measured]) -> str:
-    return _table(
+    return table(
         ("system", "versions", "settings"),
         [
             (
@@ -166,9 +164,4 @@ def _entrants(systems: Iterable[Measured]) -> str:
 def _failures(results: Results) -> str:
     if not results.failures:
         return ""
-    return "## Not measured\n\n" + _table(("what", "why"), results.failures.items())
-
-
-def _table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    lines = [heads, ["---"] * len(heads), *rows]
-    return "\n".join("| " + " | ".join(cell.replace("|", "/") for cell in line) + " |" for line in lines)
+    return "## Not measured\n\n" + table(("workload", "reason"), results.failures.items())

@@ -9,6 +9,7 @@ from benchmarks.contest import APPEND_MANY, APPEND_ONE, DRAIN, LATENCY, WORKER_C
 from benchmarks.cost import Cost
 from benchmarks.decay import Decay
 from benchmarks.entrants import Entrant
+from benchmarks.handlers.measure import Comparison
 from benchmarks.producers import Producers
 from orbit.bench.tables import OrbitFigures
 
@@ -35,6 +36,7 @@ class Results:
     finished: Decay | None = None
     waiting: Decay | None = None
     counters: dict[str, float] | None = None
+    handlers: list[Comparison] | None = None
     orbit: OrbitFigures | None = None
     failures: dict[str, str] = field(default_factory=dict[str, str])
 

@@ -14,6 +14,7 @@ from benchmarks.chart import chart
 from benchmarks.contest import APPEND_MANY, APPEND_ONE, DRAIN, LATENCY, Measured
 from benchmarks.decay import Decay
 from benchmarks.entrants import OVERLAPPED, PGQUEUER, RAW, RIVALS, SYNCHRONOUS, Entrant
+from benchmarks.formatting import quantity
 from benchmarks.goals import goals
 from benchmarks.publish import NothingToPublish, publish
 from benchmarks.results import Results, percentile
@@ -51,7 +52,7 @@ def test_a_goal_says_what_was_measured_and_by_how_much() -> None:
 def test_every_row_where_a_rival_leads_is_listed() -> None:
     """Only the append is lost, to our best form of that workload."""
     assert report.losses(_results()) == [(APPEND_ONE, "pgqueuer", 700.0, OVERLAPPED.name, 600.0)]
-    assert "| append 1/tx | pgqueuer | 700 | 600 (" in report.page(_results())
+    assert "| append 1/tx | pgqueuer | 700/s | 600/s (" in report.page(_results())
 
 
 def test_the_page_names_who_did_not_run() -> None:
@@ -67,7 +68,7 @@ def test_the_chart_has_a_bar_for_each_figure() -> None:
 def test_a_full_run_is_published_and_a_quick_one_is_not(tmp_path: Path) -> None:
     """The page in the documentation shows the chart from the assets; figures of a quick run are refused."""
     documentation = tmp_path / "docs"
-    for folder in ("explanation", "assets"):
+    for folder in ("benchmarks", "assets"):
         (documentation / folder).mkdir(parents=True)
     with pytest.raises(NothingToPublish, match="there is no report"):
         publish(tmp_path / "built", documentation)
@@ -80,6 +81,15 @@ def test_a_full_run_is_published_and_a_quick_one_is_not(tmp_path: Path) -> None:
     assert picture.read_text(encoding="utf-8").startswith("<svg")
     raw = json.loads((tmp_path / "built" / "report.json").read_text(encoding="utf-8"))
     assert raw["systems"][1]["figures"][DRAIN] == [20_000.0, 16_000.0, 4_000.0]
+
+
+@pytest.mark.parametrize(
+    ("value", "unit", "text"),
+    [(31_090.6, "/s", "31,091/s"), (2e4, "", "20,000"), (2.921, "ms", "2.92 ms"), (6.22e-5, "", "0.0000622")],
+)
+def test_numbers_have_units_and_no_exponent(value, unit, text):
+    """Large and small alike."""
+    assert quantity(value, unit) == text
 
 
 def test_percentiles_are_figures_that_were_measured() -> None:

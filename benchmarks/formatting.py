@@ -1,0 +1,25 @@
+"""Numbers and tables as the reports print them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from decimal import Decimal
+from typing import Final
+
+DIGITS: Final = 3
+
+
+def quantity(value: float | None, unit: str = "") -> str:
+    """Three significant digits or the whole number, never an exponent: `31,091/s`, `2.92 ms`, `0.0622`."""
+    if value is None:
+        return "–"
+    number = f"{value:,.0f}" if abs(value) >= 10 ** (DIGITS - 1) else f"{Decimal(f'{value:.{DIGITS}g}'):f}"
+    return number + unit if unit.startswith("/") else f"{number} {unit}".strip()
+
+
+def table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """A Markdown table; each cell is kept on one line."""
+    lines = [heads, ["---"] * len(heads), *rows]
+    return "\n".join(
+        "| " + " | ".join(" ".join(cell.replace("|", "/").split()) for cell in line) + " |" for line in lines
+    )

@@ -1,0 +1,1 @@
+"""Handlers that write, contend, wait and fail: `seapost dispatch` at default settings beside PgQueuer."""

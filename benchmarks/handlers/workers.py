@@ -1,0 +1,121 @@
+"""Starts each system's worker on a backlog, as a user would from a shell."""
+
+from __future__ import annotations
+
+import os
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Final
+
+import psycopg
+
+import seapost
+from benchmarks.drain import DESTINATION
+from benchmarks.entrants import PGQUEUER, RIVAL_PYTHON, ROOT
+from benchmarks.events import Measured, install
+from benchmarks.handlers.workloads import Progress, Workload
+from benchmarks.hosting import LOG_BYTES_MAX, Hosted, SystemFailed
+from seapost.cli.keys import ensure_pair
+
+APP: Final = "benchmarks.handlers.seapost_app:inbox"
+PROGRAM: Final = Path(sys.executable).with_name("seapost")
+APPEND_BYTES: Final = 250_000
+START_SECONDS_MAX: Final = 60.0
+POLL_SECONDS: Final = 0.01
+
+
+class Workers:
+    """The processes of one measurement, in an empty folder and without the caller's Seapost settings.
+
+    They are killed when `stack` closes.
+    """
+
+    def __init__(self, stack: ExitStack, dsn: str, workload: Workload) -> None:
+        self._stack, self._dsn, self._workload = stack, dsn, workload
+        self._folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="seapost-bench-")))
+        self._processes: list[subprocess.Popen[bytes]] = []
+        self._environment = {name: value for name, value in os.environ.items() if not name.startswith("SEAPOST_")} | {
+            "PYTHONPATH": os.pathsep.join(filter(None, (str(ROOT), os.environ.get("PYTHONPATH")))),
+            "BENCH_WORKLOAD": workload.name,
+            "BENCH_PROGRESS": str(self._folder / "progress"),
+            **dict.fromkeys(("BENCH_DSN", "SEAPOST_DATABASE_DSN", "SEAPOST_CONSUMER_DSN"), dsn),
+        }
+        self.progress = Progress(self._folder / "progress")
+        self.versions: dict[str, str] = {}
+
+    def start_seapost(self) -> int:
+        """Append the backlog and start the dispatcher; returns its process id."""
+        install(self._dsn)
+        numbers, filler = range(self._workload.events), "x" * self._workload.filler_bytes
+        batch = max(1, APPEND_BYTES // len(filler))
+        with psycopg.connect(self._dsn) as connection:
+            for first in numbers[::batch]:
+                events = [
+                    seapost.prepare(Measured(number=number, filler=filler), key=f"bench-{number}", revision=1)
+                    for number in numbers[first : first + batch]
+                ]
+                _ = seapost.append_many(connection, events)
+        if not self._workload.over_http:
+            return self._start(PROGRAM, "dispatch", "--app", APP)
+        self._start_receiver()
+        return self._start(PROGRAM, "dispatch")
+
+    def start_pgqueuer(self) -> int:
+        """Install the schema and start the worker, which enqueues its backlog first; returns its process id."""
+        if (reason := PGQUEUER.missing()) is not None:
+            raise SystemFailed(reason)
+        with Hosted(PGQUEUER) as host:
+            self.versions = host.call("setup", dsn=self._dsn, install=True)["versions"]
+        return self._start(RIVAL_PYTHON, "-m", "benchmarks.handlers.pgqueuer_app", str(self._workload.events))
+
+    def wait(self, condition: Callable[[], object], seconds_max: float) -> bool:
+        """Whether the condition came true in time. Raises SystemFailed when a process exits."""
+        deadline = time.monotonic() + seconds_max
+        while not condition():
+            for process in self._processes:
+                if process.poll() is not None:
+                    raise self._failure(f"exited with {process.returncode}")
+            if time.monotonic() > deadline:
+                return False
+            time.sleep(POLL_SECONDS)
+        return True
+
+    def wait_for_start(self, condition: Callable[[], object]) -> None:
+        """As `wait`, but a timeout is a failure."""
+        if not self.wait(condition, START_SECONDS_MAX):
+            raise self._failure(f"did not start within {START_SECONDS_MAX:g} s")
+
+    def _start_receiver(self) -> None:
+        with socket.create_server(("127.0.0.1", 0)) as probe:
+            host, port = probe.getsockname()
+        _ = ensure_pair(self._folder / "private.pem", self._folder / "public.pem")
+        _ = (self._folder / "seapost.toml").write_text(
+            '[workload]\nprivate_key_file = "private.pem"\n'
+            f'[receiver]\nport = {port}\npublic_key_files = ["public.pem"]\n'
+            f'[destinations.{DESTINATION}]\nurl = "http://{host}:{port}"\nallow_networks = ["{host}/32"]\n',
+            encoding="utf-8",
+        )
+
+        def is_listening() -> bool:
+            with socket.socket() as client:
+                return client.connect_ex((host, port)) == 0
+
+        _ = self._start(PROGRAM, "serve", APP)
+        self.wait_for_start(is_listening)
+
+    def _start(self, *command: str | Path) -> int:
+        with (self._folder / "log").open("ab") as log:
+            process = subprocess.Popen(command, cwd=self._folder, env=self._environment, stdout=log, stderr=log)
+        self._processes.append(self._stack.enter_context(process))
+        _ = self._stack.callback(process.kill)
+        return process.pid
+
+    def _failure(self, what: str) -> SystemFailed:
+        log = (self._folder / "log").read_bytes()[-LOG_BYTES_MAX:].decode(errors="replace")
+        return SystemFailed(f"the worker {what}\n{log}")

@@ -1,0 +1,119 @@
+"""The workloads, and the handler body that both systems run. Imports only the standard library."""
+
+from __future__ import annotations
+
+import asyncio
+import mmap
+import os
+import time
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+COUNTERS: Final = 200
+SCHEMA: Final = f"""
+create table effect (number int not null);
+create table counter (id int primary key, total int not null default 0);
+insert into counter (id) select generate_series(0, {COUNTERS - 1});
+"""
+INSERT: Final = "insert into effect (number) values (%s)"
+INCREMENT: Final = (
+    f"with added as ({INSERT} returning mod(abs(hashint4(number)), {COUNTERS}) as id) "  # noqa: S608 - constants
+    "update counter set total = total + 1 where id = (select id from added)"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Workload:
+    """A backlog and its handler.
+
+    Attributes:
+        statement: what the handler executes, with the event's number as its parameter.
+        fails_every: the handler always raises for one event in so many; 0 is never.
+        is_external: Seapost runs the handler as an external effect, outside any transaction.
+        is_memory: the goal is the dispatcher's peak memory, so PgQueuer does not run.
+        ratio_min: the goal against PgQueuer, unless the handler waits inside its transaction.
+    """
+
+    name: str
+    description: str
+    events: int
+    statement: str = ""
+    wait_seconds: float = 0.0
+    fails_every: int = 0
+    filler_bytes: int = 500
+    is_external: bool = False
+    is_memory: bool = False
+    over_http: bool = False
+    ratio_min: float = 1.0
+    pgqueuer_batch: int = 100
+
+    def fails(self, number: int) -> bool:
+        """Whether the handler raises for this event."""
+        return bool(self.fails_every) and number % self.fails_every == 0
+
+
+WORKLOADS: Final = {
+    one.name: one
+    for one in (
+        Workload("no-op", "does nothing", 30_000, pgqueuer_batch=500),
+        Workload("insert", "inserts a row", 20_000, INSERT, ratio_min=1.6),
+        Workload("hot-counters", f"inserts, and updates one of {COUNTERS} counters", 10_000, INCREMENT),
+        Workload("failing-5%", "inserts; always raises for 5% of events", 10_000, INSERT, fails_every=20),
+        Workload("wait-20ms", "waits 20 ms, then inserts", 3_000, INSERT, wait_seconds=0.02),
+        Workload("wait-200ms", "waits 200 ms, then inserts", 1_500, INSERT, wait_seconds=0.2),
+        Workload("effect-20ms", "external call of 20 ms", 10_000, wait_seconds=0.02, is_external=True),
+        Workload("effect-200ms", "external call of 200 ms", 10_000, wait_seconds=0.2, is_external=True),
+        Workload("memory", "no-op on 900 kB events", 400, filler_bytes=900_000, is_memory=True),
+        Workload("memory-http", "the same over HTTP", 400, filler_bytes=900_000, is_memory=True, over_http=True),
+    )
+}
+
+
+class Progress:
+    """A worker's progress in shared memory, so that watching it puts no load on the database."""
+
+    def __init__(self, path: Path) -> None:
+        with path.open("a+b") as file:
+            _ = file.truncate(16)
+            self._cells = memoryview(mmap.mmap(file.fileno(), 0)).cast("q")
+
+    @property
+    def started_at(self) -> float:
+        """`time.monotonic()` of the first handler call; 0 before it."""
+        return self._cells[0] / 1e9
+
+    @property
+    def returns(self) -> int:
+        """Handler calls that returned, including those rolled back afterwards."""
+        return self._cells[1]
+
+    def note_call(self) -> None:
+        """A handler starts."""
+        if not self._cells[0]:
+            self._cells[0] = time.monotonic_ns()
+
+    def note_return(self) -> None:
+        """A handler returns."""
+        self._cells[1] += 1
+
+
+class Work:
+    """The handler body of a worker process, configured by its environment."""
+
+    def __init__(self) -> None:
+        self.workload = WORKLOADS[os.environ["BENCH_WORKLOAD"]]
+        self._progress = Progress(Path(os.environ["BENCH_PROGRESS"]))
+
+    async def run(self, number: int, execute: Callable[[], Awaitable[object]] | None = None) -> None:
+        """Handle one event; `execute` runs the workload's statement."""
+        self._progress.note_call()
+        if self.workload.wait_seconds:
+            await asyncio.sleep(self.workload.wait_seconds)
+        if self.workload.fails(number):
+            message = f"event {number} always fails"
+            raise RuntimeError(message)
+        if execute is not None and self.workload.statement:
+            _ = await execute()
+        self._progress.note_return()
