@@ -94,6 +94,7 @@ async def _work(work: Work, orders: StopOrders) -> tuple[dict[str, object], Exit
                 role_timeouts=settings.dispatcher.role_timeouts,
                 role=database.role,
                 behind_pooler=database.behind_pooler,
+                pin_search_path=True,
             )
         )
         destinations = await stack.enter_async_context(opened_destinations(settings, work.destinations, receivings))

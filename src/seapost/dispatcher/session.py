@@ -19,7 +19,7 @@ import psycopg
 from psycopg_pool import AsyncConnectionPool
 
 from seapost.database.cutting import cut
-from seapost.database.transient import is_transient as is_transient  # noqa: PLC0414 - a released import path
+from seapost.database.sessions import with_parameters
 
 Pool = AsyncConnectionPool[Any]
 Connection = psycopg.AsyncConnection[Any]
@@ -28,6 +28,17 @@ BACKOFF_BASE_SECONDS: Final = 0.05
 BACKOFF_MAX_SECONDS: Final = 5.0
 BACKOFF_MIN_SECONDS: Final = 0.01
 HANG_UP_SECONDS: Final = 0.01
+
+_TRANSIENT: Final = frozenset(
+    {
+        "40001",  # serialization failure
+        "40P01",  # deadlock
+        "55P03",  # lock timeout
+        "57014",  # statement timeout
+        "25006",  # read-only: the server was demoted, and the next connection finds its successor
+    }
+)
+_TRANSIENT_CLASSES: Final = ("08", "53", "57P")
 
 
 @asynccontextmanager
@@ -41,7 +52,8 @@ async def session(pool: Pool, seconds_max: float, in_use: set[Connection]) -> As
         try:
             if not connection.autocommit:
                 await connection.set_autocommit(True)
-            yield connection
+            async with with_parameters(connection):
+                yield connection
         finally:
             in_use.discard(connection)
 
@@ -55,6 +67,16 @@ async def hang_up(in_use: set[Connection], patience_seconds: float) -> None:
     for connection in list(in_use):
         cut(connection)
     await asyncio.sleep(HANG_UP_SECONDS)  # the loop tells the waiting calls
+
+
+def is_transient(error: BaseException) -> bool:
+    """Whether the same call may succeed a little later."""
+    if isinstance(error, psycopg.Error):
+        code = error.sqlstate
+        if code is None:
+            return isinstance(error, psycopg.OperationalError | psycopg.InterfaceError)
+        return code in _TRANSIENT or code.startswith(_TRANSIENT_CLASSES)
+    return isinstance(error, TimeoutError | OSError)
 
 
 def backoff_seconds(failures: int, rng: random.Random) -> float:

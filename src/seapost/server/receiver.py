@@ -30,7 +30,7 @@ from fastapi.exceptions import RequestValidationError
 from starlette.exceptions import HTTPException
 
 from seapost.contracts.canonical import Limits, parse
-from seapost.database.transient import is_transient
+from seapost.database.sqlstates import is_unavailable
 from seapost.inbox.read import ReceiptReadRequest
 from seapost.inbox.receive import Receiving
 from seapost.inbox.versions import Versions, by_place
@@ -148,7 +148,7 @@ class _Receiver:
             return problem(HTTPStatus.GATEWAY_TIMEOUT, "too-slow")
         except Exception as error:  # noqa: BLE001 - nobody gets a stack trace
             reference = new_reference()
-            if is_transient(error) or isinstance(error, SwitchUnderWay):
+            if is_unavailable(error) or isinstance(error, SwitchUnderWay):
                 _log.warning(LogEvent.REQUEST_FAILED, reference=reference, exc_info=error)
                 return problem(HTTPStatus.SERVICE_UNAVAILABLE, "unavailable", reference=reference, headers=headers)
             _log.error(LogEvent.REQUEST_FAILED, reference=reference, exc_info=error)

@@ -288,12 +288,13 @@ class HttpTransport:
         reference = new_reference()
         wait = parse_retry_after(response.headers.get("retry-after"), datetime.now(UTC))
         if meaning.code is ErrorCode.EVENT_TOO_LARGE:
-            if len(request.deliveries) > 1:
+            first, *others = request.deliveries
+            if others:
                 raise _TooLarge
             _log.error(
                 LogEvent.TRANSPORT_EVENT_TOO_LARGE,
                 destination=request.destination,
-                event_id=request.deliveries[0].event_id,
+                event_id=first.event_id,
                 body_bytes=body_bytes,
                 reference=reference,
             )
