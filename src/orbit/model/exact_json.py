@@ -15,6 +15,7 @@ import secrets
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
+from dataclasses import dataclass
 from decimal import Decimal, InvalidOperation
 from itertools import accumulate
 from typing import Any, Final, NoReturn, TypeVar, cast
@@ -23,6 +24,9 @@ from orbit.model.limits import JSON_DEPTH_MAX
 
 DEPTH_AROUND_RESULT: Final = 2
 """A result lies inside its body, or inside a snapshot inside a frame; its own depth is at most `JSON_DEPTH_MAX`."""
+
+DEPTH_AROUND_INPUT: Final = 3
+"""An input lies inside a claim, inside the list of items, inside the answer."""
 
 INT_DIGITS_MAX: Final = 4300
 """Python refuses to read longer text as an int unless told otherwise; reading is quadratic in the length too."""
@@ -39,6 +43,13 @@ _NOT_A_BRACKET: Final = re.compile(r'(?:[^"\[\]{}]++|"(?:[^"\\]++|\\.)*+(?:"|\\?
 _STEPS: Final = {"[": 1, "{": 1, "]": -1, "}": -1}
 
 
+@dataclass(frozen=True, slots=True)
+class RawNumber:
+    """A JSON number whose exponent is beyond `decimal.Decimal`, as its exact text; it can be sent again."""
+
+    text: str
+
+
 def _no_constant(token: str) -> NoReturn:
     raise ValueError(f"{token} is not a JSON number")
 
@@ -53,15 +64,13 @@ def _integer(text: str) -> int | Decimal:
     return Decimal(text)
 
 
-def _decimal(text: str) -> Decimal:
-    """A number with a fraction or an exponent, without loss; ValueError beyond the exponents of Decimal."""
+def _decimal(text: str) -> Decimal | RawNumber:
+    """A number with a fraction or an exponent, without loss."""
     try:
         number = Decimal(text)
     except InvalidOperation:
-        number = Decimal("NaN")
-    if not number.is_finite():  # a context without the trap gives NaN instead of the exception
-        raise ValueError("a number's exponent is beyond what Decimal holds")
-    return number
+        return RawNumber(text)
+    return number if number.is_finite() else RawNumber(text)  # a context without the trap gives NaN
 
 
 _ENDS: Final = json.JSONDecoder(parse_int=str, parse_float=str, parse_constant=_no_constant)
@@ -85,7 +94,7 @@ def raw_members(text: str) -> dict[str, str]:
     else, a member that occurs twice, the constants NaN and Infinity, and nesting beyond what a result of
     `JSON_DEPTH_MAX` levels needs inside a frame.
     """
-    _check_depth(text)
+    _check_depth(text, DEPTH_AROUND_RESULT)
     try:
         return _members(text)
     except RecursionError:
@@ -95,11 +104,11 @@ def raw_members(text: str) -> dict[str, str]:
 def value_of(text: str) -> Any:  # noqa: ANN401 - whatever the text says
     """The value of a JSON text: integers exact, other numbers `decimal.Decimal`, the rest as `json.loads` gives it.
 
-    Integers of more than `INT_DIGITS_MAX` digits are `Decimal` as well (SDK-06). Refused with ValueError: what is not
-    one JSON value, NaN and Infinity, nesting as in `raw_members`, and an exponent beyond 10**18, which `Decimal`
-    cannot hold; its text is still there.
+    Integers of more than `INT_DIGITS_MAX` digits are `Decimal` as well (SDK-06), and a number with an exponent beyond
+    10**18 is a `RawNumber`. Refused with ValueError: what is not one JSON value, NaN and Infinity, and nesting beyond
+    what an input of `JSON_DEPTH_MAX` levels needs inside an answer.
     """
-    _check_depth(text)
+    _check_depth(text, DEPTH_AROUND_INPUT)
     try:
         return _VALUES.decode(text)
     except RecursionError:
@@ -115,6 +124,9 @@ def text_of(value: object) -> str:
     numbers: list[str] = []
 
     def keep(other: object) -> str:
+        if isinstance(other, RawNumber):
+            numbers.append(other.text)
+            return mark
         if not isinstance(other, Decimal):
             raise TypeError(f"{type(other).__name__} is no JSON value")
         if not other.is_finite():
@@ -127,8 +139,8 @@ def text_of(value: object) -> str:
     return "".join(part + number for part, number in zip(parts, [*numbers, ""], strict=True))
 
 
-def _check_depth(text: str) -> None:
-    most = JSON_DEPTH_MAX + DEPTH_AROUND_RESULT
+def _check_depth(text: str, around: int) -> None:
+    most = JSON_DEPTH_MAX + around
     if text.count("[") + text.count("{") > most and depth(text) > most:
         raise ValueError("nested too deeply")
 

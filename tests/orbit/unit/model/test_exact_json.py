@@ -14,7 +14,10 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from orbit.model.exact_json import depth, raw_members, value_of
+from orbit.model.codes import ErrorCode
+from orbit.model.exact_json import depth, raw_members, text_of, value_of
+from orbit.sdk.answers import value_in
+from orbit.tasks.exact_text import checked_text
 
 spaces = st.text(" \t\r\n", max_size=3)
 digits = st.integers(1, 10_000).map(lambda count: "7" * count) | st.integers(0, 10**40).map(str)
@@ -138,9 +141,9 @@ def test_256_levels_inside_a_snapshot_inside_a_frame_are_read_from_any_depth_of_
     snapshot: Any = _far_down(frames, lambda: raw_members(frame)["snapshot"])
     assert raw_members(snapshot)["result"] == result
     assert _far_down(frames, lambda: value_of(snapshot)) is not None
-    for read in (raw_members, value_of):
+    for read, text in ((raw_members, frame), (value_of, f"[{frame}]")):
         with pytest.raises(ValueError, match="nested too deeply"):
-            read(f'{{"a":{frame}}}')
+            read(f'{{"a":{text}}}')
 
 
 class _Pairs(list[tuple[str, Any]]):
@@ -204,9 +207,9 @@ def test_an_integer_of_any_length_is_exact(count: int, limit: int | None) -> Non
 
 
 @pytest.mark.req("orbit:SDK-06")
-@pytest.mark.parametrize("text", ["NaN", "[-Infinity]", "1 2", "", "1e1000000000000000000", "[1", '"\n"'])
+@pytest.mark.parametrize("text", ["NaN", "[-Infinity]", "1 2", "", "[1", '"\n"'])
 def test_what_is_not_one_value_is_refused(text: str) -> None:
-    """Constants, several values, and an exponent that Decimal cannot hold, which must not become a NaN or a zero."""
+    """Constants, several values, and broken text."""
     with pytest.raises(ValueError, match=r".+"):
         value_of(text)
 
@@ -233,3 +236,16 @@ def test_a_mebibyte_made_to_be_slow_is_read_or_refused_in_linear_time(text: str)
         raw_members(text)
     depth(text)
     assert time.process_time() - began < 5
+
+
+@pytest.mark.req("orbit:SDK-06", "orbit:SRC-20")
+@pytest.mark.parametrize(
+    "text",
+    ["[" * 256 + "]" * 256, "1e9999999999999999999", "[-1.5e-9999999999999999999]", "9" * 5000, '"\\ud800\\u0000"'],
+    ids=["depth", "large", "small", "digits", "escapes"],
+)
+def test_an_input_that_the_server_accepts_is_read_from_a_claim(text):
+    """The SDK reads it and the other tasks of the claim, and can send it again unchanged."""
+    body = f'{{"items":[{{"input":{checked_text(text, ErrorCode.RESULT_TOO_LARGE)}}},{{"input":1}}]}}'
+    items = value_in(200, {}, body.encode(), lambda answer: answer["items"])
+    assert [text_of(item["input"]) for item in items] == [text, "1"]
