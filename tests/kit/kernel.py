@@ -84,7 +84,7 @@ class Kernel:
     def append_new(self, event_type: str = builders.PLACED, count: int = 1) -> list[UUID]:
         """Append fresh events of one type; their ids in order."""
         envelopes = [builders.envelope(event_type) for _ in range(count)]
-        self.append(*envelopes)
+        self.run("select seapost.outbox_append_prepared_v1(%s)", envelopes)
         return [builders.event_id_of(text) for text in envelopes]
 
     # Dispatcher -------------------------------------------------------------------------------------------

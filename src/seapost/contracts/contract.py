@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, ClassVar, Self
+from collections import deque
+from functools import lru_cache
+from typing import TYPE_CHECKING, Any, ClassVar, Self, cast
 
 from pydantic import BaseModel, ConfigDict, GetCoreSchemaHandler, ValidationError
 from pydantic.alias_generators import to_camel
+from pydantic_core import to_jsonable_python
 
 from seapost.contracts import strictness
 from seapost.contracts.canonical import canonicalise, encode
@@ -13,6 +16,8 @@ from seapost.contracts.examination import JSONValue, escape, printable
 from seapost.model.errors import ContractError
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
     from pydantic_core import CoreSchema, ErrorDetails
 
 _RULES = {
@@ -96,11 +101,32 @@ class StrictModel(_Base):
         try:
             return cls.__pydantic_validator__.validate_json(text, by_alias=True, by_name=False)
         except ValidationError as error:
-            raise refusal(error, value) from None
+            decoded = cls._decode_computed(value, error)
+            if decoded is None:
+                raise refusal(error, value) from None
+            return decoded
+
+    @classmethod
+    def _decode_computed(cls, value: JSONValue, error: ValidationError) -> Self | None:
+        """Read a document without the computed fields that pydantic writes and then rejects as unknown."""
+        names = _computed_names(cls)
+        if not names:
+            return None
+        problems = error.errors(include_url=False)
+        unknown = {
+            _pointer(one, value) for one in problems if one["type"] == "extra_forbidden" and one["loc"][-1] in names
+        }
+        rest = _without(value, unknown)
+        try:
+            decoded = cls.__pydantic_validator__.validate_json(encode(rest), by_alias=True, by_name=False)
+        except ValidationError as remaining:
+            raise refusal(remaining, rest) from None
+        # A name may be computed in one structure and unknown, or an ordinary field, in another.
+        return decoded if unknown <= set(_computed_places(decoded)) else None
 
     def to_json(self) -> dict[str, JSONValue]:
         """The document by wire names; absent optional fields are left out, never null (REF-02)."""
-        return self.model_dump(mode="json", by_alias=True)
+        return self.model_dump(mode="json", by_alias=True, warnings=False)  # a warning would quote the value
 
     def canonical(self) -> bytes:
         """The RFC 8785 bytes of the document."""
@@ -125,6 +151,38 @@ def refusal(error: ValidationError, document: object) -> ContractError:
     kind = first["type"]
     rule = _RULES.get(kind, "wrong_type" if kind.endswith(("_type", "_parsing")) else kind)
     return ContractError(f"{error.title}: {first['msg']}{more}", pointer=pointer, rule=rule)
+
+
+@lru_cache(maxsize=1_024)
+def _computed_names(model: type[StrictModel]) -> set[str]:
+    return strictness.computed_names(model.__pydantic_core_schema__)
+
+
+def _computed_places(value: object, pointer: str = "") -> Iterator[str]:
+    """The pointers of the computed fields inside a decoded value."""
+    members: Iterable[tuple[object, object]] = ()
+    if isinstance(value, BaseModel):
+        kind = type(value)
+        yield from (f"{pointer}/{escape(field.alias or name)}" for name, field in kind.model_computed_fields.items())
+        members = [
+            (field.serialization_alias or name, value.__dict__[name]) for name, field in kind.model_fields.items()
+        ]
+    elif isinstance(value, dict):
+        members = [(to_jsonable_python(key), item) for key, item in cast("dict[object, object]", value).items()]
+    elif isinstance(value, (list, tuple, set, frozenset, deque)):
+        members = enumerate(cast("Iterable[object]", value))
+    for name, member in members:
+        yield from _computed_places(member, f"{pointer}/{escape(name)}")
+
+
+def _without(value: JSONValue, places: set[str], pointer: str = "") -> JSONValue:
+    """A copy of a document without the object members at these pointers."""
+    if isinstance(value, list):
+        return [_without(item, places, f"{pointer}/{index}") for index, item in enumerate(value)]
+    if isinstance(value, dict):
+        members = ((name, f"{pointer}/{escape(name)}") for name in value)
+        return {name: _without(value[name], places, place) for name, place in members if place not in places}
+    return value
 
 
 def _read(document: bytes | str | dict[str, JSONValue]) -> tuple[JSONValue, bytes]:

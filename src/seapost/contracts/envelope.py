@@ -1,7 +1,7 @@
 """The canonical event envelope on its two hot paths: written once by the producer, read by each consumer.
 
 The envelope covers the payload, and its digest is the SHA-256 of its canonical bytes (REF-01). Both
-directions work on plain dicts: identifiers are checked once where they enter, and no model is built.
+directions work on plain dicts: identifiers are checked once where they enter.
 `envelope_contract.CanonicalEventEnvelope` is the same structure as a published contract; a test holds
 the two to one verdict.
 """
@@ -16,8 +16,10 @@ from uuid import UUID
 
 import uuid_utils.compat
 
+from seapost.contracts import round_trip
 from seapost.contracts.canonical import check_canonical, encode
-from seapost.contracts.envelope_text import EnvelopeText, around, scan_envelope
+from seapost.contracts.envelope_text import EnvelopeText, around, payload_text_of, scan_envelope
+from seapost.contracts.events import Event, reader_of
 from seapost.contracts.examination import INTEGER_MAX, JSONValue, escape
 from seapost.contracts.identifiers import (
     AGGREGATE_KIND_LENGTH_MAX,
@@ -31,12 +33,12 @@ from seapost.contracts.identifiers import (
     read_timestamp,
     write_timestamp,
 )
+from seapost.contracts.prepared import GENERATED_TIME, PreparedEvent, marked
+from seapost.contracts.wire_form import lossless
 from seapost.model.errors import ContractError
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
-
-    from seapost.contracts.events import Event
 
 TENANT_KINDS: Final = frozenset({"organization", "user"})
 
@@ -137,16 +139,6 @@ class Correlation:
 
 
 @dataclass(frozen=True, slots=True)
-class PreparedEvent:
-    """An event ready to be appended: its exact canonical bytes, and what append's caller wants to know."""
-
-    event_id: UUID
-    event_type: str
-    schema_version: str
-    envelope: bytes
-
-
-@dataclass(frozen=True, slots=True)
 class Envelope:
     """An envelope as a consumer reads it.
 
@@ -201,21 +193,35 @@ def build_envelope(
         event_id: a UUIDv7; absent, a fresh one. Give one to make a repeated append harmless.
 
     Raises:
-        ContractError: an identifier breaks its rule, with the pointer inside the envelope.
+        ContractError: an argument breaks its rule, or a consumer would not read the event back equal.
         CanonicalError, LimitExceeded: the payload has no canonical form.
     """
+    _require(event, Event, "/payload")
     kind = type(event)
-    return build_envelope_of(
-        event.to_json(),
-        event_type=kind.event_type,
-        event_schema_version=kind.event_schema_version,
-        producer=kind.event_producer or producer or "app",
-        aggregate=Aggregate(kind.aggregate_kind, key, revision),
-        tenant=tenant,
-        correlation=correlation,
-        occurred_at=occurred_at,
-        event_id=event_id,
-    )
+    reader = reader_of(kind)
+
+    def write() -> PreparedEvent:
+        payload = round_trip.payload_of(event)
+        prepared = build_envelope_of(
+            payload,
+            event_type=kind.event_type,
+            event_schema_version=kind.event_schema_version,
+            producer=kind.event_producer or producer or "app",
+            aggregate=Aggregate(kind.aggregate_kind, key, revision),
+            tenant=tenant,
+            correlation=correlation,
+            occurred_at=occurred_at,
+            event_id=event_id,
+        )
+        round_trip.check_round_trip(event, reader, payload, payload_text_of(prepared.envelope))
+        return prepared
+
+    try:
+        return write()
+    except ContractError:
+        pass  # pydantic's own form comes first: a class that reads it back keeps the bytes of its stored events
+    with lossless():
+        return write()
 
 
 def build_envelope_of(
@@ -232,10 +238,16 @@ def build_envelope_of(
 ) -> PreparedEvent:
     """Write the envelope of a payload that is already a JSON object; see `build_envelope`."""
     identity = new_event_id() if event_id is None else event_id
-    if identity.version != UUID_VERSION:
+    id_text = str(identity)
+    if getattr(identity, "version", None) != UUID_VERSION or id_text[19] not in "89ab":  # the variant of RFC 9562
         message = "An event id is a UUID of version 7; use seapost.new_event_id()"
         raise ContractError(message, pointer="/eventId", rule="event_id")
-    id_text = str(identity)
+    _require(payload, dict, "/payload")
+    _require(tenant, Tenant, "/tenant")
+    if correlation is not None:
+        _require(correlation, Correlation, "/correlation")
+    if occurred_at is not None:
+        _require(occurred_at, datetime, "/occurredAt")
     envelope = encode(
         {
             "eventId": id_text,
@@ -249,7 +261,8 @@ def build_envelope_of(
             "payload": payload,
         }
     )
-    return PreparedEvent(identity, event_type, event_schema_version, envelope)
+    generated = GENERATED_TIME if event_id is not None and occurred_at is None else 0
+    return marked(PreparedEvent(identity, event_type, event_schema_version, envelope), generated)
 
 
 def read_envelope(text: bytes) -> Envelope:
@@ -365,6 +378,11 @@ def _text(value: JSONValue, pointer: str) -> str:
 def _optional(document: Mapping[str, JSONValue], name: str, pointer: str) -> str | None:
     """An optional field: left out, or a string; null is neither."""
     return _text(document[name], f"{pointer}/{name}") if name in document else None
+
+
+def _require(value: object, kind: type, pointer: str) -> None:
+    if not isinstance(value, kind):
+        raise _wrong_type(pointer, f"of type {kind.__name__}, not {type(value).__name__}")
 
 
 def _wrong_type(pointer: str, expected: str) -> ContractError:

@@ -41,6 +41,7 @@ _HEAD: Final = re.compile(
     rf'"eventId":"(?P<id>{_EVENT_ID})","eventSchemaVersion":"(?P<version>{_VERSION})",'
     rf'"eventType":"(?P<type>{_EVENT_TYPE})","occurredAt":"(?P<moment>{_MOMENT})","payload":'.encode()
 )
+_HEAD_END: Final = b',"payload":'
 _TAIL_START: Final = b',"producer":"'
 _TAIL: Final = re.compile(
     rf',"producer":"({_NAME})","tenant":\{{(?:"projectId":"({_IDENTIFIER})",)?"tenantId":"({_IDENTIFIER})",'
@@ -120,6 +121,11 @@ def scan_envelope(text: bytes) -> EnvelopeText | None:
         head,
         tail,
     )
+
+
+def payload_text_of(text: bytes) -> bytes:
+    """The payload of a valid canonical envelope. Quotes inside identifiers are escaped, so they match neither name."""
+    return text[text.index(_HEAD_END) + len(_HEAD_END) : text.rindex(_TAIL_START)]
 
 
 def around(head: re.Match[bytes], tail: re.Match[bytes]) -> Around:

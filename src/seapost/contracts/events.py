@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, ClassVar, Self
+from typing import TYPE_CHECKING, Any, ClassVar, Final, Self
+from weakref import WeakSet
 
 from seapost.contracts.contract import StrictModel
 from seapost.contracts.identifiers import (
@@ -84,6 +85,30 @@ class Event(EventPart):
         return cls._decode_value(payload, text)
 
 
+_REGISTERED: Final[WeakSet[type[Event]]] = WeakSet()
+
+
+def reader_of(event: type[Event]) -> type[Event]:
+    """The class that consumers decode with: a subclass that only inherits its event type is read as its parent.
+
+    Raises:
+        ContractError: the class has no event type.
+    """
+    if "event_type" in event.__dict__:
+        return event
+    for kind in event.__mro__:
+        if issubclass(kind, Event) and hasattr(kind, "event_type"):
+            is_parametrized = kind.__pydantic_generic_metadata__["origin"] is not None
+            if "event_type" in kind.__dict__ or kind in _REGISTERED or is_parametrized:
+                return kind
+    raise _untyped(event)
+
+
+def _untyped(event: type[Event]) -> ContractError:
+    message = f'{event.__name__} has no event type; write class {event.__name__}(Event, type="...")'
+    return ContractError(message, rule="event_type")
+
+
 class EventRegistry:
     """The event classes an application knows, found by the exact pair of type and schema version (SET-39)."""
 
@@ -99,14 +124,14 @@ class EventRegistry:
             ContractError: another class already has this pair, or the class has no event type.
         """
         if not hasattr(event, "event_type"):
-            message = f'{event.__name__} has no event type; write class {event.__name__}(Event, type="...")'
-            raise ContractError(message, rule="event_type")
+            raise _untyped(event)
         event.ensure_strict()
         pair = (event.event_type, event.event_schema_version)
         known = self._classes.setdefault(pair, event)
         if known is not event:
             message = f"{event.__name__} and {known.__name__} have one event type and schema version: {pair}"
             raise ContractError(message, rule="registered_twice")
+        _REGISTERED.add(event)
         return event
 
     def get(self, event_type: str, schema_version: str) -> type[Event]:

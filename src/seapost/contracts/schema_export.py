@@ -6,13 +6,27 @@ import json
 from typing import TYPE_CHECKING, Any, cast
 
 from pydantic.json_schema import GenerateJsonSchema
+from typing_extensions import override
 
 from seapost.contracts.contract_set import ContractSet, kernel_contracts
 
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from pydantic_core.core_schema import ModelFieldsSchema
+
     from seapost.contracts.contract import StrictModel
+
+
+class _WithComputedFields(GenerateJsonSchema):
+    """A computed field is written and not needed for reading, so it is an optional property."""
+
+    @override
+    def model_fields_schema(self, schema: ModelFieldsSchema) -> dict[str, Any]:
+        document = super().model_fields_schema(schema)
+        for field in schema.get("computed_fields", ()):
+            document["properties"][field.get("alias", field["property_name"])] = self.generate_inner(field)
+        return document
 
 
 def json_schemas(contracts: ContractSet | None = None) -> dict[str, dict[str, Any]]:
@@ -27,7 +41,7 @@ def json_schemas(contracts: ContractSet | None = None) -> dict[str, dict[str, An
 
 def json_schema(model: type[StrictModel], title: str) -> dict[str, Any]:
     """The schema of one class, as a document of its own."""
-    schema = model.model_json_schema(by_alias=True, mode="validation")
+    schema = model.model_json_schema(by_alias=True, mode="validation", schema_generator=_WithComputedFields)
     _tidy(schema)
     return {"$schema": GenerateJsonSchema.schema_dialect, "$id": f"urn:seapost:contract:{title}", **schema}
 

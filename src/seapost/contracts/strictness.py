@@ -17,6 +17,8 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, cast
 
 from pydantic_core import CoreSchema, PydanticCustomError, core_schema
 
+from seapost.contracts.wire_form import adjusted
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
@@ -70,6 +72,12 @@ def foreign_structures(schema: CoreSchema, strict: type) -> Iterator[str]:
             yield getattr(node.get("cls"), "__name__", kind)
 
 
+def computed_names(schema: CoreSchema) -> set[str]:
+    """The wire names of the computed fields of a complete schema, nested structures included."""
+    fields = (field for node in _nodes(schema) for field in node.get("computed_fields", ()))
+    return {field.get("alias", field["property_name"]) for field in fields}
+
+
 def is_absent(value: object) -> bool:
     """Whether an optional field is left out of the document."""
     return value is None
@@ -85,9 +93,11 @@ def _tightened(part: Any) -> Any:  # noqa: ANN401 - core schemas are untyped tre
     if not isinstance(node.get("type"), str):  # the fields of a model, the choices of a tagged union: names to nodes
         return {name: _tightened(item) for name, item in node.items()}
     node = {name: _tightened(item) if name in _DESCENDED else item for name, item in node.items()}
+    if "schema" in node.get("serialization", ()):  # the serializer of a Sequence has its own copy of the item schema
+        node["serialization"] = {**node["serialization"], "schema": _tightened(node["serialization"]["schema"])}
     if node["type"] == "model-field":
         return _omittable(node)
-    return _one_form(node) if node["type"] in _FORMS else node
+    return _one_form(node) if node["type"] in _FORMS else adjusted(node)
 
 
 def _omittable(field: _Node) -> _Node:

@@ -2,20 +2,29 @@
 
 Authority: the caller's transaction. Nothing here commits, rolls back or opens a connection, so an event exists exactly
 when the business change beside it does (F01). `append` and `append_async` are the same call in two colours, because
-they run inside the user's code; both are thin callers of `seapost.outbox_append_v1`, which any other client may call
-with equal rights.
+they run inside the user's code; both are thin callers of `seapost.outbox_append_prepared_v1`. Other clients call
+`seapost.outbox_append_v1`, which validates their envelopes in the database.
 """
 
 from __future__ import annotations
 
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Final, TypedDict, Unpack
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypedDict, Unpack
 from uuid import UUID
 
 from psycopg.pq import TransactionStatus
 
-from seapost.contracts.envelope import SINGLE_TENANT, Correlation, PreparedEvent, Tenant, build_envelope, new_event_id
-from seapost.model.errors import AppendOutsideTransaction, InvalidSetting, LimitExceeded
+from seapost.contracts.envelope import (
+    SINGLE_TENANT,
+    Correlation,
+    PreparedEvent,
+    Tenant,
+    build_envelope,
+    new_event_id,
+    open_envelope,
+)
+from seapost.contracts.prepared import GENERATED_TIME, GENERATED_TRACE, mark_of, marked
+from seapost.model.errors import AppendOutsideTransaction, ContractError, InvalidEnvelope, InvalidSetting, LimitExceeded
 from seapost.store import outbox
 from seapost.telemetry.tracing import current_traceparent
 
@@ -57,23 +66,30 @@ def prepare(event: Event, *, key: str, revision: int, **options: Unpack[EventOpt
         options: see `EventOptions`.
 
     Raises:
-        ContractError: a value breaks its rule; the error names the field by JSON pointer.
+        ContractError: a value breaks its rule, or a consumer would not read the event back equal; the error names the
+            field by JSON pointer.
     """
-    identity = options.get("event_id") or new_event_id()
-    correlation = options.get("correlation")
+    for name in options:
+        if name not in EventOptions.__optional_keys__:
+            message = f"Unknown option {name}; the options are {', '.join(sorted(EventOptions.__optional_keys__))}"
+            raise ContractError(message, rule="unknown_field")
+    given, correlation, occurred_at = options.get("event_id"), options.get("correlation"), options.get("occurred_at")
+    identity = given or new_event_id()
+    generated = (GENERATED_TIME if occurred_at is None else 0) | (GENERATED_TRACE if correlation is None else 0)
     traceparent = current_traceparent()
     if correlation is None and traceparent is not None:
         correlation = Correlation(str(identity), traceparent=traceparent)
-    return build_envelope(
+    prepared = build_envelope(
         event,
         key=key,
         revision=revision,
         tenant=options.get("tenant", SINGLE_TENANT),
         producer=options.get("producer"),
         correlation=correlation,
-        occurred_at=options.get("occurred_at"),
+        occurred_at=occurred_at,
         event_id=identity,
     )
+    return marked(prepared, generated if given else 0)  # a fresh id can only be repeated with these very bytes
 
 
 def append(
@@ -81,7 +97,8 @@ def append(
 ) -> UUID:
     """Append one event to the connection's open transaction; return its id (APP-01..05).
 
-    Takes the arguments of `prepare`. Appending the same id with the same content again changes nothing.
+    Takes the arguments of `prepare`. Appending the same id with the same arguments again changes nothing: the stored
+    event keeps the time and the trace context of the first call.
 
     Raises:
         AppendOutsideTransaction: the connection is in autocommit mode and no transaction is open.
@@ -109,25 +126,62 @@ def append_many(connection: psycopg.Connection[Any], events: Iterable[PreparedEv
 
     At most 10,000 events in one call; all of them are stored, or none.
     """
-    envelopes = envelopes_of(events)
+    batch = batch_of(events)
     _require_transaction(connection)
-    return outbox.append(connection, envelopes) if envelopes else 0
+    return outbox.append(connection, *batch) if batch.envelopes else 0
 
 
 async def append_many_async(connection: psycopg.AsyncConnection[Any], events: Iterable[PreparedEvent]) -> int:
     """The same as `append_many`, on an async connection."""
-    envelopes = envelopes_of(events)
+    batch = batch_of(events)
     _require_transaction(connection)
-    return await outbox.append_async(connection, envelopes) if envelopes else 0
+    return await outbox.append_async(connection, *batch) if batch.envelopes else 0
+
+
+class Batch(NamedTuple):
+    """The arguments of `seapost.outbox_append_prepared_v1`, whatever the driver."""
+
+    envelopes: list[bytes]
+    generated: list[int] | None
+
+
+def batch_of(events: Iterable[PreparedEvent]) -> Batch:
+    """What one call appends. Errors as `envelopes_of`."""
+    events = list(events)
+    generated = [mark_of(event) or 0 for event in events]
+    return Batch(envelopes_of(events), generated if any(generated) else None)
 
 
 def envelopes_of(events: Iterable[PreparedEvent]) -> list[bytes]:
-    """The bytes to append in one call, whatever the driver; raises LimitExceeded above 10,000."""
-    envelopes = [event.envelope for event in events]
+    """The bytes to append in one call.
+
+    Raises:
+        LimitExceeded: more than 10,000 events.
+        InvalidEnvelope: a consumer could not open an event that `prepare` did not make.
+    """
+    envelopes = [_validated(event) if mark_of(event) is None else event.envelope for event in events]
     if len(envelopes) > EVENTS_PER_CALL_MAX:
         message = f"One call appends at most {EVENTS_PER_CALL_MAX} events, not {len(envelopes)}"
         raise LimitExceeded(message, rule="events_per_call_max")
     return envelopes
+
+
+def _validated(event: PreparedEvent) -> bytes:
+    if not isinstance(getattr(event, "envelope", None), (bytes, bytearray, memoryview)):
+        raise InvalidEnvelope(f"{type(event).__name__}.envelope must be bytes; pass the result of seapost.prepare")
+    try:
+        opened = open_envelope(bytes(event.envelope))
+    except ContractError as error:
+        raise InvalidEnvelope(error.message) from error
+    inside = {
+        "event_id": opened.event_id,
+        "event_type": opened.event_type,
+        "schema_version": opened.event_schema_version,
+    }
+    for name, value in inside.items():
+        if str(getattr(event, name, value)) != value:
+            raise InvalidEnvelope(f"PreparedEvent.{name} differs from its envelope, which has {value}")
+    return opened.text
 
 
 def _require_transaction(connection: psycopg.Connection[Any] | psycopg.AsyncConnection[Any]) -> None:

@@ -58,6 +58,18 @@ def test_what_waits_never_passes_the_watermark(kernel: Kernel, clock: Clock, siz
     assert _fill(kernel, size) == 0
 
 
+@pytest.mark.usefixtures("clock")
+def test_a_repeated_append_passes_a_closed_gate(kernel):
+    """It adds no delivery, and its caller must learn that the event is stored."""
+    first, second = envelope(), envelope()
+    kernel.append(first, second)
+    _limit(kernel)
+    _fill(kernel, 1)
+    assert (kernel.append(first), kernel.append(first, second)) == (0, 0)
+    with refused("SP024"):
+        kernel.append(first, envelope())
+
+
 def test_the_credit_ends_at_the_watermark(kernel: Kernel, clock: Clock) -> None:
     """A call that fills the queue to the brim leaves no credit for the next."""
     _limit(kernel)

@@ -1,0 +1,38 @@
+"""An event that is ready to be appended, and what the library knows about its envelope."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+from uuid import UUID
+
+GENERATED_TIME: Final = 1
+GENERATED_TRACE: Final = 2
+"""The bits of `p_generated` in `seapost.outbox_append_prepared_v1`."""
+
+
+class _Marked:
+    """The mark is no dataclass field, so `replace`, pickling and the constructor all give an unmarked event."""
+
+    __slots__ = ("_generated",)
+
+
+@dataclass(frozen=True, slots=True)
+class PreparedEvent(_Marked):
+    """An event ready to be appended: its exact canonical bytes, and what append's caller wants to know."""
+
+    event_id: UUID
+    event_type: str
+    schema_version: str
+    envelope: bytes
+
+
+def marked(event: PreparedEvent, generated: int) -> PreparedEvent:
+    """Record that the library wrote this envelope, and in which generated fields a repeated append may differ."""
+    object.__setattr__(event, "_generated", generated)
+    return event
+
+
+def mark_of(event: PreparedEvent) -> int | None:
+    """The bits given to `marked`; None for an envelope from elsewhere, which is not validated yet."""
+    return getattr(event, "_generated", None)
