@@ -16,6 +16,7 @@ from typing import Any, Final
 import psycopg
 from psycopg import Connection
 
+from seapost.database.durability import DurableConnection
 from seapost.model.errors import SeapostError
 from seapost.outbox.append import append
 from tests.kit.builders import PLACED, SHIPPED
@@ -58,7 +59,7 @@ def run(dsn: str, *, seed: int, say: Callable[[str], None]) -> None:
 
 
 def _connect(dsn: str) -> Connection[Any]:
-    connection: Connection[Any] = psycopg.connect(dsn, connect_timeout=CONNECT_SECONDS_MAX)
+    connection: Connection[Any] = DurableConnection.connect(dsn, connect_timeout=CONNECT_SECONDS_MAX)
     connection.execute("set role seapost_producer")
     connection.commit()
     return connection

@@ -22,6 +22,7 @@ from seapost.model.errors import Retry
 from seapost.model.outcome import Acknowledged, Outcome
 from seapost.transport.protocol import DeliveryRequest
 from tests.kit import builders
+from tests.kit.bad_handlers import misbehave, misbehave_async
 from tests.kit.builders import BILLING, PLACED, SEARCH, SHIPPED
 from tests.kit.crash import Point, Points
 
@@ -42,7 +43,8 @@ create table public.answer (
     attempt_number int not null, outcome text not null, receipt bytea, ack bytea);
 grant select, insert on public.effect, public.call, public.answer to seapost_consumer"""
 
-_EFFECT: Final = "insert into public.effect (consumer, event_id) values (%s, %s)"
+_EFFECT: Final = "insert into effect (consumer, event_id) values (%s, %s)"
+"""Unqualified, so that a `search_path` left behind by another handler matters."""
 _WAIT: Final = "select pg_advisory_xact_lock_shared(%s)"
 _CALLED: Final = """
 insert into public.call (worker, consumer, event_id, attempt_id, attempt_number)
@@ -83,6 +85,8 @@ def open_inbox(destination: str, points: Points) -> Inbox:
         if event.do == "wait":
             transaction.execute(_WAIT, (WAITING_ROOM,))
         transaction.execute(_EFFECT, (inbox.name, received.event_id))
+        if received.attempt_number == 1:
+            misbehave(transaction, event.do, points.say)
         _obey(event.do, received)
         points.reach(Point.EFFECT_WRITTEN)
 
@@ -91,6 +95,8 @@ def open_inbox(destination: str, points: Points) -> Inbox:
         if event.do == "wait":
             await transaction.execute(_WAIT, (WAITING_ROOM,))
         await transaction.execute(_EFFECT, (inbox.name, received.event_id))
+        if received.attempt_number == 1:
+            await misbehave_async(transaction, event.do, points.say)
         _obey(event.do, received)
         points.reach(Point.EFFECT_WRITTEN)
 

@@ -16,6 +16,7 @@ from seapost.database.embedded import EmbeddedServer
 from seapost.database.installer import GuardLevel
 from tests.fault.matrix.stage import Beneath, Home, Homes
 from tests.kit.database import DatabaseServer, TestDatabase, open_directory
+from tests.kit.standby import ReplicatedServer
 
 OWN_SETTINGS: Final = {"max_connections": "80", "fsync": "off"}
 """What is written survives the death of the server, which is what a crash is here; that of the machine is not tried."""
@@ -49,15 +50,21 @@ class Servers:
     @contextmanager
     def databases(self, homes: Homes) -> Generator[tuple[TestDatabase, TestDatabase, Beneath]]:
         """Two fresh databases where they are to lie, and the servers under them."""
-        servers = [self._server(home) for home in homes]
-        made = [server.create(GuardLevel.LEAN) for server in servers]
-        try:
-            yield made[0], made[1], (servers[0].embedded, servers[1].embedded)
-        finally:
+        with ExitStack() as stack:
+            replicated = None
+            if Home.REPLICATED in homes:
+                primary = stack.enter_context(ReplicatedServer(self._directory / "pair"))
+                replicated = DatabaseServer(primary.dsn(), primary)
+            servers = [replicated if home is Home.REPLICATED else self._server(home) for home in homes]
+            made = [server.create(GuardLevel.LEAN) for server in servers]
+            if replicated is not None:
+                primary.attach_standby()
             for server, database in zip(servers, made, strict=True):
-                if server.embedded is not None:
-                    revive(server.embedded)
-                server.drop(database)
+                if server is replicated:
+                    database.dsn = primary.multi_host_dsn(database.name)
+                else:
+                    stack.callback(_drop, server, database)
+            yield made[0], made[1], (servers[0].embedded, servers[1].embedded)
 
     def _server(self, home: Home) -> DatabaseServer:
         if home not in self._servers:
@@ -78,6 +85,12 @@ class Servers:
                 server = EmbeddedServer(folder / "data", settings=SMALL_SETTINGS)
         self._stack.enter_context(server)
         return self._stack.enter_context(DatabaseServer(server.dsn(), server))
+
+
+def _drop(server: DatabaseServer, database: TestDatabase) -> None:
+    if server.embedded is not None:
+        revive(server.embedded)
+    server.drop(database)
 
 
 def revive(server: EmbeddedServer) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import random
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -61,12 +61,13 @@ class Home(StrEnum):
     """A database server.
 
     SHARED is quick and outlives every round; OWN keeps every commit that it answered, takes few connections and may be
-    crashed; SMALL lies on a disk that can be filled.
+    crashed; SMALL lies on a disk that can be filled; REPLICATED has a synchronous standby and lasts one round.
     """
 
     SHARED = "shared"
     OWN = "own"
     SMALL = "small"
+    REPLICATED = "replicated"
 
 
 class Homes(NamedTuple):
@@ -197,13 +198,13 @@ class Stage(Scene):
 
     # Load -------------------------------------------------------------------------------------------------
 
-    def load(self, placed: int, shipped: int) -> list[str]:
-        """Commit so many events of each kind with their business rows; their ids."""
+    def load(self, placed: int, shipped: int, actions: Sequence[str] = ("apply",)) -> list[str]:
+        """Commit so many events of each kind with their business rows; their ids. Handlers do `actions` in turn."""
         made: list[str] = []
         connection = self.source.connection
         with connection.transaction():
             for event_type, count in ((PLACED, placed), (SHIPPED, shipped)):
-                envelopes = [handlers.envelope(event_type) for _ in range(count)]
+                envelopes = [handlers.envelope(event_type, actions[at % len(actions)]) for at in range(count)]
                 ids = [str(builders.event_id_of(text)) for text in envelopes]
                 connection.execute(_APPEND, (envelopes,))
                 connection.execute(_ROWS, (event_type, ids))

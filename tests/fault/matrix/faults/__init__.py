@@ -11,11 +11,13 @@ from tests.fault.matrix.faults.disk_full import DiskFull
 from tests.fault.matrix.faults.dispatcher_frozen import DispatcherFrozen
 from tests.fault.matrix.faults.dispatcher_killed import DispatcherKilled
 from tests.fault.matrix.faults.half_open import HalfOpen
+from tests.fault.matrix.faults.handlers_misbehave import HandlersMisbehave
 from tests.fault.matrix.faults.killed_repeatedly import KilledRepeatedly
 from tests.fault.matrix.faults.pool_exhausted import PoolExhausted
 from tests.fault.matrix.faults.producer_killed import ProducerKilled
 from tests.fault.matrix.faults.server_restarted import ServerRestarted
 from tests.fault.matrix.faults.sessions_terminated import SessionsTerminated
+from tests.fault.matrix.faults.standby_promoted import StandbyPromoted
 
 FAULTS: Final[tuple[type[Fault], ...]] = (
     DispatcherKilled,
@@ -29,5 +31,7 @@ FAULTS: Final[tuple[type[Fault], ...]] = (
     DiskFull,
     KilledRepeatedly,
     ProducerKilled,
+    StandbyPromoted,
+    HandlersMisbehave,
 )
 BY_NAME: Final = {fault.name: fault for fault in FAULTS}

@@ -1,0 +1,38 @@
+"""Handlers end their transaction, change session state, swallow errors, raise anything, or never return."""
+
+from __future__ import annotations
+
+from tests.fault.matrix.fault import Fault
+from tests.kit.bad_handlers import HANG, MISTAKES
+
+NEIGHBOURS = 20
+_OPEN = """
+select count(*) from (
+    select event_id from seapost.delivery_ready union all select event_id from seapost.delivery_lease) as d
+where event_id = any (%s)"""
+
+
+class HandlersMisbehave(Fault):
+    """Sync and async handlers make every mistake on their first attempt, in claims shared with ordinary events."""
+
+    name = "handlers-misbehave"
+
+    def strike(self):
+        """Hanging comes last: its timeout could use up the first attempt of other events before their handlers run."""
+        self._deliver(MISTAKES)
+        self._deliver([HANG])
+        dead = [str(worker) for worker in self.stage.staff.values() if not worker.lives]
+        assert not dead, "\n".join(["a handler ended its process", *dead])
+
+    def _deliver(self, mistakes):
+        """Append events until a handler has made each mistake, and wait for their deliveries to end."""
+        stage = self.stage
+        while missing := [mistake for mistake in mistakes if not self._was_made(mistake)]:
+            actions = missing + ["apply"] * NEIGHBOURS
+            self.rng.shuffle(actions)
+            stage.plan(f"handlers: {', '.join(action for action in actions if action in missing)}")
+            events = stage.load(len(actions), len(actions), actions)
+            stage.await_true(lambda events=events: not stage.source.value(_OPEN, events), "the end of their deliveries")
+
+    def _was_made(self, mistake):
+        return any(f"mistake {mistake}" in worker.reports for worker in self.stage.workers)
