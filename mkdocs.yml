@@ -1,5 +1,5 @@
 site_name: Seapost
-site_description: Moves committed facts out of PostgreSQL to everyone who must have them, and believes only a durable receipt.
+site_description: Transactional outbox and inbox for PostgreSQL.
 site_dir: build/site
 docs_dir: docs
 use_directory_urls: true
@@ -11,7 +11,8 @@ theme:
   features:
     - content.code.copy
     - navigation.indexes
-    - navigation.sections
+    - navigation.tabs
+    - navigation.footer
     - navigation.top
     - toc.follow
   palette:
@@ -28,10 +29,8 @@ theme:
         icon: material/weather-sunny
         name: Light
 
-# There is no list of pages: a page exists when its file does. The hook gives the sections their order.
 hooks:
   - docs/.hooks/reference.py
-  - docs/.hooks/sections.py
 
 extra_css:
   - assets/site.css
@@ -55,8 +54,81 @@ markdown_extensions:
       alternate_style: true
 
 validation:
+  nav:
+    omitted_files: warn
   links:
     absolute_links: warn
     anchors: warn
     not_found: warn
     unrecognized_links: warn
+
+# The index of decisions lists them.
+not_in_nav: |
+  /decisions/0*.md
+
+nav:
+  - Home: index.md
+  - Tutorials:
+      - tutorials/first-delivery.md
+      - tutorials/first-consumer-over-http.md
+      - tutorials/first-projection.md
+  - Guides:
+      - guides/append.md
+      - guides/routing.md
+      - guides/consumers.md
+      - guides/projections.md
+      - guides/testing.md
+      - guides/migrate-an-outbox.md
+  - Operations:
+      - operations/production.md
+      - operations/pgbouncer.md
+      - operations/monitoring.md
+      - operations/quarantine.md
+      - operations/upgrades.md
+      - operations/backup.md
+      - operations/retention.md
+      - operations/keys.md
+  - Concepts:
+      - concepts/lifecycle.md
+      - concepts/guarantees.md
+      - concepts/delivery-sets.md
+      - concepts/dispatcher.md
+      - concepts/cutover.md
+      - concepts/security.md
+  - Reference:
+      - Python API: reference/python.md
+      - CLI: reference/cli.md
+      - Settings: reference/settings.md
+      - SQL: reference/sql-functions.md
+      - HTTP protocol: reference/http.md
+      - Errors: reference/errors.md
+      - Metrics and logs: reference/metrics.md
+      - reference/glossary.md
+  - Benchmarks:
+      - benchmarks/results.md
+      - benchmarks/comparison.md
+      - benchmarks/method.md
+  - Verification:
+      - verification/testing.md
+      - verification/field-cases.md
+  - Orbit:
+      - orbit/overview.md
+      - orbit/operations.md
+      - api/subscriptions.md
+      - HTTP endpoints: reference/orbit-http.md
+      - WebSocket protocol: reference/orbit-events-v1.md
+      - sdk/event-consumer.md
+      - examples/result-inbox.md
+      - CLI: reference/orbit-cli.md
+      - reports/phase-3-result-subscription-core.md
+  - OceanWay:
+      - oceanway/overview.md
+      - oceanway/metering.md
+      - oceanway/billing.md
+      - oceanway/operations.md
+      - CLI: reference/oceanway-cli.md
+  - Design:
+      - decisions/index.md
+      - Outbox specification: spec/outbox.md
+      - Orbit specification: spec/subscriptions.md
+      - spec/by-design.md

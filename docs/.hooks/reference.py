@@ -1,4 +1,4 @@
-"""Writes the reference pages from the code they describe: commands, settings, errors, metrics, SQL functions.
+"""Writes the reference pages from the code: Python API, commands, settings, errors, metrics, SQL functions.
 
 MkDocs calls `on_pre_build`; `python docs/.hooks/reference.py` does the same without it. The pages are committed, so
 that they can be read where the code is read, and a test says when they are not current.
@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import inspect
 import re
+import tomllib
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from enum import Enum
 from pathlib import Path
 from typing import Any, Final
 
+from python_api import python_api
 from typer.main import get_command
 
 from oceanway.cli import exit_codes as oceanway_exit_codes
@@ -39,22 +41,17 @@ PAGES: Final = ROOT / "docs" / "reference"
 SQL: Final = ROOT / "src" / "seapost" / "sql"
 NOTICE: Final = "<!-- Written by docs/.hooks/reference.py from the code; do not edit. -->"
 
-SECTION_TITLES: Final = {
-    "database": "The database with the outbox.",
-    "consumer": "The consumer's own database: its receipts, and the effects beside them.",
-    "dispatcher": "What all destinations of a dispatcher share.",
-    "workload": "Who the dispatcher is to the consumers that it calls.",
-    "receiver": "The endpoint of `seapost serve`; a limit that is left out is the receiver's own.",
-    "monitor": "Health and metrics of `seapost dispatch`.",
-    "display": "What operators are shown.",
-    "log": "What is written to standard error.",
-    "destinations": "One section for each destination; `NAME` is its name in the delivery set.",
-}
+DESCRIPTIONS: Final = tomllib.loads(Path(__file__).with_name("descriptions.toml").read_text(encoding="utf-8"))
+OUTPUT: Final = (
+    "Every command takes `--help` and `--json`. With `--json`, standard output holds one JSON document. "
+    "Logs, progress and errors go to standard error."
+)
 
 
 def pages() -> dict[str, str]:
     """The pages by file name."""
     writers: dict[str, Callable[[], Iterator[str]]] = {
+        "python.md": python_api,
         "cli.md": _cli,
         "oceanway-cli.md": _oceanway_cli,
         "orbit-cli.md": _orbit_cli,
@@ -78,49 +75,25 @@ def on_pre_build(**_: object) -> None:
 
 
 def _cli() -> Iterator[str]:
-    root: Parsed = get_command(program())
-    yield "# Commands"
-    yield ""
-    yield root.help
-    yield ""
-    yield (
-        "Every command takes `--help` and `--json`: then one JSON document goes to standard output and nothing else; "
-        "logs, progress and errors go to standard error. Settings come from flags, then `SEAPOST_…` variables, then a "
-        "TOML file; see [settings](settings.md). No command shows a secret."
-    )
-    yield from _program("seapost", root, MEANINGS)
+    note = "See [settings](settings.md) for configuration. No command prints a secret."
+    return _program("seapost", get_command(program()), MEANINGS, note)
 
 
 def _oceanway_cli() -> Iterator[str]:
-    root: Parsed = get_command(oceanway_main.app)
-    yield "# Commands of OceanWay"
-    yield ""
-    yield root.help
-    yield ""
-    yield (
-        "Every command takes `--help` and `--json`: then one JSON document goes to standard output and nothing else; "
-        "logs, progress and errors go to standard error. Settings come from `OCEANWAY_…` variables, then a TOML file. "
-        "No command shows a secret; a grant goes to a new file for its owner alone."
-    )
-    yield from _program("oceanway", root, oceanway_exit_codes.MEANINGS)
+    note = "`OCEANWAY_…` variables override the TOML file. No command prints a secret; grants go to a private file."
+    return _program("oceanway", get_command(oceanway_main.app), oceanway_exit_codes.MEANINGS, note)
 
 
 def _orbit_cli() -> Iterator[str]:
-    root: Parsed = get_command(orbit_main.app)
-    yield "# Commands of Orbit"
-    yield ""
-    yield root.help
-    yield ""
-    yield (
-        "Every command takes `--help` and `--json`: then one JSON document goes to standard output and nothing else; "
-        "logs, progress and errors go to standard error. The database comes from `--dsn`, else from "
-        "`ORBIT_DATABASE_URL`. A token is shown once, by the command that makes it; nothing else shows a secret."
-    )
-    yield from _program("orbit", root, orbit_exit_codes.MEANINGS)
+    note = "The database comes from `--dsn` or `ORBIT_DATABASE_URL`. A token is printed once, when it is created."
+    return _program("orbit", get_command(orbit_main.app), orbit_exit_codes.MEANINGS, note)
 
 
-def _program(name: str, root: Parsed, meanings: Mapping[Any, str]) -> Iterator[str]:
+def _program(name: str, root: Parsed, meanings: Mapping[Any, str], note: str) -> Iterator[str]:
     """Every command of a program, then its exit codes."""
+    yield f"# The {name} command"
+    yield ""
+    yield f"{OUTPUT} {note}"
     for path, command in _commands(root, ()):
         yield from _command((name, *path), command)
     yield ""
@@ -195,12 +168,10 @@ def _settings() -> Iterator[str]:
     yield "# Settings"
     yield ""
     yield (
-        "A setting comes from a flag of the command, else from its environment variable, else from the TOML file that "
-        "`--config` or `SEAPOST_CONFIG` names (`seapost.toml` by default). All of them are validated once, at start; a "
-        "mistake is told with the name of the setting, its rule and where it stands, never with its value. "
-        "Durations are seconds. "
-        "In variables, lists have commas between their values; `<NAME>` is a destination in upper case, with `_` for "
-        "every other character. Paths in the file start at its own folder."
+        "Flags override environment variables, which override the TOML file (`--config`, `SEAPOST_CONFIG` or "
+        "`seapost.toml`). Settings are validated at startup; errors name the setting, rule and source, never the "
+        "value. Durations are in seconds, and paths are relative to the file. In variables, lists are comma-separated "
+        "and `<NAME>` is the destination in upper case, with `_` for punctuation."
     )
     sections: dict[str, list[SettingField]] = {}
     for field in known_fields():
@@ -209,7 +180,7 @@ def _settings() -> Iterator[str]:
         yield ""
         yield f"## [{section}.NAME]" if MANY in fields[0].place else f"## [{section}]"
         yield ""
-        yield SECTION_TITLES[section]
+        yield DESCRIPTIONS["sections"][section]
         yield ""
         yield from _table(("Setting", "Type", "Default", "Meaning", "Variable"), [_setting(field) for field in fields])
 
@@ -217,7 +188,7 @@ def _settings() -> Iterator[str]:
 def _setting(field: SettingField) -> tuple[str, ...]:
     default = "" if field.default is None else f"`{field.default or ' '}`"
     meaning = field.description[:1].upper() + field.description[1:]
-    meaning = meaning.replace("None is", "left out, it is").replace("None:", "left out:")
+    meaning = meaning.replace("None is", "the default is").replace("None:", "if omitted:")
     if meaning and not meaning.endswith("."):
         meaning += "."
     return (f"`{field.place[-1]}`", field.kind, default, meaning, f"`{field.variable}`")
@@ -230,9 +201,8 @@ def _errors() -> Iterator[str]:
     yield "# Errors"
     yield ""
     yield (
-        "Every error that Seapost raises on purpose is a `seapost.model.errors.SeapostError`. Those with a SQLSTATE "
-        "are also what the database functions raise, for any client; the message and detail are the function's own. "
-        "The exit code is that of a command that ends with the error."
+        "These exceptions are in `seapost.model.errors` and derive from `SeapostError`. The SQL functions raise the "
+        "listed SQLSTATE to any client. A command that fails with the error returns the listed exit code."
     )
     yield ""
     rows = [
@@ -246,25 +216,25 @@ def _errors() -> Iterator[str]:
     ]
     yield from _table(("Error", "SQLSTATE", "Exit code", "Meaning"), rows)
     yield ""
-    yield "## Error codes of deliveries"
+    yield "## Delivery error codes"
     yield ""
     yield (
-        "What a finished attempt, a result over HTTP, a quarantine and a label may say: a closed list. Retryable "
-        "codes lead to another attempt, non-retryable ones to quarantine. A code that does not count never exhausts "
-        "`max_attempts`."
+        "Every failed attempt ends with one of these codes. Retryable codes schedule another attempt; non-retryable "
+        "codes quarantine the delivery. See also [HTTP statuses](http.md#http-statuses)."
     )
     yield ""
     rows = [
         (
             f"`{code}`",
-            "retryable" if code in RETRYABLE_CODES else "non-retryable" if code in NON_RETRYABLE_CODES else "set here",
+            "retryable" if code in RETRYABLE_CODES else "non-retryable" if code in NON_RETRYABLE_CODES else "internal",
             "" if code not in RETRYABLE_CODES else "no" if code in UNCOUNTED_CODES else "yes",
+            DESCRIPTIONS["codes"][code],
         )
         for code in ErrorCode
     ]
-    yield from _table(("Code", "Kind", "Counts"), rows)
+    yield from _table(("Code", "Kind", "Counts towards `max_attempts`", "Meaning"), rows)
     yield ""
-    yield "## Problems of the receiver"
+    yield "## Receiver problem types"
     yield ""
     yield "Problem details (RFC 9457) of `seapost serve`; the type is `urn:seapost:problem:` and the name."
     yield ""
@@ -295,9 +265,8 @@ def _metrics() -> Iterator[str]:
     yield "# Metrics and log events"
     yield ""
     yield (
-        "`/metrics` of `seapost dispatch --monitor-port` and of `seapost serve` speaks the Prometheus text format. No "
-        "label carries an identity: no tenant, user, event, trace or attempt (MET-06). Names are public API: one "
-        "that was released keeps its meaning."
+        "`seapost dispatch --monitor-port` and `seapost serve` expose `/metrics` in the Prometheus text format. Labels "
+        "never identify a tenant, user, event, trace or attempt. Released metric names keep their meaning."
     )
     yield ""
     found = [value for value in vars(catalog).values() if isinstance(value, Metric)]
@@ -309,8 +278,8 @@ def _metrics() -> Iterator[str]:
     yield "## Log events"
     yield ""
     yield (
-        "Logs are JSON, one object per line on standard error; `event` is one of these. Records hold no payload, no "
-        "token and no message of a foreign exception; identifiers stand in fields of their own (MET-07)."
+        "Logs are JSON Lines on standard error, without payloads or tokens. Messages of application exceptions appear "
+        "only at level `debug`. The `event` field is one of:"
     )
     yield ""
     yield from (f"- `{event}`" for event in LogEvent)
@@ -330,8 +299,8 @@ def _sql_functions() -> Iterator[str]:
     yield "# SQL functions and views"
     yield ""
     yield (
-        "The functions are the interface: any client in any language that may execute them has the same rights as "
-        "Seapost itself. A released `_vN` keeps its signature and meaning. Errors are SQLSTATEs of class `SP`; "
+        "Any client with `EXECUTE` privilege can call these functions. "
+        "A released `_vN` keeps its signature and meaning. Errors are SQLSTATEs of class `SP`; "
         "see [errors](errors.md). Functions without a version are internal to the schema and not listed."
     )
     for path in sorted((SQL / "functions").rglob("*_v*.sql")):

@@ -10,6 +10,7 @@ from types import ModuleType
 
 import pytest
 
+import seapost
 from seapost.cli.layers import MANY
 from seapost.cli.settings import known_fields, load_settings
 from seapost.database.sqlstates import REGISTRY
@@ -18,7 +19,16 @@ from seapost.telemetry import catalog
 from seapost.telemetry.catalog import Metric
 from tests.kit.tree import ROOT, relative, sql_objects
 
-PAGES = ("cli.md", "errors.md", "metrics.md", "oceanway-cli.md", "orbit-cli.md", "settings.md", "sql-functions.md")
+PAGES = (
+    "cli.md",
+    "errors.md",
+    "metrics.md",
+    "oceanway-cli.md",
+    "orbit-cli.md",
+    "python.md",
+    "settings.md",
+    "sql-functions.md",
+)
 
 
 @pytest.fixture(scope="module")
@@ -28,7 +38,9 @@ def reference() -> ModuleType:
     assert specification is not None
     assert specification.loader is not None
     module = importlib.util.module_from_spec(specification)
-    specification.loader.exec_module(module)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.syspath_prepend(ROOT / "docs" / ".hooks")
+        specification.loader.exec_module(module)
     return module
 
 
@@ -56,6 +68,17 @@ def test_the_pages_name_everything(reference: ModuleType) -> None:
         assert (f"## {name}\n" in pages["sql-functions.md"]) == (re.search(r"_v\d+$", name) is not None)
     for view in sql_objects("view"):
         assert f"### {view.expected_name}\n" in pages["sql-functions.md"]
+
+
+def test_the_python_reference_has_signatures_and_docstrings(reference):
+    """Every exported name has an entry; keyword-only arguments, defaults, methods and sections are rendered."""
+    page = reference.pages()["python.md"]
+    assert set(seapost.__all__) <= set(re.findall(r"^### (\w+)$", page, re.MULTILINE))
+    entry = " ".join(page.split("\n### Projection\n")[1].split("\n### ")[0].split())
+    assert "name: str, version: str, *, consumer: str | None = None," in entry
+    assert "def on_many(self, *events: type[Event])" in entry
+    assert "**Raises:** - `ContractError`:" in entry
+    assert "async def append_async(" in page
 
 
 def _settings_files() -> Iterator[tuple[str, str]]:

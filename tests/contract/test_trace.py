@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.kit.requirements import ORBIT, Scope, load_scope, load_specification
+from tests.kit.requirements import ORBIT, ROOT, Scope, load_scope, load_specification
 from tests.kit.trace_report import FIELD_CASE, Evidence, problems, render, summary
 
 SPECIFICATION = {"AAA-01": "First sentence. Second `one`|two.", "AAA-02": "Another.", "AAA-03": "Third."}
@@ -79,6 +79,23 @@ def test_the_page_shows_every_id_with_its_tests(tmp_path: Path) -> None:
     assert "| AAA-01 | First sentence. | `unit/test_a.py::test_b` |" in page
     assert "| AAA-02 | Another. | **none** |" in page
     assert summary("one `|` bar") == "one \\| bar"
+
+
+def test_totals_count_against_the_whole_specification(tmp_path):
+    """Reviewed, unbuilt, failing and unlisted requirements all stay in the denominator."""
+    specification = dict.fromkeys("ABCDE", "Text.")
+    evidence = _evidence(tmp_path, ("t::a", "passed", "A"), ("t::b", "failed", "B"), ("t::c", "passed", "C"))
+    page = render(specification, _claim("A", "B", review={"C": "README.md"}, later={"D": "not built"}), evidence)
+    assert "1 of 5 requirements tested, 1 reviewed, 1 not built, 2 unverified" in page
+
+
+def test_the_manual_reports_the_current_scope():
+    """The coverage figures in the manual are those of scope.toml, and every review is on its page."""
+    scope, specification = load_scope(), load_specification()
+    text = " ".join((ROOT / "docs" / "verification" / "testing.md").read_text(encoding="utf-8").split())
+    assert f"Of {len(specification):,} requirements, {len(scope.claimed):,} are tested, {len(scope.review)} are" in text
+    assert f"and {len(scope.later)} are not built" in text
+    assert [one for one in problems(specification, scope, Evidence({})) if "is reviewed in" in one] == []
 
 
 def test_the_scope_names_only_what_the_specification_has() -> None:

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+import psycopg
 import pytest
 
+import seapost
+from seapost.database.embedded import EmbeddedServer
+from seapost.testing import FakeConsumer, run_until_idle
 from tests.kit.database import TestDatabase, open_directory
 from tests.kit.documents import ROOT, PageRun, pages_with_code
 from tests.kit.kernel import Kernel
@@ -17,7 +22,8 @@ ORDERS: Final = "create table public.orders (id text primary key, total numeric 
 
 DOCUMENTS: Final = ROOT / "docs"
 TUTORIALS: Final = sorted(page for page in pages_with_code() if page.is_relative_to(DOCUMENTS / "tutorials"))
-PAGES: Final = sorted(page for page in pages_with_code() if page.is_relative_to(DOCUMENTS) and page not in TUTORIALS)
+BACKUP: Final = DOCUMENTS / "operations" / "backup.md"
+PAGES: Final = sorted(set(pages_with_code()) - {*TUTORIALS, BACKUP})
 
 
 @pytest.fixture
@@ -49,3 +55,30 @@ def test_a_tutorial_runs_from_nothing(page: Path, folder: Path) -> None:
     """A reader with an empty folder who types what the tutorial says gets where it says."""
     with PageRun(page, folder) as run:
         run.run()
+
+
+class Placed(seapost.Event, type="order.placed@1", producer="shop"):
+    """An order, identified by its amount."""
+
+    cents: int
+
+
+def test_the_backup_guide_keeps_every_delivery(folder, database, monkeypatch):
+    """After following the guide onto a server without Seapost's roles, pending events are delivered once."""
+    shop, billing = seapost.Application("shop"), FakeConsumer("billing")
+    shop.route(Placed, "billing")
+    database.route(shop)
+    for cents in (1, 2, 3):
+        with database.connect() as connection:
+            seapost.append(connection, Placed(cents=cents), key="order-1", revision=cents)
+        if cents == 1:
+            run_until_idle(database, billing)
+
+    with EmbeddedServer(folder / "new") as server:
+        with psycopg.connect(server.dsn()) as connection:
+            [(programs,)] = connection.execute("select setting from pg_config where name = 'BINDIR'")
+        monkeypatch.setenv("PATH", programs, prepend=os.pathsep)
+        with PageRun(BACKUP, folder, database.dsn, {"NEW_SERVER": server.dsn(), "NEW_DSN": server.dsn("shop")}) as run:
+            run.run()
+        assert run_until_idle(TestDatabase("shop", server.dsn("shop")), billing).acknowledged == 2
+    assert sorted(event.cents for event in billing.events(Placed)) == [1, 2, 3]

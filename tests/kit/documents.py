@@ -8,7 +8,7 @@
 | `<!-- run in background -->` | sh: is started and ended with the page |
 | `<!-- file: NAME -->` | is saved under the name, in the page's own folder |
 
-Comments are invisible in the rendered page. A block without one is only read, so say nothing there that could be run.
+Comments are invisible in the rendered page. `tests/contract/test_documented_usage.py` checks unmarked blocks.
 """
 
 from __future__ import annotations
@@ -84,11 +84,13 @@ class PageRun:
         folder: where files are saved and commands run.
         dsn: the database that python blocks find as `DSN`, commands in the variable of that name, both as a URL,
             and that SQL blocks run in; None where a page brings its own.
+        variables: further environment variables of the commands.
     """
 
     page: Path
     folder: Path
     dsn: str | None = None
+    variables: dict[str, str] = field(default_factory=dict[str, str])
     names: dict[str, Any] = field(default_factory=dict[str, Any])
     _background: ExitStack = field(default_factory=ExitStack)
     _ports: dict[str, str] = field(default_factory=lambda: {port: str(free_port()) for port in PORTS_IN_TEXT})
@@ -171,6 +173,7 @@ class PageRun:
         environment = {name: value for name, value in os.environ.items() if not name.startswith(("SEAPOST_", "PG"))} | {
             "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
             **({} if self.dsn is None else {"DSN": url_of(self.dsn)}),
+            **self.variables,
         }
         return subprocess.Popen(
             ["bash", "-euo", "pipefail", "-c", text],

@@ -4,7 +4,7 @@ Two halves share this file, because they share the result format. As a pytest pl
 `@pytest.mark.req(...)`, and with `--trace-json FILE` the process that owns the run (the controller under
 xdist, never a worker) writes what became of every test. As a command,
 `python -m tests.kit.trace FILE`, it compares that result with the specification and the scope list, writes
-`docs/reference/trace.md` and fails when a claim has no proof.
+`build/trace.md` and fails when a claim has no proof.
 
 States of an id: *proved* (a test that carries it passed and none failed), *reviewed* (a page explains how the
 design keeps it and names it), *later* (its subject is not built in this release, with the reason).
@@ -20,9 +20,9 @@ from pathlib import Path
 import pytest
 
 from tests.kit.requirements import ROOT, Scope, load_scope, load_specification
-from tests.kit.trace_report import Evidence, problems, render
+from tests.kit.trace_report import Evidence, problems, render, totals
 
-REPORT = ROOT / "docs" / "reference" / "trace.md"
+REPORT = ROOT / "build" / "trace.md"
 PROPERTY = "req"
 
 
@@ -94,11 +94,7 @@ def main(arguments: list[str]) -> int:
     found = problems(specification, scope, evidence)
     for problem in found:
         print(f"trace: {problem}", file=sys.stderr)  # noqa: T201
-    proved = sum(evidence.proves(requirement) for requirement in scope.claimed)
-    print(  # noqa: T201
-        f"trace: {proved} of {len(scope.claimed)} requirements in scope proved by tests, "
-        f"{len(scope.review)} by review, {len(scope.later)} later; {len(found)} problems"
-    )
+    print(f"trace: {totals(specification, scope, evidence)}; {len(found)} problems; see {REPORT}")  # noqa: T201
     return 1 if found else 0
 
 

@@ -98,6 +98,16 @@ def _unexplained(scope: Scope) -> Iterator[str]:
             yield f"{requirement} is reviewed in {page}, which does not name it"
 
 
+def totals(specification: dict[str, str], scope: Scope, evidence: Evidence) -> str:
+    """Count every requirement and field case once, whether or not the scope claims it."""
+    tested = sum(evidence.proves(requirement) for requirement in specification.keys() & scope.claimed)
+    reviewed, unbuilt = (len(specification.keys() & ids) for ids in (scope.review, scope.later))
+    return (
+        f"{tested:,} of {len(specification):,} requirements tested, {reviewed:,} reviewed, {unbuilt:,} not built, "
+        f"{len(specification) - tested - reviewed - unbuilt:,} unverified"
+    )
+
+
 def render(specification: dict[str, str], scope: Scope, evidence: Evidence) -> str:
     """Return the page: the matrix of the kernel, then that of Orbit.
 
@@ -106,8 +116,10 @@ def render(specification: dict[str, str], scope: Scope, evidence: Evidence) -> s
     lines = [
         "# Requirement trace",
         "",
+        f"{totals(specification, scope, evidence)}.",
+        "",
         "Written by `make trace` from a complete test run; do not edit. The sentences are shortened; the",
-        "specifications ([kernel](../spec/outbox.md), [Orbit](../spec/subscriptions.md)) have them in full;",
+        "specifications ([kernel](../docs/spec/outbox.md), [Orbit](../docs/spec/subscriptions.md)) have them in full;",
         "`docs/spec/scope.toml` lists the ids that are claimed. In the marks of the tests, the ids of Orbit",
         f"carry the prefix `{ORBIT}`.",
         *_matrix("Kernel", _part(scope, orbit=False), specification, evidence),
@@ -144,8 +156,8 @@ def _matrix(part: str, scope: Scope, specification: dict[str, str], evidence: Ev
         "|---|---|---|",
     )
     for requirement, page in sorted(scope.review.items()):
-        yield _row(requirement, specification, f"[{Path(page).stem}](../{page.removeprefix('docs/')})")
-    yield from ("", f"## {part}: later", "", "| Id | Requirement | Why not yet |", "|---|---|---|")
+        yield _row(requirement, specification, f"[{Path(page).stem}](../{page})")
+    yield from ("", f"## {part}: not built", "", "| Id | Requirement | Why not yet |", "|---|---|---|")
     for requirement, reason in sorted(scope.later.items()):
         yield _row(requirement, specification, reason)
 

@@ -23,16 +23,15 @@ from tests.kit.transitions import (
 )
 from tests.kit.tree import ROOT
 
-PAGE = ROOT / "docs" / "explanation" / "state-machine.md"
+PAGE = ROOT / "docs" / "concepts" / "lifecycle.md"
 PICTURE = ROOT / "docs" / "assets" / "delivery-states.svg"
 ATTEMPTS = ROOT / "docs" / "assets" / "attempt-states.svg"
 
 SAID = {
-    "the same four are equal": {Guard.HELD},
-    "the same; receipt, event digest and member agree": {Guard.HELD, Guard.PROVEN},
+    f"{Guard.HELD}; {Guard.PROVEN}": {Guard.HELD, Guard.PROVEN},
     **{str(guard): {guard} for guard in Guard},
 }
-"""The conditions in the words of the page, which says "the same" where a row repeats the one above."""
+"""The conditions in the words of the page."""
 
 
 def _rows(heading: str) -> list[list[str]]:
@@ -49,7 +48,7 @@ def _words(cell: str) -> list[str]:
 @pytest.mark.req("STO-24", "STO-19")
 def test_the_page_lists_exactly_these_transitions() -> None:
     """From, verb, condition and target of every row are those of the table, in its order, and there is no other row."""
-    *rows, last = _rows("Delivery")
+    *rows, last = _rows("Delivery states")
     found = [
         (source.strip("`"), verb, SAID[condition], target.strip("`")) for source, verb, condition, target, _ in rows
     ]
@@ -66,7 +65,7 @@ def test_the_page_lists_who_writes_which_finish() -> None:
         Finish.NON_RETRYABLE: "quarantined",
         Finish.EXPIRED: "reclaimable",
     }
-    found = [tuple(cell.strip("`") for cell in row) for row in _rows("Attempt")]
+    found = [tuple(cell.strip("`") for cell in row) for row in _rows("Attempt outcomes")]
     assert found == [(line.finish, dispositions[line.finish], line.verb) for line in TRANSITIONS if line.finish]
 
 

@@ -1,4 +1,4 @@
--- Purpose: streams and journal rows as lines of a history (docs/explanation/orbit-history-checker.md): digests of
+-- Purpose: streams and journal rows as lines of a history (see `orbit events export`): digests of
 --   snapshots, never their text. Null is every namespace.
 -- Locks: none
 -- Errors: none

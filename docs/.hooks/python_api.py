@@ -1,0 +1,138 @@
+"""Renders the Python API reference from signatures and Google-style docstrings."""
+
+from __future__ import annotations
+
+import ast
+import importlib
+import inspect
+import re
+import textwrap
+from collections.abc import Iterator
+from typing import Final
+
+MODULES: Final[dict[str, tuple[str, ...] | None]] = {
+    "seapost": None,
+    "seapost.outbox.append": ("EventOptions",),
+    "seapost.adapters.sqlalchemy": (
+        "append",
+        "append_async",
+        "append_many",
+        "append_many_async",
+        "SessionTransactions",
+        "AsyncSessionTransactions",
+    ),
+    "seapost.adapters.asyncpg": ("append_async", "append_many_async", "AsyncpgTransactions"),
+    "seapost.adapters.django": ("append", "append_many", "DjangoTransactions"),
+    "seapost.contracts.receipts": ("Receipt", "ProjectionReceipt"),
+    "seapost.contracts.receipt_registry": ("kernel_receipts",),
+    "seapost.database.durability": ("DurableConnection", "AsyncDurableConnection", "confirmed_commit"),
+    "seapost.database.embedded": ("EmbeddedServer",),
+    "seapost.projections.folded": ("Folded",),
+    "seapost.projections.reading": ("switching_view",),
+    "seapost.projections.sense": ("Sense",),
+    "seapost.upkeep.bootstrap.legacy": ("LegacyOutbox", "LegacyFields"),
+    "seapost.testing": None,
+    "orbit.sdk": None,
+}
+"""The documented names of each module; None stands for its `__all__`."""
+
+LINE_CHARACTERS_MAX: Final = 88
+_SECTION: Final = re.compile(r"^(Args|Attributes|Raises|Returns|Yields):\n((?: {4}.*\n?)+)", re.MULTILINE)
+_REQUIREMENTS: Final = re.compile(r"\s\((?:(?:[A-Z]{2,4}-|F)\d\d(?:\.\.\d\d)?(?:,\s|\sto\s)?)+\)")
+
+Function = ast.FunctionDef | ast.AsyncFunctionDef
+
+
+def python_api() -> Iterator[str]:
+    """The lines of the page."""
+    yield "# Python API"
+    yield ""
+    yield "Generated from docstrings. [Errors](errors.md) lists every Seapost exception with its SQLSTATE."
+    for path, names in MODULES.items():
+        module = importlib.import_module(path)
+        yield f"\n## {path}"
+        for name in names or module.__all__:
+            yield f"\n### {name}"
+            yield from _member(getattr(module, name))
+
+
+def _member(member: type) -> Iterator[str]:
+    node = _parsed(member)
+    if isinstance(node, Function):
+        yield _code(_signature(node))
+        yield _prose(node)
+        return
+    bases = ", ".join(ast.unparse(base) for base in node.bases)
+    head = f"class {node.name}({bases})" if bases else f"class {node.name}"
+    methods = _methods(member)
+    body = [ast.unparse(one) for one in node.body if isinstance(one, ast.AnnAssign | ast.Assign)]
+    body = [line for line in body if not line.startswith(("_", "model_config"))]
+    if "__init__" in methods:
+        body.append(_signature(methods["__init__"]))
+    yield _code(f"{head}:\n" + textwrap.indent("\n".join(body), "    ") if body else head)
+    yield _prose(node)
+    for name, method in methods.items():
+        if ast.get_docstring(method) and (not name.startswith("_") or name == "__init_subclass__"):
+            yield f"\n#### `{node.name}.{name}`"
+            yield _code(_signature(method))
+            yield _prose(method)
+
+
+def _parsed(member: type) -> ast.ClassDef | Function:
+    """Read the source, where annotations and defaults have the same text in every Python version."""
+    node = ast.parse(textwrap.dedent(inspect.getsource(member))).body[0]
+    if not isinstance(node, ast.ClassDef | Function):
+        raise TypeError(f"{member!r} must be a class or a function")
+    return node
+
+
+def _methods(member: type) -> dict[str, Function]:
+    """The methods of a class, including those of its private base classes."""
+    owners = [member, *(base for base in member.__mro__ if base.__name__.startswith("_"))]
+    return {one.name: one for owner in reversed(owners) for one in _parsed(owner).body if isinstance(one, Function)}
+
+
+def _signature(function: Function) -> str:
+    kinds = {ast.unparse(one) for one in function.decorator_list} & {"property", "classmethod", "staticmethod"}
+    head = "".join(f"@{kind}\n" for kind in kinds)
+    head += f"{'async ' if isinstance(function, ast.AsyncFunctionDef) else ''}def {function.name}"
+    returns = f" -> {ast.unparse(function.returns)}" if function.returns else ""
+    parameters = list(_parameters(function.args))
+    line = f"{head}({', '.join(parameters)}){returns}"
+    if len(line) <= LINE_CHARACTERS_MAX:
+        return line
+    return f"{head}(\n" + "".join(f"    {one},\n" for one in parameters) + f"){returns}"
+
+
+def _parameters(arguments: ast.arguments) -> Iterator[str]:
+    positional = [*arguments.posonlyargs, *arguments.args]
+    defaults = [*[None] * (len(positional) - len(arguments.defaults)), *arguments.defaults]
+    for count, (one, default) in enumerate(zip(positional, defaults, strict=True), 1):
+        yield _parameter(one, default)
+        if count == len(arguments.posonlyargs):
+            yield "/"
+    if arguments.vararg or arguments.kwonlyargs:
+        yield "*" + (ast.unparse(arguments.vararg) if arguments.vararg else "")
+    yield from map(_parameter, arguments.kwonlyargs, arguments.kw_defaults)
+    if arguments.kwarg:
+        yield "**" + ast.unparse(arguments.kwarg)
+
+
+def _parameter(argument: ast.arg, default: ast.expr | None) -> str:
+    return ast.unparse(argument) + (f" = {ast.unparse(default)}" if default else "")
+
+
+def _code(text: str) -> str:
+    return f"\n```py\n{text}\n```"
+
+
+def _prose(node: ast.ClassDef | Function) -> str:
+    text = _REQUIREMENTS.sub("", ast.get_docstring(node) or "")
+    return "\n" + _SECTION.sub(_section, text).rstrip()
+
+
+def _section(match: re.Match[str]) -> str:
+    items = [" ".join(item.split()) for item in re.split(r"\n(?= {4}\S)", match[2])]
+    if match[1] in {"Returns", "Yields"}:
+        return f"**{match[1]}:** {' '.join(items)}\n"
+    return f"**{match[1]}:**\n\n" + "".join(re.sub(r"^([^:]+):", r"- `\1`:", item) + "\n" for item in items)

@@ -1,0 +1,126 @@
+"""Commands, imports, metrics and links in the documentation exist in this release."""
+
+from __future__ import annotations
+
+import ast
+import pkgutil
+import re
+import shlex
+import textwrap
+from functools import cache
+
+import pytest
+from typer.main import get_command
+
+from oceanway.cli.main import app as oceanway
+from orbit.cli.main import app as orbit
+from seapost.cli.main import program
+from tests.kit.tree import ROOT, relative
+
+# The specifications also describe commands that are not built.
+PAGES = sorted(
+    page
+    for page in (*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("examples/**/*.md"))
+    if relative(page) not in {"docs/spec/outbox.md", "docs/spec/subscriptions.md"}
+)
+FENCE = re.compile(r"^ *```(\w*)[^\n]*\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
+COMMAND = re.compile(r"(?:[A-Z_]+=\S+ )*((?:seapost|orbit|oceanway|make) [a-z].*)")
+each_page = pytest.mark.parametrize("page", PAGES, ids=relative)
+
+
+@cache
+def _programs():
+    return {"seapost": get_command(program()), "orbit": get_command(orbit), "oceanway": get_command(oceanway)}
+
+
+def _command_faults(text):
+    """Shell blocks must hold complete command lines; inline code may leave out arguments."""
+    shell = "\n".join(body for language, body in FENCE.findall(text) if language in {"sh", ""})
+    lines = [(line, True) for line in re.split(r"\n|&&| \| | > ", shell.replace("\\\n", " "))]
+    lines += [(span, False) for span in re.findall(r"`([^`]+)`", FENCE.sub("", text))]
+    for line, complete in lines:
+        match = COMMAND.fullmatch(" ".join(line.split()))
+        if match and (fault := _fault(shlex.split(match[1], comments=True), complete=complete)):
+            yield f"{match[1]}: {fault}"
+
+
+def _fault(line, *, complete):
+    name, *words = line
+    if name == "make":
+        return None if f"\n{words[0]}:" in (ROOT / "Makefile").read_text(encoding="utf-8") else "unknown target"
+    command = _programs()[name]
+    while words and hasattr(command, "commands") and not words[0].startswith("-"):
+        command = command.commands.get(words.pop(0))
+        if command is None:
+            return "unknown command"
+    options = {flag: one for one in command.params for flag in (*one.opts, *one.secondary_opts)}
+    arguments = [one for one in command.params if one.param_type_name == "argument"]
+    given = []
+    remaining = iter(words)
+    for word in remaining:
+        if word.startswith("--"):
+            option = options.get(word.split("=")[0])
+            if option is None:
+                return "unknown option"
+            given.append(option)
+            if not option.is_flag and "=" not in word:
+                next(remaining, None)
+        elif arguments:
+            given.append(arguments.pop(0) if arguments[0].nargs == 1 else arguments[0])
+        else:
+            return "extra argument"
+    missing = [one.name for one in command.params if one.required and one not in given]
+    return f"missing {missing}" if complete and missing else None
+
+
+@pytest.mark.req("F85")
+@each_page
+def test_commands_match_the_cli(page):
+    """Every documented command line has a real command, real options and its required arguments."""
+    assert list(_command_faults(page.read_text(encoding="utf-8"))) == []
+
+
+@pytest.mark.parametrize(
+    ("text", "fault"),
+    [
+        ("Run `seapost serve\n--app billing:inbox`.", "unknown option"),
+        ("`orbit events nothing`", "unknown command"),
+        ("`make nothing`", "unknown target"),
+        ("```sh\nA_B=1 seapost status billing\n```", "extra argument"),
+        ("  ```sh\n  true && seapost serve \\\n --port 1\n  ```", "missing"),
+    ],
+)
+def test_a_wrong_command_is_detected(text, fault):
+    """The check finds each kind of mistake, in prose and in blocks."""
+    [found] = _command_faults(text)
+    assert fault in found
+
+
+@each_page
+def test_python_examples_use_real_names(page):
+    """Examples that are not executed still parse, and the project names they use exist."""
+    for language, body in FENCE.findall(page.read_text(encoding="utf-8")):
+        if language != "python":
+            continue
+        for node in ast.walk(ast.parse(textwrap.dedent(body))):
+            match node:
+                case ast.ImportFrom(module=str(module)) if module.split(".")[0] in _programs():
+                    assert all(pkgutil.resolve_name(f"{module}.{alias.name}") for alias in node.names)
+                case ast.Attribute(value=ast.Name(id="seapost")):
+                    assert pkgutil.resolve_name(f"seapost.{node.attr}")
+
+
+@each_page
+def test_links_paths_and_metrics_exist(page):
+    """Relative links, repository paths, and the names of metrics and roles lead somewhere."""
+    text = FENCE.sub("", page.read_text(encoding="utf-8"))
+    paths = [page.parent / link for link in re.findall(r"\]\(([^):#]+)[)#]", text)]
+    paths += [ROOT / path for path in re.findall(r"`((?:src|tests|docs|examples|benchmarks)/[\w./-]+)`", text)]
+    assert [path for path in paths if not path.exists()] == []
+    assert set(re.findall(r"`(seapost_\w+)[`{ ]", text)) - _prefixed_names() == set()
+
+
+@cache
+def _prefixed_names():
+    files = (path for path in ROOT.glob("src/seapost/**/*") if path.suffix in {".py", ".sql"})
+    return {name for path in files for name in re.findall(r"seapost_\w+", path.read_text(encoding="utf-8"))}
