@@ -5,6 +5,7 @@ consumer does the second half: it acknowledges after your handler has returned. 
 is needed besides the standard library is httpx, websockets and pydantic (SDK-02).
 """
 
+from orbit.model.exact_json import RawNumber
 from orbit.sdk.connection import AsyncEventConnection, EventConnection
 from orbit.sdk.consumer import AsyncEventConsumer, EventConsumer
 from orbit.sdk.errors import (
@@ -58,6 +59,7 @@ __all__ = [
     "OrbitSdkError",
     "Page",
     "Proof",
+    "RawNumber",
     "Receipt",
     "ReceivedEvent",
     "Subscription",

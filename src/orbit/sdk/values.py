@@ -184,7 +184,7 @@ class ReceivedEvent(_InMemoryOnly):
     def snapshot(self) -> dict[str, Any]:
         """The snapshot as values: integers exact, other numbers `decimal.Decimal` (SDK-06).
 
-        Raises ValueError where a number's exponent is beyond what `Decimal` holds; the text is there all the same.
+        A number whose exponent is beyond what `Decimal` holds is a `RawNumber`.
         """
         if self._snapshot is None:
             snapshot: dict[str, Any] = value_of(self.snapshot_text)
