@@ -74,6 +74,15 @@ def test_other_arguments_conflict(shared_kernel, change):
             seapost.append_many(connection, [neighbour, seapost.prepare(**first | change)])
 
 
+def test_an_explicit_time_is_compared_when_the_trace_context_is_not(shared_kernel):
+    """Each generated field is ignored by itself."""
+    connection, options = shared_kernel.connection, {"key": "k", "revision": 1, "event_id": seapost.new_event_id()}
+    with connection.transaction(force_rollback=True):
+        seapost.append(connection, Placed(n=1), **options)
+        with pytest.raises(EventConflict):
+            seapost.append(connection, Placed(n=1), occurred_at=datetime(2026, 1, 1, tzinfo=UTC), **options)
+
+
 def test_a_repeat_commits_as_a_writing_transaction(kernel):
     """Only such a commit waits for synchronous standbys."""
     event = seapost.prepare(Placed(n=1), key="k", revision=1)
