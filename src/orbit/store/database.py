@@ -127,6 +127,10 @@ def _refused(error: psycopg.Error) -> OrbitError | None:
         return OrbitError(ErrorCode.SERVICE_BUSY, "the database took too long; try again")
     if isinstance(error, psycopg.errors.ReadOnlySqlTransaction):
         return OrbitError(ErrorCode.SERVICE_NOT_READY, READ_ONLY)
+    if isinstance(error, psycopg.errors.TransactionResolutionUnknown):
+        return OrbitError(
+            ErrorCode.SERVICE_NOT_READY, "no synchronous standby confirmed the commit; repeat the request"
+        )
     if is_unavailable(error):
         return OrbitError(ErrorCode.SERVICE_NOT_READY, "the database cannot be reached")
     return None

@@ -57,12 +57,9 @@ def test_what_a_role_may_not_see_is_told(doctor: Doctor, monkeypatch: pytest.Mon
     assert {(one["kind"], one["subject"]) for one in findings} == {("unseen", "guard level"), ("unseen", "facts")}
 
 
-def test_views_that_cannot_be_compared_are_told(database: TestDatabase, doctor: Doctor) -> None:
+def test_views_that_cannot_be_compared_are_told(doctor: Doctor, monkeypatch: pytest.MonkeyPatch) -> None:
     """Without the right to make temporary tables, or in a read-only session, nothing is known about views."""
-    with database.connect() as connection:
-        connection.execute(
-            "do $$ begin execute format('alter database %I set default_transaction_read_only = on', current_database()); end $$"
-        )
+    monkeypatch.setenv("PGOPTIONS", "-c default_transaction_read_only=on")
     code, findings = doctor()
     assert code is ExitCode.PARTIAL
     assert [(one["kind"], one["subject"]) for one in findings] == [("unseen", "views")]
