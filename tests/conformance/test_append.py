@@ -247,3 +247,16 @@ def test_the_stored_bytes_are_those_of_the_event(producer: Producer, shop: Shop)
     ((stored, digest),) = shop.kernel.rows("select event_envelope, event_envelope_sha256 from seapost.outbox_events")
     assert stored == event.envelope
     assert digest == DIGEST
+
+
+@pytest.mark.req("F03")
+def test_a_repeat_with_the_same_id_and_arguments_succeeds(producer, shop):
+    """The default time differs between the calls. A plain SQL client has no defaults and sends the same bytes."""
+    options = {"event_id": new_event_id()} | ({} if producer.kind.translates else {"occurred_at": MOMENT})
+    for _ in range(2):
+        with producer.transaction():
+            assert producer.append(Counted(n=1), key="c-1", revision=1, **options) == options["event_id"]
+    with producer.refused("SP002", EventConflict), producer.transaction():
+        producer.append(Counted(n=2), key="c-1", revision=1, **options)
+
+    assert shop.numbers() == [1]

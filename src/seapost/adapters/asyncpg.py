@@ -24,7 +24,7 @@ from seapost.inbox.drivers import AsyncTransactions, Known
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction
-from seapost.outbox.append import EventOptions, envelopes_of, prepare
+from seapost.outbox.append import EventOptions, batch_of, prepare
 from seapost.store import other_drivers as store
 from seapost.store.inbox import NewReceipt
 from seapost.store.other_drivers import AsyncpgConnection
@@ -45,13 +45,13 @@ async def append_async(
 
 async def append_many_async(connection: AsyncpgConnection, events: Iterable[PreparedEvent]) -> int:
     """Append at most 10,000 prepared events in one round trip; return how many were new. Errors as `append_async`."""
-    envelopes = envelopes_of(events)
+    batch = batch_of(events)
     if not connection.is_in_transaction():
         raise AppendOutsideTransaction(
             "Append needs an open transaction: use `async with connection.transaction():` "
             "around the business change and the append"
         )
-    return await store.append(connection, envelopes) if envelopes else 0
+    return await store.append(connection, *batch) if batch.envelopes else 0
 
 
 class Pool(Protocol):

@@ -27,7 +27,7 @@ from seapost.inbox.drivers import CONCURRENCY, Known, Transactions
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
-from seapost.outbox.append import EventOptions, envelopes_of, prepare
+from seapost.outbox.append import EventOptions, batch_of, prepare
 from seapost.store import inbox as store
 from seapost.store.inbox import NewReceipt
 from seapost.store.other_drivers import APPEND_FORMAT, translated_cause
@@ -55,17 +55,17 @@ def append(
 
 def append_many(events: Iterable[PreparedEvent], *, using: str = db.DEFAULT_DB_ALIAS) -> int:
     """Append at most 10,000 prepared events in one round trip; return how many were new. Errors as `append`."""
-    envelopes = envelopes_of(events)
+    batch = batch_of(events)
     connection = _connection(using)
     if connection.get_autocommit():
         raise AppendOutsideTransaction(
             "Append needs an open transaction: use `with transaction.atomic(using=...):` "
             "around the business change and the append"
         )
-    if not envelopes:
+    if not batch.envelopes:
         return 0
     with translated_cause(), connection.cursor() as cursor:
-        cursor.execute(APPEND_FORMAT, [envelopes])
+        cursor.execute(APPEND_FORMAT, list(batch))
         return int(cursor.fetchone()[0])
 
 

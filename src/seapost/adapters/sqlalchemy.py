@@ -41,7 +41,7 @@ from seapost.inbox.drivers import CONCURRENCY, AsyncTransactions, Known, Transac
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
-from seapost.outbox.append import EventOptions, envelopes_of, prepare
+from seapost.outbox.append import Batch, EventOptions, batch_of, prepare
 from seapost.store import inbox as store
 from seapost.store import other_drivers
 from seapost.store.arrays import ByteaArray
@@ -97,22 +97,22 @@ async def append_async(
 
 def append_many(target: AppendTarget, events: Iterable[PreparedEvent]) -> int:
     """Append at most 10,000 prepared events in one round trip; return how many were new. Errors as `append`."""
-    envelopes = envelopes_of(events)
+    batch = batch_of(events)
     if isinstance(target, Connection):
-        return _append(target, envelopes)
-    return _append_session(target() if isinstance(target, scoped_session) else target, envelopes)
+        return _append(target, batch)
+    return _append_session(target() if isinstance(target, scoped_session) else target, batch)
 
 
 async def append_many_async(target: AsyncAppendTarget, events: Iterable[PreparedEvent]) -> int:
     """The same as `append_many`, on an AsyncSession or AsyncConnection."""
-    envelopes = envelopes_of(events)
+    batch = batch_of(events)
     if isinstance(target, AsyncConnection):
-        return await target.run_sync(_append, envelopes)
+        return await target.run_sync(_append, batch)
     session: AsyncSession = target() if isinstance(target, async_scoped_session) else target
-    return await session.run_sync(_append_session, envelopes)
+    return await session.run_sync(_append_session, batch)
 
 
-def _append_session(session: Session, envelopes: list[bytes]) -> int:
+def _append_session(session: Session, batch: Batch) -> int:
     if not session.autobegin and not session.in_transaction():
         raise AppendOutsideTransaction(
             "Append needs an open transaction: this Session does not begin by itself; "
@@ -120,10 +120,10 @@ def _append_session(session: Session, envelopes: list[bytes]) -> int:
         )
     if session.autoflush:
         session.flush()
-    return _append(session.connection(), envelopes)
+    return _append(session.connection(), batch)
 
 
-def _append(connection: Connection, envelopes: list[bytes]) -> int:
+def _append(connection: Connection, batch: Batch) -> int:
     _require_driver(connection)
     if _commits_by_itself(connection):
         raise AppendOutsideTransaction(
@@ -134,10 +134,11 @@ def _append(connection: Connection, envelopes: list[bytes]) -> int:
         raise AppendOutsideTransaction(
             "Append does not work in a two-phase transaction: PostgreSQL does not prepare one that wakes a dispatcher"
         )
-    if not envelopes:
+    if not batch.envelopes:
         return 0
     with translated_cause():
-        return int(connection.execute(_APPEND, {"envelopes": ByteaArray(envelopes)}).scalar_one())
+        parameters = {"envelopes": ByteaArray(batch.envelopes), "generated": batch.generated}
+        return int(connection.execute(_APPEND, parameters).scalar_one())
 
 
 def _require_driver(connection: Connection) -> None:

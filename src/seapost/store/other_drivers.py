@@ -17,12 +17,12 @@ from seapost.database.sqlstates import driver_error, error_of, sqlstate_of
 from seapost.model.errors import SeapostError
 from seapost.store.inbox import KnownReceipt, NewReceipt
 
-APPEND_NAMED: Final = "select seapost.outbox_append_v1(:envelopes)"
-"""For SQLAlchemy's `text`; the parameter is a list of bytes."""
-APPEND_FORMAT: Final = "select seapost.outbox_append_v1(%s)"
-"""For Django's cursor, over psycopg 3 or psycopg2; the parameter is a list of bytes."""
+APPEND_NAMED: Final = "select seapost.outbox_append_prepared_v1(:envelopes, :generated)"
+"""For SQLAlchemy's `text`; the parameters are those of `store.outbox.append`."""
+APPEND_FORMAT: Final = "select seapost.outbox_append_prepared_v1(%s, %s)"
+"""For Django's cursor, over psycopg 3 or psycopg2; the parameters are those of `store.outbox.append`."""
 
-_APPEND: Final = "select seapost.outbox_append_v1($1)"
+_APPEND: Final = "select seapost.outbox_append_prepared_v1($1, $2)"
 _RECEIVE_AT: Final = (
     "select seapost.inbox_committed_at_v1(), r.* from (values (1)) as one (n)"
     " left join seapost.inbox_receive_v1($1, $2, $3, $4, $5) as r on true"
@@ -71,10 +71,10 @@ def _error_for(error: BaseException) -> SeapostError | None:
     return error_of(sqlstate_of(error), said.message_primary, said.message_detail)
 
 
-async def append(connection: AsyncpgConnection, envelopes: Sequence[bytes]) -> int:
+async def append(connection: AsyncpgConnection, envelopes: Sequence[bytes], generated: list[int] | None = None) -> int:
     """`store.outbox.append_async` on an asyncpg connection."""
     with translated_cause():
-        return await connection.fetchval(_APPEND, envelopes)
+        return await connection.fetchval(_APPEND, envelopes, generated)
 
 
 async def receive_at(
