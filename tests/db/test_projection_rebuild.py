@@ -222,6 +222,24 @@ def test_a_mutation_cannot_append_while_it_is_replayed(database: TestDatabase, k
     assert kernel.count("event") == 1
 
 
+@pytest.mark.req("F32")
+@pytest.mark.parametrize("statement", ["commit", "rollback and chain"])
+def test_a_mutation_cannot_end_the_transaction_of_a_rebuild(database, kernel, statement):
+    """Neither its writes nor a receipt stay."""
+    kernel.append(kit.moved("a", 1))
+    kernel.run("create table public.written (n int); grant insert on public.written to seapost_consumer")
+    projection = kit.Projection(kit.NAME, "2", consumer=kit.CONSUMER, destination=kit.DESTINATION)
+
+    @projection.on(kit.Moved)
+    def apply(transaction, _event, _context):
+        transaction.execute("insert into public.written values (1)")
+        transaction.execute(statement)
+
+    with pytest.raises(Poisoned, match=r"InvalidTransactionTermination|TransactionLost"):
+        kit.rebuild(database, projection)
+    assert (kernel.value("select count(*) from public.written"), kernel.count("inbox_receipt")) == (0, 0)
+
+
 @pytest.mark.req("AMB-39", "REF-51")
 def test_events_of_other_databases_are_kept_and_fed_from_here(database: TestDatabase, kernel: Kernel) -> None:
     """What a delivery brought from elsewhere is kept as it came, once, and rebuilds the next version."""

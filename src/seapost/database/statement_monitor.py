@@ -15,6 +15,7 @@ from functools import cache, lru_cache
 from typing import Any, Final
 
 from psycopg import AsyncConnection, AsyncCursor, Connection, sql
+from psycopg.pq import TransactionStatus
 
 CACHED_LENGTH_MAX: Final = 8_192
 OWN_STATEMENT: Final = "/* seapost */"
@@ -29,7 +30,7 @@ _TRANSACTION: Final = re.compile(r"set_config|advisory_xact_lock|pg_notify")
 _SESSION: Final = re.compile(
     r"^\s*(?:begin|start|commit|end|abort|rollback(?!.*\bto\b)|listen|prepare|deallocate|discard|load|reset\s+all"
     r"|set\s+session\s+(?:authorization|characteristics))\b"
-    r"|\b(?:create|into|local|global|replace)\s+temp(?:orary)?\s(?!.*\bon\s+commit\s+drop)|\bpg_temp\."
+    r"|\b(?:create|(?<!insert )into|local|global|replace)\s+temp(?:orary)?\s(?!.*\bon\s+commit\s+drop)|\bpg_temp\."
     r"|\bwith\s+hold\b|advisory_lock|set_config\s*\((?!\s*'|[^)]*(?:\)s[^)]*)*,\s*true\s*\))",
     re.DOTALL,
 )
@@ -81,6 +82,7 @@ class StatementMonitor:
         floor: assumed of every handler, where the driver does not report all statements.
         parameters: names of the parameters that were set.
         discard: the connection must be closed instead of reused.
+        may_hide_errors: a savepoint may have been rolled back since the last `reset`.
         announced: exchanges still to come whose text was seen.
     """
 
@@ -88,11 +90,12 @@ class StatementMonitor:
         self.scope = self.floor = Scope.NOTHING
         self.parameters: set[str] = set()
         self.discard = False
+        self.may_hide_errors = False
         self.announced = 0
 
     def reset(self) -> None:
         """Start observing the next handler."""
-        self.scope, self.announced = self.floor, 0
+        self.scope, self.announced, self.may_hide_errors = self.floor, 0, False
 
     def widen(self, scope: Scope) -> None:
         """Record an effect."""
@@ -104,7 +107,9 @@ class StatementMonitor:
         """Record a statement."""
         scope, names = _classify_cached(text) if len(text) <= CACHED_LENGTH_MAX else classify(text)
         self.widen(scope)
-        self.parameters |= names
+        if scope is not Scope.DATA:
+            self.parameters |= names
+            self.may_hide_errors |= "rollback" in text.lower()
         self.announced += 1
 
     @contextmanager
@@ -118,6 +123,7 @@ class StatementMonitor:
                 self.announced -= 1
             else:
                 self.widen(Scope.TRANSACTION)
+                self.may_hide_errors |= connection.pgconn.transaction_status == TransactionStatus.INERROR
             return wait(*args, **kwargs)
 
         setattr(target, _ATTRIBUTE, self)

@@ -149,13 +149,18 @@ class HandlerTransaction:
                 self.results[position] = None
                 receipts.append(new_receipt(self._inbox, self.items[position]))
             if self._is_full:
+                if is_shared and self._may_have_caught_lock_timeout(position):
+                    raise HandlerFailed(position) from LockWaitHidden()
                 break
         self._step(None)
         if self.isolate is not None:
-            if is_shared and self.durations[self.isolate] * 1000 >= LOCK_TIMEOUT_MILLISECONDS:
-                raise HandlerFailed(self.isolate) from LockWaitHidden()
             await guard.restore(at_commit=True)
         await guard.finish(self._inbox.key, receipts)
+
+    def _may_have_caught_lock_timeout(self, position: int) -> bool:
+        monitor = self._monitor
+        can_catch = monitor.may_hide_errors or (self._traits.has_subtransactions and monitor.scope is _DATA)
+        return can_catch and self.durations[position] * 1000 >= LOCK_TIMEOUT_MILLISECONDS
 
     async def _apply_unguarded(self) -> None:
         """A third-party adapter gives no access to its connection: one event, with its receipt written first."""

@@ -1,0 +1,131 @@
+"""External-effect handlers: concurrent, outside any transaction, once without a fault and at least once with one."""
+
+import asyncio
+import threading
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from types import SimpleNamespace
+from uuid import uuid5
+
+import pytest
+
+from seapost import Inbox, Reject
+from seapost.model.errors import InvalidSetting
+from tests.kit.consumer import NAME, Ordered, claim, consumer, request_of
+from tests.kit.eventually import eventually_async
+from tests.kit.parcels import codes
+
+ERRORS = {"exit": SystemExit, "reject": Reject, "cancel": asyncio.CancelledError}
+
+
+@pytest.fixture(params=["thread", "task"])
+def mailer(request, database):
+    """Starts an inbox whose effect records its idempotency key, then waits or raises as the event says."""
+
+    @asynccontextmanager
+    async def start(**limits):
+        keys, for_threads, for_tasks, inbox = [], threading.Event(), asyncio.Event(), Inbox(NAME)
+
+        def must_wait(event, received):
+            keys.append(received.idempotency_key)
+            if event.do in ERRORS:
+                raise ERRORS[event.do]
+            return event.do == "wait"
+
+        def send(event, received):
+            if must_wait(event, received):
+                for_threads.wait(60)
+
+        async def send_async(event, received):
+            if must_wait(event, received):
+                await for_tasks.wait()
+
+        def release():
+            for_threads.set()
+            for_tasks.set()
+
+        async def deliver(claims, seconds=None):
+            return codes(await running.receiving.receive(replace(request_of(claims), timeout_seconds=seconds)))
+
+        inbox.effect(Ordered, **limits)(send if request.param == "thread" else send_async)
+        async with consumer(database, inbox=inbox) as running:
+            yield SimpleNamespace(keys=keys, release=release, deliver=deliver, running=running)
+            release()
+
+    return start
+
+
+@pytest.mark.req("DLV-14", "F81")
+async def test_hundreds_run_at_once_without_a_connection_and_only_once(mailer):
+    """Receipts come after the calls; neither a concurrent nor a later redelivery repeats one."""
+    async with mailer() as mail:
+        claims = [claim(do="wait") for _ in range(200)]
+        calls = asyncio.gather(mail.deliver(claims), mail.deliver(claims))
+        await eventually_async(lambda: len(mail.keys) >= 200)
+        stats = mail.running.pool.get_stats
+        await eventually_async(lambda: stats()["pool_available"] == stats()["pool_size"])
+        assert mail.running.receipts() == []
+        mail.release()
+        assert [*await calls, await mail.deliver(claims)] == [["applied"] * 200] * 3
+        assert sorted(mail.keys) == sorted(str(uuid5(one.fence.event_id, NAME)) for one in claims)
+
+
+async def test_each_event_has_its_own_outcome_and_a_retry_has_the_same_key(mailer):
+    """A timeout or any exception leaves no receipt."""
+    async with mailer(timeout_seconds=0.5) as mail:
+        claims = [claim(do=word) for word in ("apply", "wait", "exit", "cancel", "reject")]
+        assert await mail.deliver(claims) == ["applied", "timeout", *["dependency_unavailable"] * 2, "handler_rejected"]
+        assert mail.running.receipts() == [claims[0].fence.event_id]
+        mail.release()
+        assert await mail.deliver([replace(claims[1], attempt_number=2)]) == ["applied"]
+        assert mail.keys.count(mail.keys[-1]) == 2
+
+
+async def test_an_effect_that_outlives_its_call_is_not_repeated(mailer):
+    """It gets its receipt anyway; the event behind the concurrency limit is not started."""
+    async with mailer(concurrency=1) as mail:
+        await mail.deliver([claim()])
+        claims = [claim(do="wait"), claim()]
+        assert await mail.deliver(claims, 0.5) == ["deferred"] * 2
+        mail.release()
+        await eventually_async(lambda: claims[0].fence.event_id in mail.running.receipts())
+        assert len(mail.keys) == 2
+        assert await mail.deliver(claims) == ["applied"] * 2
+        assert len(mail.keys) == 3
+
+
+async def test_a_failed_receipt_is_written_later_without_a_second_call(mailer, database):
+    """The event is not acknowledged until then, and other content under its id is a conflict."""
+    async with mailer() as mail:
+        admin, one = database.connect(autocommit=True), claim()
+        admin.execute("alter table seapost.inbox_receipt add constraint broken check (false)")
+        assert await mail.deliver([one]) == ["dependency_unavailable"]
+        admin.execute("alter table seapost.inbox_receipt drop constraint broken")
+        other = claim(do="other", eventId=str(one.fence.event_id))
+        assert await mail.deliver([one, other]) == ["applied", "digest_conflict"]
+        assert len(mail.keys) == 1
+
+
+def _generator(_first, _second):
+    yield
+
+
+async def _async_generator(_first, _second):
+    yield
+
+
+@pytest.mark.parametrize("register", [Inbox.effect, Inbox.consumer])
+@pytest.mark.parametrize("handler", [_generator, _async_generator, lambda _first, _second: asyncio.sleep(0)])
+async def test_a_handler_whose_body_did_not_run_is_not_acknowledged(database, register, handler):
+    """Calling it only creates a generator or a coroutine."""
+    register(inbox := Inbox(NAME), Ordered)(handler)
+    async with consumer(database, inbox=inbox) as running:
+        assert codes(await running.receiving.receive(request_of([claim()]))) == ["dependency_unavailable"]
+
+
+@pytest.mark.parametrize("field", ["timeout_seconds", "concurrency"])
+@pytest.mark.parametrize("value", [0, -1, 10**6, float("nan"), "5", True])
+def test_a_bad_limit_is_refused_by_name(field, value):
+    """At registration."""
+    with pytest.raises(InvalidSetting, match=f"{field}: must be"):
+        Inbox(NAME).effect(Ordered, **{field: value})

@@ -1,0 +1,209 @@
+"""How an inbox cuts a call into transactions, and what it does about deadlines, locks and handlers that hang."""
+
+import asyncio
+from collections import Counter
+from contextlib import contextmanager, suppress
+from types import SimpleNamespace
+from uuid import uuid4
+
+import psycopg
+import pytest
+from psycopg.conninfo import make_conninfo
+from psycopg.rows import dict_row, tuple_row
+
+from seapost import SeapostError
+from seapost.inbox.drivers import Transactions
+from seapost.store import inbox as store
+from tests.conformance.inbox_rig import ids, rig_of
+from tests.kit import parcels
+from tests.kit.eventually import eventually_async
+
+BUMP = "update public.counter set total = total + 1 where id = {}"
+
+
+@pytest.fixture(params=["psycopg", "psycopg-async"])
+async def rig(request, database):
+    """A consumer whose `hang` events wait for the test."""
+    async with rig_of(request.param, database) as opened:
+        opened.acts["hang"] = lambda handle: handle.hang()
+        yield opened
+
+
+async def is_refused(rig):
+    """Whether the inbox reports that it is not ready."""
+    with suppress(SeapostError):
+        await rig.receiving.ready()
+        return False
+    return True
+
+
+async def test_slow_handlers_run_concurrently_and_once(rig):
+    """Four handlers are inside their transactions at the same time, and the busy inbox is ready."""
+    async with rig.started():
+        claims = [rig.claim("hang") for _ in range(8)]
+        call = asyncio.create_task(rig.deliver(claims))
+        await eventually_async(lambda: len(rig.calls) == 4)
+        assert not await is_refused(rig)
+        rig.release.set()
+        assert await call == ["applied"] * 8
+    assert set(rig.calls.values()) == {1}
+
+
+async def test_transaction_per_event(rig):
+    """However quick the handler is."""
+    async with rig.started(transaction_per_event=True):
+        await rig.deliver(claims := [rig.claim() for _ in range(20)])
+    assert len(set(rig.effects(claims, "xact"))) == 20
+
+
+@pytest.mark.req("DLV-03")
+async def test_the_deadline_reports_finished_running_and_unstarted_events(rig):
+    """A later call then gets the connection back from the hanging handler, which can no longer commit."""
+    async with rig.started(concurrency=1, transaction_per_event=True):
+        await rig.deliver([rig.claim()])
+        done, _, unstarted = claims = [rig.claim(word) for word in ("apply", "hang", "apply")]
+        assert await rig.deliver(claims, seconds=1.2) == ["applied", "timeout", "deferred"]
+        if not rig.is_async:
+            await eventually_async(lambda: is_refused(rig))
+        assert await rig.deliver([unstarted]) == ["applied"]
+        assert not await is_refused(rig)
+    assert rig.effects(claims) == ids([done, unstarted])
+
+
+@pytest.mark.parametrize("rig", ["psycopg", "sqlalchemy", "django"], indirect=True)
+async def test_hanging_events_leak_two_threads_each_and_no_connection(rig):
+    """More handlers hang than the pool has connections."""
+    async with rig.started(handler_timeout_seconds=0.4):
+        claims = [rig.claim("hang") for _ in range(4)]
+        for _ in range(4):
+            assert await rig.deliver(claims) == ["timeout"] * 4
+        assert set(rig.calls.values()) == {2}
+        assert await rig.deliver([rig.claim()]) == ["applied"]
+
+
+async def test_a_locked_row_delays_only_the_event_that_needs_it(rig, database):
+    """A handler that catches lock errors does not get to act on the short timeout of a shared transaction."""
+
+    async def tolerant(handle):
+        with suppress(psycopg.errors.LockNotAvailable):
+            await handle.savepoint(BUMP.format(1))
+
+    for total, act in enumerate((lambda handle: handle.sql(BUMP.format(1)), tolerant), start=1):
+        rig.acts["bump"] = act
+        async with rig.started():
+            await rig.warm_up()
+            with database.connect() as other:
+                other.execute("select from public.counter for update")
+                claims = [rig.claim(word) for word in ("apply", "bump", "apply")]
+                call = asyncio.create_task(rig.deliver(claims))
+                await eventually_async(lambda claims=claims: len(rig.receipts(claims)) >= 2)
+            assert await call == ["applied"] * 3
+        assert rig.kernel.value("select sum(total) from public.counter") == total
+
+
+async def test_opposite_lock_orders_fail_no_event(rig):
+    """No single event can deadlock, so none may fail for a deadlock between their transactions."""
+    rig.acts |= {word: lambda handle, word=word: handle.sql(BUMP.format(word)) for word in "12"}
+    async with rig.started():
+        await rig.warm_up()
+        calls = [rig.deliver([rig.claim(word) for word in words * 30]) for words in ("12", "21")]
+        assert await asyncio.gather(*calls) == [["applied"] * 60] * 2
+    assert rig.kernel.value("select sum(total) from public.counter") == 120
+
+
+async def test_subtransactions_stay_below_the_servers_cache(rig):
+    """Both a driver's savepoint and a function's EXCEPTION block are subtransactions."""
+    rig.kernel.run(
+        "create function public.careful() returns void language plpgsql as"
+        " $$ begin insert into public.child values (1); exception when unique_violation then null; end $$"
+    )
+    rig.acts["savepoint"] = lambda handle: handle.savepoint("select 1")
+    rig.acts["function"] = lambda handle: handle.sql("select public.careful()")
+    for word, most in (("savepoint", 1), ("function", 16)):
+        async with rig.started():
+            await rig.deliver(claims := [rig.claim(word) for _ in range(100)])
+        assert max(Counter(rig.effects(claims, "xact")).values()) <= most
+
+
+@pytest.mark.parametrize("rig", ["psycopg"], indirect=True)
+async def test_a_write_through_a_hand_made_cursor_is_rolled_back(rig):
+    """The monitor does not see its text, and must not conclude that the failed handler sent nothing."""
+
+    async def act(handle):
+        psycopg.ClientCursor(handle.handed).execute(BUMP.format(1))
+        raise LookupError
+
+    rig.acts["early"] = act
+    async with rig.started():
+        assert await rig.deliver([rig.claim("early")]) == ["dependency_unavailable"]
+    assert rig.kernel.value("select sum(total) from public.counter") == 0
+
+
+async def test_a_replaced_row_factory_is_restored(rig):
+    """Each handler finds the connection as the pool made it."""
+    found = set()
+
+    async def act(handle):
+        found.add(handle.handed.row_factory)
+        handle.handed.row_factory = dict_row
+
+    rig.acts["rows"] = act
+    async with rig.started():
+        await rig.warm_up()
+        assert set(await rig.deliver([rig.claim("rows") for _ in range(10)])) == {"applied"}
+    assert found == {tuple_row}
+
+
+@pytest.mark.req("ORD-02")
+@pytest.mark.parametrize("rig", ["projection"], indirect=True)
+async def test_revisions_keep_their_order_across_transactions(rig):
+    """Cutting a call creates no gap."""
+    rig.acts["cut"] = lambda handle: handle.savepoint("select 1")
+    async with rig.started():
+        claims = [parcels.event(key, revision, "cut") for revision in range(10, 0, -1) for key in "ab"]
+        assert await rig.deliver(claims) == ["applied"] * 20
+    assert rig.kernel.count("projection_gaps") == 0
+
+
+@pytest.mark.parametrize("kind", ["psycopg", "psycopg-async", "django", "sqlalchemy", "asyncpg"])
+async def test_fewer_connections_than_asked_for(kind, database):
+    """The role may open three connections, and every event is still applied on its first attempt."""
+    role, admin = f"limited_{uuid4().hex}", database.connect(autocommit=True)
+    admin.execute(
+        f"create role {role} login password 'x' connection limit 3 in role seapost_consumer, pg_write_all_data"
+    )
+    try:
+        async with rig_of(kind, database, make_conninfo(database.dsn, user=role, password="x")) as rig, rig.started():
+            rig.acts["slow"] = lambda handle: handle.sql("select pg_sleep(0.06)")
+            assert await rig.deliver([rig.claim("slow") for _ in range(10)]) == ["applied"] * 10
+    finally:
+        admin.execute(f"drop role {role}")
+
+
+@pytest.mark.parametrize("rig", ["psycopg"], indirect=True)
+async def test_an_adapter_without_a_link_runs_one_event_per_transaction(rig, database):
+    """It implements only the interface of the first release."""
+
+    class Custom(Transactions):
+        threads = 2
+
+        @contextmanager
+        def open(self):
+            with psycopg.connect(database.dsn) as connection:
+                yield SimpleNamespace(
+                    handed=connection,
+                    receive=lambda name, receipts: store.receive_at(connection, consumer=name, receipts=receipts),
+                    flush=lambda: None,
+                    committed_at=lambda: store.committed_at(connection),
+                )
+
+        def close(self):
+            pass
+
+    rig.transactions, rig.acts["undo"] = Custom(), lambda handle: handle.sql("rollback")
+    async with rig.started():
+        claims = [rig.claim(word) for word in ("apply", "apply", "apply", "undo")]
+        for _ in range(2):
+            assert await rig.deliver(claims) == ["applied"] * 3 + ["dependency_unavailable"]
+    assert rig.effects(claims) == ids(claims[:3])
+    assert len(set(rig.effects(claims, "xact"))) == 3
