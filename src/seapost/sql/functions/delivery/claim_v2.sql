@@ -52,7 +52,7 @@ begin
         v_limit := 0;
     end if;
     return query
-    with candidates as materialized (  -- materialized: the limit is applied once, whatever the plan
+    with candidates as (
         select c.place, c.event_id
         from (select r.ctid as place, r.event_id
               from seapost.delivery_ready as r
@@ -67,7 +67,7 @@ begin
             cross join lateral (select * from seapost.delivery_ready as r where r.ctid = u.place limit 1) as r
             order by row_number() over (partition by r.lane order by r.available_at, r.created_at, r.event_id),
                 r.lane < p_first_lane % v_lanes, r.lane)),
-    chosen as materialized (  -- octet_length does not read a TOASTed envelope
+    chosen as materialized (  -- materialized: the limits are applied once, whatever the plan; octet_length does not read a TOASTed envelope
         select s.place, s.envelope
         from (select c.place, e.envelope, sum(octet_length(e.envelope)) over (rows unbounded preceding) as bytes
               from candidates as c
