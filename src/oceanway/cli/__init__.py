@@ -1,1 +1,1 @@
-"""The command line: the only place where everything meets."""
+"""The `oceanway` command-line program."""

@@ -24,16 +24,16 @@ class ExitCode(IntEnum):
 
 
 MEANINGS: Final[dict[ExitCode, str]] = {
-    ExitCode.DONE: "Everything that was asked is done.",
-    ExitCode.FAILED: "The command was refused or failed; nothing is half done.",
-    ExitCode.USAGE: "The command line cannot be read: unknown option, missing or malformed argument.",
-    ExitCode.SETTING: "A setting is missing or breaks its rule.",
-    ExitCode.UNREACHABLE: "A database cannot be reached or did not answer in time. Trying again may help.",
-    ExitCode.SCHEMA: "A database has no schema, another schema or another history than this release needs.",
-    ExitCode.NOT_FOUND: "What was named does not exist.",
-    ExitCode.CHECK_FAILED: "The command ran, and what it checked is wrong.",
-    ExitCode.NOT_DRAINED: "The worker was stopped before it could give everything back; leases lapse by themselves.",
-    ExitCode.OUTPUT_LOST: "The work may be done, but its result could not be written to standard output.",
-    ExitCode.RELEASE: "The active definition of the database is not this release's; `oceanway init` activates it.",
+    ExitCode.DONE: "Success.",
+    ExitCode.FAILED: "The command was rejected or failed, leaving no partial changes.",
+    ExitCode.USAGE: "An option or argument is unknown, missing or malformed.",
+    ExitCode.SETTING: "A setting is missing or invalid.",
+    ExitCode.UNREACHABLE: "A database is unreachable or timed out. A retry may succeed.",
+    ExitCode.SCHEMA: "A database's schema or migration history is missing or does not match this release.",
+    ExitCode.NOT_FOUND: "The requested object does not exist.",
+    ExitCode.CHECK_FAILED: "The check ran and found a problem.",
+    ExitCode.NOT_DRAINED: "The worker stopped before releasing all of its leases; they will expire.",
+    ExitCode.OUTPUT_LOST: "The command may have succeeded, but writing to standard output failed.",
+    ExitCode.RELEASE: "The active routing definition does not match this release; run `oceanway init`.",
     ExitCode.INTERRUPTED: "Interrupted from the keyboard. The command can be run again.",
 }

@@ -17,7 +17,7 @@ def failure_of(error: BaseException) -> Failure:
             return Failure(ExitCode.RELEASE, type(error).__name__, " ".join(str(error).split()))
         case psycopg.errors.UndefinedTable() | psycopg.errors.UndefinedFunction() | psycopg.errors.InvalidSchemaName():
             text = (error.diag.message_primary or "the schema is missing").removesuffix(".")
-            message = f"The schema is not this release's: {text}; run `oceanway init`."
+            message = f"The schema does not match this release: {text}; run `oceanway init`."
             return Failure(ExitCode.SCHEMA, type(error).__name__, message)
         case BaseExceptionGroup():
             return failure_of(error.exceptions[0])  # a group exists only around its first cause

@@ -65,7 +65,7 @@ def _write_settings(file: Path, databases: Mapping[Database, str]) -> str:
     if file.exists():
         return "kept"
     lines = [
-        "# Connection strings of the five databases. Each process puts its own login role into the one it needs.",
+        "# Connection strings of the five databases. Each process substitutes its own login role.",
         "[databases]",
         *(f"{database} = {_quoted(_public(dsn))}" for database, dsn in databases.items()),
         "",

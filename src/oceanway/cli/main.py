@@ -19,8 +19,8 @@ from seapost.cli.program import leave, run_program
 
 app = typer.Typer(
     name="oceanway",
-    help="A metered, prepaid run from reservation to receipt: five fact databases, joined by events and reads alone.",
-    epilog="Settings come from OCEANWAY_… variables, then a TOML file. Exit codes: see the reference.",
+    help="A metering and billing pipeline for prepaid usage, built on Seapost.",
+    epilog="OCEANWAY_… variables override the TOML settings file. The CLI reference lists the exit codes.",
     no_args_is_help=True,
     add_completion=False,
     pretty_exceptions_enable=False,
@@ -39,7 +39,7 @@ def _version(asked: bool) -> None:
 @app.callback()
 def _root(
     version: Annotated[
-        bool, typer.Option("--version", callback=_version, is_eager=True, help="Show the version and end.")
+        bool, typer.Option("--version", callback=_version, is_eager=True, help="Show the version and exit.")
     ] = False,
 ) -> None:
     pass

@@ -13,10 +13,8 @@ __all__ = ["ConfigOption", "JsonOption", "WaitOption"]
 
 ConfigOption = Annotated[
     Path | None,
-    typer.Option(
-        "--config", metavar="FILE", help="TOML file with settings; by default oceanway.toml, if there is one."
-    ),
+    typer.Option("--config", metavar="FILE", help="TOML settings file. Default: oceanway.toml, if it exists."),
 ]
 WaitOption = Annotated[
-    float, typer.Option("--wait", min=0, max=3600, help="Longest wait for the database at start, in seconds.")
+    float, typer.Option("--wait", min=0, max=3600, help="Seconds to wait for the database at startup.")
 ]

@@ -164,13 +164,13 @@ def _listening(address: str) -> Generator[socket.socket]:
     parts = urlsplit(address)
     host, port = parts.hostname, parts.port
     if parts.scheme != "http" or host is None or port is None:
-        raise InvalidSetting(f"addresses: {address} is no http://host:port to listen on.")
+        raise InvalidSetting(f"addresses: {address} must have the form http://host:port.")
     try:
         listening = socket.create_server(
             (host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET, backlog=BACKLOG
         )
     except OSError as error:
-        raise InvalidSetting(f"addresses: {address} cannot be listened on: {error.strerror}") from None
+        raise InvalidSetting(f"addresses: cannot listen on {address}: {error.strerror}") from None
     # asyncio does this itself only where a socket names its protocol; else a small answer may wait 40 ms
     listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     with listening:

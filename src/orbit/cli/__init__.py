@@ -1,1 +1,1 @@
-"""The `orbit` program: the composition root."""
+"""The `orbit` command-line program."""

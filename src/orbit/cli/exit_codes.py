@@ -24,16 +24,16 @@ class ExitCode(IntEnum):
 
 
 MEANINGS: Final[dict[ExitCode, str]] = {
-    ExitCode.DONE: "Everything that was asked is done. A reader that closes the pipe early is no failure.",
-    ExitCode.FAILED: "The command was refused or failed; nothing is half done.",
-    ExitCode.USAGE: "The command line cannot be read: unknown option, missing or malformed argument.",
-    ExitCode.ACTIVE_WRITERS: "`migrate up` found connections of `orbit serve`; stop the write nodes first.",
-    ExitCode.DIRTY: "A migration stopped half-way; look at the database, then `orbit migrate resolve`.",
+    ExitCode.DONE: "Success, including when the output pipe is closed early.",
+    ExitCode.FAILED: "The command was rejected or failed, leaving no partial changes.",
+    ExitCode.USAGE: "An option or argument is unknown, missing or malformed.",
+    ExitCode.ACTIVE_WRITERS: "`migrate up` found connections from `orbit serve`; stop the servers first.",
+    ExitCode.DIRTY: "A migration was interrupted; inspect the database, then run `orbit migrate resolve`.",
     ExitCode.HISTORY: "A migration file was changed, a version is missing, or the database is newer or not migrated.",
-    ExitCode.NOT_FOUND: "What was named does not exist in this database.",
-    ExitCode.CHECK_FAILED: "The command ran, and what it checked is wrong.",
-    ExitCode.SETTING: "A setting is missing or breaks its rule.",
-    ExitCode.UNREACHABLE: "The database cannot be reached or did not answer in time. Trying again may help.",
-    ExitCode.OUTPUT_LOST: "The work may be done, but its result could not be written to standard output.",
+    ExitCode.NOT_FOUND: "The requested object does not exist in this database.",
+    ExitCode.CHECK_FAILED: "The check ran and found a problem.",
+    ExitCode.SETTING: "A setting is missing or invalid.",
+    ExitCode.UNREACHABLE: "The database is unreachable or timed out. A retry may succeed.",
+    ExitCode.OUTPUT_LOST: "The command may have succeeded, but writing to standard output failed.",
     ExitCode.INTERRUPTED: "Interrupted from the keyboard. The command can be run again.",
 }

@@ -39,7 +39,7 @@ def failure_of(error: BaseException) -> Failure:
             return Failure(ExitCode(error.exit_code), type(error).__name__, " ".join(str(error).split()))
         case psycopg.errors.UndefinedTable() | psycopg.errors.UndefinedFunction() | psycopg.errors.InvalidSchemaName():
             text = (error.diag.message_primary or "the schema is missing").removesuffix(".")
-            message = f"The schema is not this release's: {text}; run `orbit migrate up`."
+            message = f"The schema does not match this release: {text}; run `orbit migrate up`."
             return Failure(ExitCode.HISTORY, type(error).__name__, message)
         case BaseExceptionGroup():
             return failure_of(error.exceptions[0])  # a group exists only around its first cause

@@ -17,8 +17,8 @@ from seapost.telemetry.metrics import release
 
 app = typer.Typer(
     name="orbit",
-    help="A task platform whose results reach outside consumers through durable subscriptions.",
-    epilog="The database comes from --dsn or ORBIT_DATABASE_URL. Exit codes: see the reference.",
+    help="A task queue on PostgreSQL with durable subscriptions to task results.",
+    epilog="Select the database with --dsn or ORBIT_DATABASE_URL. The CLI reference lists the exit codes.",
     no_args_is_help=True,
     add_completion=False,
     pretty_exceptions_enable=False,
@@ -35,7 +35,7 @@ def _version(asked: bool) -> None:
 @app.callback()
 def _root(
     version: Annotated[
-        bool, typer.Option("--version", callback=_version, is_eager=True, help="Show the version and end.")
+        bool, typer.Option("--version", callback=_version, is_eager=True, help="Show the version and exit.")
     ] = False,
 ) -> None:
     pass

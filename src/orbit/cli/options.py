@@ -28,13 +28,16 @@ DsnOption = Annotated[
     typer.Option(
         "--dsn",
         metavar="DSN",
-        help=f"Database to work on; by default {DATABASE_VARIABLE}. A password belongs into that variable or "
-        "PGPASSWORD, where no list of processes shows it.",
+        help=(
+            f"PostgreSQL connection string. Default: {DATABASE_VARIABLE}. Put the password in that variable or "
+            "PGPASSWORD to keep it out of process listings."
+        ),
     ),
 ]
 NamespaceOption = Annotated[str, typer.Option("--namespace", metavar="N", help="Name of the namespace.")]
 SomeNamespaceOption = Annotated[
-    str | None, typer.Option("--namespace", metavar="N", help="Needed when several have such an application.")
+    str | None,
+    typer.Option("--namespace", metavar="N", help="Namespace; required if the application name is ambiguous."),
 ]
 ApplicationOption = Annotated[str, typer.Option("--application", metavar="A", help="Name of the application.")]
 
@@ -47,5 +50,5 @@ def dsn_of(given: str | None) -> str:
     """
     found = given or os.environ.get(DATABASE_VARIABLE)
     if not found:
-        raise InvalidSetting(f"No database is named; set {DATABASE_VARIABLE} or give --dsn.")
+        raise InvalidSetting(f"No database is configured; set {DATABASE_VARIABLE} or pass --dsn.")
     return check_dsn(found)

@@ -98,7 +98,9 @@ def test_a_conflict_waits_for_the_gate_becomes_a_case_and_is_ended_by_commands(
     resolve = ("case", "resolve", case, "--key", keys[0], "--workload", WORKLOAD, "--out", str(grant))
     apply = ("apply", str(grant), "--public-key", keys[1], "--workload", WORKLOAD)
     oceanway("case", "request", case, "--actor", "ana", "--reference", "investigation:ticket-17")
-    oceanway("case", "approve", case, "--actor", "ana", "--seen", seen["decision"]["digest"], code=ExitCode.FAILED)
+    oceanway(
+        "case", "approve", case, "--actor", "ana", "--decision-digest", seen["decision"]["digest"], code=ExitCode.FAILED
+    )
     oceanway(*resolve, code=ExitCode.FAILED)  # nobody has approved
     oceanway("case", "approve", case, "--actor", "ben", "--seen", seen["decision"]["digest"])
     oceanway(*resolve)

@@ -12,17 +12,23 @@ from seapost.cli.output import Fields, Output
 
 
 def bench(
-    runs: Annotated[int, typer.Option("--runs", min=1, help="Runs settled as fast as possible.")] = 1_000,
-    rate: Annotated[int, typer.Option("--rate", min=1, help="Runs a second where the waiting time is taken.")] = 20,
-    seconds: Annotated[int, typer.Option("--seconds", min=1, help="For how long.")] = 30,
+    runs: Annotated[int, typer.Option("--runs", min=1, help="Number of runs in the throughput test.")] = 1_000,
+    rate: Annotated[int, typer.Option("--rate", min=1, help="Runs per second in the latency test.")] = 20,
+    seconds: Annotated[int, typer.Option("--seconds", min=1, help="Duration of the latency test.")] = 30,
     growth: Annotated[
-        int, typer.Option("--growth", min=0, help="Runs settled in all, to compare the first with the last; 0: none.")
+        int,
+        typer.Option(
+            "--growth",
+            min=0,
+            help="Total runs in the table growth test, which compares the first runs with the last; 0 skips it.",
+        ),
     ] = 0,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Measure runs settled a second, the time from closure to settled, and the cost of a run.
+    """Measure settlement throughput, latency and database cost per run.
 
-    All processes run as in the demo; nobody is killed and nothing is left behind.
+    Latency is measured from the closing of a run to its settlement. Uses the demo's processes on temporary databases,
+    without fault injection.
     """
     from rich.console import Console  # noqa: PLC0415 - for this command alone
 

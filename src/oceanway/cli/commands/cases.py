@@ -28,21 +28,27 @@ if TYPE_CHECKING:
 
     from oceanway.contracts.facts.resolution import InvestigationEvidenceReference
 
-CaseArgument = Annotated[str, typer.Argument(metavar="CASE", help="Exact reference of the case.")]
-KeyOption = Annotated[Path, typer.Option("--key", metavar="FILE", help="Private key of operations, PEM.")]
+CaseArgument = Annotated[str, typer.Argument(metavar="CASE", help="Full case reference.")]
+KeyOption = Annotated[Path, typer.Option("--key", metavar="FILE", help="Private key of the operations service (PEM).")]
 WorkloadOption = Annotated[
-    str, typer.Option("--workload", help="Workload that will present the command, subject of its own token.")
+    str, typer.Option("--workload", help="Service identity (token subject) that will apply the grant.")
 ]
-OutOption = Annotated[Path, typer.Option("--out", metavar="FILE", help="New file for the grant, for its owner alone.")]
-ActorOption = Annotated[str, typer.Option("--actor", help="Workforce principal who acts.")]
+OutOption = Annotated[
+    Path, typer.Option("--out", metavar="FILE", help="Grant file to create, with mode 0600; must not exist.")
+]
+ActorOption = Annotated[str, typer.Option("--actor", help="Operator performing this action.")]
 
-case_app = typer.Typer(name="case", help="Finalization cases: show, request, approve, resolve.", no_args_is_help=True)
-late_app = typer.Typer(name="late", help="Late cases: show, request, approve, grant.", no_args_is_help=True)
+case_app = typer.Typer(
+    name="case", help="Resolve cases in which conflicting records block a run's bill.", no_args_is_help=True
+)
+late_app = typer.Typer(
+    name="late", help="Charge or waive late charges that an account could not cover.", no_args_is_help=True
+)
 
 
 @case_app.command("preview")
 def case_preview(case_ref: CaseArgument, config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
-    """Show a case, and what its resolution would set in motion."""
+    """Show a case and the effect of resolving it."""
     from oceanway.operations import commands  # noqa: PLC0415 - for this command alone
 
     with _session(config) as connection:
@@ -56,12 +62,13 @@ def case_request(
     case_ref: CaseArgument,
     actor: ActorOption,
     reference: Annotated[
-        list[str], typer.Option("--reference", metavar="TYPE:REFERENCE", help="Where it was investigated; repeatable.")
+        list[str],
+        typer.Option("--reference", metavar="TYPE:REFERENCE", help="Reference to the investigation; repeatable."),
     ],
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Ask for an open case to be evaluated again."""
+    """Request re-evaluation of an open case."""
     from oceanway.operations import commands  # noqa: PLC0415 - for this command alone
 
     with _session(config) as connection:
@@ -73,17 +80,25 @@ def case_request(
 def case_approve(
     case_ref: CaseArgument,
     actor: ActorOption,
-    seen: Annotated[str, typer.Option("--seen", help="Digest of the decision that the preview showed.")],
+    seen: Annotated[
+        str,
+        typer.Option(
+            "--decision-digest", "--seen", metavar="DIGEST", help="Decision digest shown by `oceanway case preview`."
+        ),
+    ],
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Approve a request, as somebody else than who asked."""
+    """Approve a request made by a different operator."""
     from oceanway.operations import commands  # noqa: PLC0415 - for this command alone
 
     with _session(config) as connection:
         decision = commands.preview(connection, case_ref).decision
         if decision.digest != seen:
-            raise typer.BadParameter("the case is about another decision now", param_hint="--seen")
+            raise typer.BadParameter(
+                "must match the case's current decision digest; run `oceanway case preview` again",
+                param_hint="--decision-digest",
+            )
         made = commands.approve(connection, case_ref, approver=actor, seen=decision)
     return _done(made.quad().ref, as_json=as_json)
 
@@ -97,7 +112,10 @@ def case_resolve(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Decide for an approved request and write its grant, with the documents that it names, to a new file."""
+    """Sign an approved resolution for `oceanway apply`.
+
+    Records the decision, then writes a single-use authorization (grant) and its supporting documents to a new file.
+    """
     from oceanway.operations import commands  # noqa: PLC0415 - for this command alone
 
     with _session(config) as connection:
@@ -117,16 +135,18 @@ def case_resolve(
 @late_app.command("request")
 def late_request(
     case_ref: CaseArgument,
-    action: Annotated[str, typer.Argument(metavar="charge|waive")],
+    action: Annotated[
+        str, typer.Argument(metavar="charge|waive", help="Debit the amount from the account, or write it off.")
+    ],
     actor: ActorOption,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Ask for the open exposure of a late case to be charged or waived."""
+    """Request that a case's outstanding amount be charged or waived."""
     from oceanway.operations import commands_late  # noqa: PLC0415 - for this command alone
 
     if action != "charge" and action != "waive":  # noqa: PLR1714 - narrows the type
-        raise typer.BadParameter("charge or waive", param_hint="action")
+        raise typer.BadParameter("must be charge or waive", param_hint="action")
     with _session(config) as connection:
         made = commands_late.request_command(connection, case_ref, action=action, actor=actor)
     return _done(made.quad().ref, as_json=as_json)
@@ -136,7 +156,7 @@ def late_request(
 def late_approve(
     case_ref: CaseArgument, actor: ActorOption, config: ConfigOption = None, as_json: JsonOption = False
 ) -> ExitCode:
-    """Approve a late command, as somebody else than who asked."""
+    """Approve a charge or waiver requested by a different operator."""
     from oceanway.operations import commands_late  # noqa: PLC0415 - for this command alone
 
     with _session(config) as connection:
@@ -153,7 +173,10 @@ def late_grant(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Write the grant of an approved late command, with the command, to a new file."""
+    """Sign an approved charge or waiver for `oceanway apply`.
+
+    Writes the command and its single-use authorization (grant) to a new file.
+    """
     from oceanway.operations import commands_late  # noqa: PLC0415 - for this command alone
 
     with _session(config) as connection:

@@ -13,30 +13,33 @@ from seapost.cli.output import Output
 
 
 def demo(
-    runs: Annotated[int, typer.Option("--runs", min=1, help="Agent runs of the day.")] = 2_000,
-    seed: Annotated[int, typer.Option("--seed", help="Seed of the day and of the plan of blows.")] = 1,
-    kills: Annotated[int, typer.Option("--kills", min=0, max=1000, help="How many workers SIGKILL ends.")] = 12,
+    runs: Annotated[int, typer.Option("--runs", min=1, help="Number of runs to simulate.")] = 2_000,
+    seed: Annotated[int, typer.Option("--seed", help="Random seed for the workload and fault injection.")] = 1,
+    kills: Annotated[int, typer.Option("--kills", min=0, max=1000, help="Number of SIGKILLs to send to workers.")] = 12,
     dsn: Annotated[
         str | None,
         typer.Option(
             "--dsn",
             metavar="DSN",
-            help="Server to work on, as a superuser; five databases are made on it and dropped. "
-            "Default: an embedded one.",
+            help=(
+                "Superuser connection string of the server on which to create five temporary databases. Default: an "
+                "embedded server."
+            ),
         ),
     ] = None,
     rebuild: Annotated[
         bool,
         typer.Option(
-            "--rebuild", help="Build the operations view anew meanwhile, and switch to it when half is settled."
+            "--rebuild", help="Also rebuild the operations read model, and cut over when half the runs are settled."
         ),
     ] = False,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Admit, meter and settle a day of runs with five databases and thirteen processes, killed now and then.
+    """Meter and bill sample runs while killing processes, then audit the result.
 
-    What happened is shown on standard error, the evidence on standard output. The exit code is 1 unless every account
-    balances, nothing is lost and nothing happened twice. Nothing is left behind.
+    Uses five databases and thirteen processes. Progress goes to standard error and the summary line to standard output.
+    Exits with 1 if an account does not balance or anything was lost or applied twice. Temporary data is removed
+    afterwards.
     """
     from rich.console import Console  # noqa: PLC0415 - for this command alone
 

@@ -23,16 +23,19 @@ if TYPE_CHECKING:
 
 FILE_BYTES_MAX = 1_000_000
 
-ActorOption = Annotated[str, typer.Option("--actor", help="Who decides it.")]
+ActorOption = Annotated[str, typer.Option("--actor", help="Operator performing this action.")]
 
 gate_app = typer.Typer(
-    name="gate", help="Whether an owner's conflict may become a case: show, open, close.", no_args_is_help=True
+    name="gate", help="Control the feature gate that opens cases for billing conflicts.", no_args_is_help=True
 )
 
 
 @gate_app.command("show")
 def gate_show(config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
-    """Show whether the gate is open. A finalization that meets a conflict waits while it is closed."""
+    """Show whether the feature gate is open.
+
+    While it is closed, billing retries a run with conflicting records instead of opening a case.
+    """
     from oceanway.billing import store_finalization as store  # noqa: PLC0415 - for this command alone
 
     with _billing(config, administrator=True) as connection:
@@ -44,9 +47,9 @@ def gate_show(config: ConfigOption = None, as_json: JsonOption = False) -> ExitC
 
 @gate_app.command("open")
 def gate_open(actor: ActorOption, config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
-    """Let conflicts become cases; the whole chain of commands of this release leads out of them.
+    """Enable case creation for billing conflicts.
 
-    Finalization workers take it over at their next start.
+    Takes effect when the finalization workers next start. Resolve cases with `oceanway case`.
     """
     from oceanway.billing.finalization.gate import ROUTES, CommandChain, open_gate  # noqa: PLC0415 - as above
 
@@ -59,7 +62,10 @@ def gate_open(actor: ActorOption, config: ConfigOption = None, as_json: JsonOpti
 
 @gate_app.command("close")
 def gate_close(actor: ActorOption, config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
-    """Let conflicts wait instead of becoming cases. Cases that are open keep their way out."""
+    """Disable case creation for billing conflicts.
+
+    Billing retries the affected runs instead. Open cases can still be resolved.
+    """
     from oceanway.billing.finalization.gate import close_gate  # noqa: PLC0415 - as above
 
     with _billing(config, administrator=True) as connection:
@@ -69,13 +75,18 @@ def gate_close(actor: ActorOption, config: ConfigOption = None, as_json: JsonOpt
 
 
 def apply(
-    file: Annotated[Path, typer.Argument(metavar="FILE", help="Grant that `case resolve` or `late grant` wrote.")],
-    key: Annotated[Path, typer.Option("--public-key", metavar="FILE", help="Public key of operations, PEM.")],
-    workload: Annotated[str, typer.Option("--workload", help="Workload that the grant is bound to.")],
+    file: Annotated[Path, typer.Argument(metavar="FILE", help="Grant file written by `case resolve` or `late grant`.")],
+    key: Annotated[
+        Path, typer.Option("--public-key", metavar="FILE", help="Public key of the operations service (PEM).")
+    ],
+    workload: Annotated[str, typer.Option("--workload", help="Service identity that the grant was issued to.")],
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Present a grant to billing, which applies it once; presented again, it is answered with the first result."""
+    """Apply a signed case resolution, charge or waiver in billing.
+
+    A grant is applied once. Repeating the command returns the original result.
+    """
     from seapost.transport.token import load_public_key  # noqa: PLC0415 - for this command alone
 
     documents, keys = _documents(file), [load_public_key(key.read_bytes())]
@@ -119,7 +130,9 @@ def _documents(file: Path) -> dict[str, Any]:
         read = None
     documents = cast("dict[str, Any]", read) if isinstance(read, dict) else {}
     if set(documents) not in ({"request", "candidate", "decision", "grant"}, {"command", "grant"}):
-        raise InvalidSetting(f"{file.name} is no grant that `oceanway case resolve` or `oceanway late grant` wrote.")
+        raise InvalidSetting(
+            f"{file.name} must be a grant file written by `oceanway case resolve` or `oceanway late grant`."
+        )
     return documents
 
 

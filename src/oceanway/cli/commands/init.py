@@ -27,19 +27,22 @@ def init(
         typer.Option(
             "--server",
             metavar="DSN",
-            help="Server to make the five databases on, as a superuser. A password belongs into PGPASSWORD.",
+            help=(
+                "Superuser connection string of the server on which to create the databases. Put the password in "
+                "PGPASSWORD."
+            ),
         ),
     ] = None,
     prefix: Annotated[
-        str, typer.Option("--prefix", metavar="NAME", help="What the names of databases made here begin with.")
+        str, typer.Option("--prefix", metavar="NAME", help="Name prefix for the created databases.")
     ] = "oceanway",
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Prepare the five databases and everything that their processes trust each other by; twice changes nothing.
+    """Set up the five databases, login roles and signing keys.
 
-    With --server the databases are made where they are missing, and the settings file is written unless there is one.
-    Without it, the databases are those of the settings file, and the connection strings there may create roles.
+    With --server, creates missing databases and writes a settings file if none exists. Otherwise uses the connection
+    strings in the settings file, whose users must be able to create roles. Safe to repeat.
     """
     from oceanway.cli import installing  # noqa: PLC0415 - needs every schema, for this command alone
     from oceanway.installation.settings import DEFAULT_FILE  # noqa: PLC0415 - as above
@@ -49,5 +52,5 @@ def init(
     with output.progress("preparing the databases"):
         steps = [Step(what, result) for what, result in installing.prepare(file, server=server, prefix=prefix)]
     document = {"config": str(file), "steps": [{"what": one.what, "result": one.result} for one in steps]}
-    output.emit(document, Table(("what", "result"), [(one.what, one.result) for one in steps]))
+    output.emit(document, Table(("object", "result"), [(one.what, one.result) for one in steps]))
     return ExitCode.DONE

@@ -40,11 +40,11 @@ class Loop(StrEnum):
     CATCH_UP = "catch-up"
 
 
-OwnerArgument = Annotated[Owner, typer.Argument(metavar="OWNER", help=f"One of {', '.join(Owner)}.")]
+OwnerArgument = Annotated[Owner, typer.Argument(metavar="SERVICE", help=f"Service to run: {', '.join(Owner)}.")]
 ProducerArgument = Annotated[
-    Database, typer.Argument(metavar="PRODUCER", help=f"One of {', '.join(Database)}: whose database is dispatched.")
+    Database, typer.Argument(metavar="PRODUCER", help=f"Source database: {', '.join(Database)}.")
 ]
-LoopArgument = Annotated[Loop, typer.Argument(metavar="LOOP", help=f"One of {', '.join(Loop)}.")]
+LoopArgument = Annotated[Loop, typer.Argument(metavar="WORKER", help=f"Worker to run: {', '.join(Loop)}.")]
 
 
 def serve(
@@ -54,7 +54,7 @@ def serve(
     as_json: JsonOption = False,
     log_level: LogLevelOption = None,
 ) -> ExitCode:
-    """Receive the deliveries of one owner's consumers and answer its reads, on one port."""
+    """Run a service's HTTP server for event deliveries and read requests."""
     settings = load_settings(config)
     _log(log_level)
     from oceanway.cli import serving  # noqa: PLC0415 - most of the program's start, for this command alone
@@ -70,7 +70,7 @@ def dispatch(
     as_json: JsonOption = False,
     log_level: LogLevelOption = None,
 ) -> ExitCode:
-    """Carry the events of one database to the owners that consume them."""
+    """Deliver events from one database's outbox to their consumers."""
     settings = load_settings(config)
     _log(log_level)
     from oceanway.cli import dispatching  # noqa: PLC0415 - most of the program's start, for this command alone
@@ -87,7 +87,10 @@ def work(
     as_json: JsonOption = False,
     log_level: LogLevelOption = None,
 ) -> ExitCode:
-    """Run the works of one loop: lease, read, decide, write."""
+    """Run a background worker for metering or billing.
+
+    `metering` computes billable usage, `finalization` bills closed runs, and `catch-up` posts late corrections.
+    """
     settings = load_settings(config)
     _log(log_level)
     from oceanway.cli import working  # noqa: PLC0415 - most of the program's start, for this command alone

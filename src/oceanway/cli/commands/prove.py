@@ -21,10 +21,10 @@ PROVING: Final = RoleTimeouts(60.0, 5.0, 60.0)
 
 
 def prove(config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
-    """Prove that the settlement chain is complete: metering's deliveries, and billing's receipts, fences and works.
+    """Verify that billing has received and processed all metered usage.
 
-    Each owner speaks for itself, of its own moment; neither database is joined with the other (ORD-07, ORD-08). The
-    exit code tells whether both are complete.
+    Checks deliveries in metering, and receipts, settlement state and work items in billing. The two databases are
+    checked independently, each at its own point in time. Exits with 7 if either is incomplete.
     """
     from oceanway.billing.store_chain import settlement_chain as of_billing  # noqa: PLC0415 - for this command alone
     from oceanway.metering.store_chain import settlement_chain as of_metering  # noqa: PLC0415 - as above
@@ -36,7 +36,7 @@ def prove(config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
     }
     document = {owner: {**proof._asdict(), "complete": proof.is_complete} for owner, proof in found.items()}
     rows = [(owner, name, count) for owner, proof in found.items() for name, count in _counts(proof)]
-    Output(as_json=as_json).emit(document, Table(("owner", "what", "number"), rows))
+    Output(as_json=as_json).emit(document, Table(("service", "check", "count"), rows))
     return ExitCode.DONE if all(proof.is_complete for proof in found.values()) else ExitCode.CHECK_FAILED
 
 

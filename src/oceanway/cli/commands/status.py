@@ -22,9 +22,9 @@ COLUMNS = ("database", "destination", "pending", "leased", "quarantined", "oldes
 
 
 def status(config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
-    """Show what waits, what runs and what is quarantined, for each destination of each of the five databases.
+    """Show pending, leased and quarantined deliveries per database and destination.
 
-    The exit code tells whether a delivery is quarantined and nobody has acknowledged that.
+    Exits with 7 if there is a quarantined delivery that no operator has acknowledged.
     """
     settings = load_settings(config)
     output = Output(as_json=as_json)

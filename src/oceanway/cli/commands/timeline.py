@@ -19,7 +19,7 @@ LOOKING = RoleTimeouts(10.0, 5.0, 10.0)
 """A command that only looks gives up sooner than any work does (F83)."""
 
 
-NOTHING = "nothing is known under this identifier"
+NOTHING = "no operation matches this identifier"
 
 
 class Identifier(StrEnum):
@@ -49,12 +49,15 @@ def timeline(
     value: Annotated[str, typer.Argument(metavar="IDENTIFIER", help="The complete identifier.")],
     audience: Annotated[
         Audience,
-        typer.Option("--as", metavar="WHO", help=f"One of {', '.join(Audience)}; hides what they may not see."),
+        typer.Option("--as", metavar="ROLE", help=f"Show only the fields visible to this role: {', '.join(Audience)}."),
     ] = Audience.AUDITOR,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Show the timeline of each operation that an exact identifier belongs to. There is no search and no list."""
+    """Show the event timeline of each operation with the given identifier.
+
+    The identifier must match exactly; searching and listing are not supported.
+    """
     from oceanway.operations import queries  # noqa: PLC0415 - for this command alone
 
     settings = load_settings(config)

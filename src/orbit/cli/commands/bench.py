@@ -17,9 +17,7 @@ from seapost.cli.output import Block, Fields, Output, Table
 if TYPE_CHECKING:
     from orbit.bench.tables import OrbitFigures
 
-app = typer.Typer(
-    help="Measure on a database of its own; every figure is of this machine at this hour.", no_args_is_help=True
-)
+app = typer.Typer(help="Run benchmarks on a temporary database.", no_args_is_help=True)
 
 WRITERS: Final = (1, 4, 8, 16, 32)
 
@@ -28,44 +26,64 @@ ServerOption = Annotated[
     typer.Option(
         "--dsn",
         metavar="DSN",
-        help="Server to measure, as a superuser; a database is made on it and dropped. Default: an embedded one that "
-        "flushes as in production.",
+        help=(
+            "Superuser connection string of the server on which to create a temporary database. Default: an embedded "
+            "server with fsync on."
+        ),
     ),
 ]
-SecondsOption = Annotated[float, typer.Option("--seconds", min=0.5, max=3600, help="Length of each measurement.")]
-CommitOption = Annotated[CommitMode, typer.Option("--commit", help="How results reach the disk.")]
-SnapshotOption = Annotated[
-    bool, typer.Option("--hold-snapshot", help="Keep a REPEATABLE READ snapshot open meanwhile, as a dump does.")
+SecondsOption = Annotated[float, typer.Option("--seconds", min=0.5, max=3600, help="Duration of each measurement.")]
+CommitOption = Annotated[
+    CommitMode,
+    typer.Option("--commit", help="Commit mode: plain flushes each result; fenced shares one WAL flush among several."),
 ]
-BytesOption = Annotated[int, typer.Option("--result-bytes", min=2, max=RESULT_BYTES_MAX, help="Size of each result.")]
+SnapshotOption = Annotated[
+    bool, typer.Option("--hold-snapshot", help="Hold a REPEATABLE READ snapshot during the run, as pg_dump does.")
+]
+BytesOption = Annotated[
+    int, typer.Option("--result-bytes", min=2, max=RESULT_BYTES_MAX, help="Size of each result, in bytes.")
+]
 
 
 @app.command("result-stream")
 def stream(
     writers: Annotated[
         list[int] | None,
-        typer.Option("--writers", min=1, max=128, metavar="W", help="Writers; may be repeated. Default: 1 4 8 16 32."),
+        typer.Option(
+            "--writers", min=1, max=128, metavar="W", help="Concurrent writers; repeatable. Default: 1 4 8 16 32."
+        ),
     ] = None,
     namespaces: Annotated[int, typer.Option("--namespaces", min=1, max=64, help="Namespaces.")] = 1,
     queues: Annotated[
-        int, typer.Option("--queues", min=1, max=64, help="Queues of each; with one, its row is what they wait for.")
+        int,
+        typer.Option(
+            "--queues", min=1, max=64, help="Queues per namespace. Writers of one queue contend for its row lock."
+        ),
     ] = 1,
     seconds: SecondsOption = 10.0,
     result_bytes: BytesOption = 1024,
     commit: CommitOption = CommitMode.PLAIN,
     commit_delay: Annotated[
         int | None,
-        typer.Option("--commit-delay", min=0, max=100_000, metavar="MICROSECONDS", help="With commit_siblings 0."),
+        typer.Option(
+            "--commit-delay",
+            min=0,
+            max=100_000,
+            metavar="MICROSECONDS",
+            help="Set PostgreSQL's commit_delay, with commit_siblings = 0.",
+        ),
     ] = None,
     hold_snapshot: SnapshotOption = False,
-    submit: Annotated[bool, typer.Option("--submit", help="Measure submissions under a quota instead.")] = False,
+    submit: Annotated[
+        bool, typer.Option("--submit", help="Measure task submissions under a quota instead of confirmations.")
+    ] = False,
     dsn: ServerOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Results confirmed per second, the time of a confirmation, and the waits for queue, stream and quota rows.
+    """Measure confirmation throughput, latency and lock waits.
 
-    Waits are sampled from the lock table every 5 ms: the mean per transaction, and how long those who waited had waited
-    when they were looked at.
+    Waits for queue, stream and quota rows are sampled from pg_locks every 5 ms. The report gives the mean wait per
+    transaction and percentiles of the time already waited when sampled.
     """
     _require()
     from orbit.bench import hosting, result_stream, tables  # noqa: PLC0415 - needs the extra `server`
@@ -101,18 +119,16 @@ def stream(
 def delivered(
     subscriptions: Annotated[int, typer.Option("--subscriptions", min=1, max=64, help="Subscriptions.")] = 1,
     number: Annotated[
-        int, typer.Option("--deliveries", min=100, max=10_000_000, help="Deliveries of each subscription.")
+        int, typer.Option("--deliveries", min=100, max=10_000_000, help="Deliveries per subscription.")
     ] = 20_000,
-    connections: Annotated[
-        int, typer.Option("--connections", min=1, max=64, help="Consumers of each subscription.")
-    ] = 1,
+    connections: Annotated[int, typer.Option("--connections", min=1, max=64, help="Consumers per subscription.")] = 1,
     result_bytes: BytesOption = 1024,
     commit: CommitOption = CommitMode.FENCED,
     hold_snapshot: SnapshotOption = False,
     dsn: ServerOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Deliveries leased and acknowledged per second, by the SDK over real WebSockets, from a backlog."""
+    """Measure how fast SDK consumers drain a backlog over WebSockets."""
     _require()
     from orbit.bench import deliveries, hosting, tables  # noqa: PLC0415 - needs the extra `server`
 
@@ -146,7 +162,7 @@ def latency(
     dsn: ServerOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """The time from the commit of a result to the start of its handler, at a steady rate."""
+    """Measure latency from result commit to handler start at a fixed rate."""
     _require()
     from orbit.bench import deliveries, hosting, tables  # noqa: PLC0415 - needs the extra `server`
 

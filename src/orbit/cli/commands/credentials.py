@@ -17,22 +17,20 @@ from seapost.cli.output import Output
 
 app = typer.Typer(help="Issue, rotate and revoke credentials.", no_args_is_help=True)
 
-CredentialArgument = Annotated[str, typer.Argument(metavar="CREDENTIAL_ID", help="Id of the credential, `cred_…`.")]
-QueuesOption = Annotated[
-    list[str] | None, typer.Option("--queue", metavar="Q", help="Name of a queue; may be repeated.")
-]
+CredentialArgument = Annotated[str, typer.Argument(metavar="CREDENTIAL_ID", help="Credential ID (`cred_…`).")]
+QueuesOption = Annotated[list[str] | None, typer.Option("--queue", metavar="Q", help="Queue name; repeatable.")]
 
 
 def bootstrap(
     namespace: NamespaceOption,
     application: ApplicationOption,
-    queue: Annotated[list[str], typer.Option("--queue", metavar="Q", help="Name of a queue; may be repeated.")],
+    queue: Annotated[list[str], typer.Option("--queue", metavar="Q", help="Queue name; repeatable.")],
     credential_name: Annotated[
         str, typer.Option("--credential-name", metavar="C", help="Name of the new credential.")
     ] = "development",
     max_open_tasks: Annotated[
         int | None,
-        typer.Option("--max-open-tasks", min=1, max=OPEN_TASKS_MAX, help="Most open tasks of the application."),
+        typer.Option("--max-open-tasks", min=1, max=OPEN_TASKS_MAX, help="Maximum open tasks for the application."),
     ] = None,
     event_access: Annotated[
         bool, typer.Option("--event-access", help=f"Also grant {', '.join(EVENT_ACTIONS)}.")
@@ -40,10 +38,11 @@ def bootstrap(
     dsn: DsnOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Create what is missing of a namespace, an application and its queues, and issue a new development credential.
+    """Set up a namespace, application and queues with a development credential.
 
-    The credential may do everything with tasks of these queues, and with --event-access have subscriptions. One that
-    exists is never changed. The answer is one JSON object in both forms; the token in it is shown this once.
+    Creates the objects that are missing and issues a new credential; existing credentials are unchanged. The credential
+    allows all task actions on these queues, and subscriptions with --event-access. Output is always JSON. The token is
+    shown only once.
     """
     del as_json
     return _show_once(
@@ -70,27 +69,30 @@ def issue(
     name: Annotated[str, typer.Option("--name", metavar="C", help="Name of the new credential.")],
     action: Annotated[
         list[str],
-        typer.Option("--action", metavar="ACTION", help="For instance tasks:work or events:consume; may be repeated."),
+        typer.Option(
+            "--action", metavar="ACTION", help="Action to allow, such as tasks:work or events:consume; repeatable."
+        ),
     ],
     namespace: SomeNamespaceOption = None,
     queue: QueuesOption = None,
     all_queues: Annotated[
-        bool, typer.Option("--all-queues", help="All queues, also later ones, in place of --queue.")
+        bool, typer.Option("--all-queues", help="Allow all current and future queues, instead of --queue.")
     ] = False,
     expires_in: Annotated[
-        int | None, typer.Option("--expires-in", min=1, metavar="SECONDS", help="Ends by itself after so long.")
+        int | None,
+        typer.Option("--expires-in", min=1, metavar="SECONDS", help="Lifetime of the credential. Default: no expiry."),
     ] = None,
     dsn: DsnOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Issue one further credential with exactly these actions; no action implies another.
+    """Issue a credential for the given actions and queues.
 
-    A credential that shall consume its own subscriptions needs events:manage and events:consume, since who creates a
-    subscription owns it. The answer is one JSON object in both forms; the token in it is shown this once.
+    No action implies another. A subscription belongs to the credential that created it, so a consumer needs both
+    events:manage and events:consume. Output is always JSON. The token is shown only once.
     """
     del as_json
     if all_queues is bool(queue):
-        raise typer.BadParameter("give either --queue or --all-queues")
+        raise typer.BadParameter("exactly one of --queue and --all-queues is required")
     return _show_once(
         asyncio.run(
             changed(
@@ -113,15 +115,18 @@ def issue(
 def rotate(
     credential: CredentialArgument,
     grace: Annotated[
-        int, typer.Option("--grace", min=0, metavar="SECONDS", help="The old one ends so much later at most.")
+        int,
+        typer.Option(
+            "--grace", min=0, metavar="SECONDS", help="Maximum time for which the old credential stays valid."
+        ),
     ] = 0,
     dsn: DsnOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Issue a credential with the same actions and queues, and end the old one.
+    """Replace a credential with one that has the same actions and queues.
 
-    Subscriptions stay with the old credential; the new one is another owner. The answer is one JSON object in both
-    forms; the token in it is shown this once.
+    Subscriptions are not transferred: they still belong to the old credential. Output is always JSON. The token is
+    shown only once.
     """
     del as_json
     return _show_once(
@@ -138,11 +143,14 @@ def rotate(
 
 @app.command("revoke")
 def revoke(credential: CredentialArgument, dsn: DsnOption = None, as_json: JsonOption = False) -> ExitCode:
-    """End a credential at once: what starts after this is refused, also on connections that are open."""
+    """Revoke a credential immediately.
+
+    New requests are rejected, including those on open connections.
+    """
     members = asyncio.run(
         changed(dsn, lambda database: administration.revoke_credential(database, credential_id=credential))
     )
-    Output(as_json=as_json).emit(members, f"{credential} is revoked since {members['revoked_at']}")
+    Output(as_json=as_json).emit(members, f"{credential} was revoked at {members['revoked_at']}")
     return ExitCode.DONE
 
 

@@ -16,25 +16,34 @@ from seapost.cli.output import Output
 
 
 def demo(
-    flights: Annotated[int, typer.Option("--flights", min=1, help="Flights that become tasks.")] = 800,
-    seed: Annotated[int, typer.Option("--seed", help="Seed of the plan of blows.")] = 1,
+    flights: Annotated[int, typer.Option("--flights", min=1, help="Number of flights to submit as tasks.")] = 800,
+    seed: Annotated[int, typer.Option("--seed", help="Random seed for fault injection.")] = 1,
     kills: Annotated[
-        int, typer.Option("--kills", min=0, max=1000, help="How often one subscriber is killed; the rest come on top.")
+        int,
+        typer.Option(
+            "--kills",
+            min=0,
+            max=1000,
+            help="Times to kill one subscriber. Unless 0, each worker and the server are also killed once.",
+        ),
     ] = 8,
     dsn: Annotated[
         str | None,
         typer.Option(
             "--dsn",
             metavar="DSN",
-            help="Server to work on, as a superuser; a database is made on it and dropped. Default: an embedded one.",
+            help=(
+                "Superuser connection string of the server on which to create a temporary database. Default: an "
+                "embedded server."
+            ),
         ),
     ] = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Confirm results while workers, subscribers and the server are killed, and check what came of it.
+    """Run a sample workload while killing processes, then verify the results.
 
-    What happened is shown on standard error, the evidence on standard output. The exit code is 1 when a promise was
-    broken. Nothing is left behind.
+    Workers, a subscriber and the server are killed. Progress goes to standard error and the summary line to standard
+    output. Exits with 1 if a guarantee was violated. Temporary data is removed afterwards.
     """
     require("demo", "server,embedded", "fastapi", "uvicorn", "websockets")
     from orbit.demo.run import DemoSettings, run_demo  # noqa: PLC0415 - needs the extra `server`

@@ -18,7 +18,7 @@ from orbit.store.status import SnapshotRecord, StreamRecord, SubscriptionRecord,
 from seapost.cli.output import Block, Fields, Output, Table, rendered
 from seapost.database.pool import redact_dsn
 
-app = typer.Typer(help="Look at the result streams and their subscriptions.", no_args_is_help=True)
+app = typer.Typer(help="Inspect and verify result streams and subscriptions.", no_args_is_help=True)
 
 MOVING: Final = "moving"
 
@@ -37,23 +37,24 @@ class Picture:
 @app.command("status")
 def status(
     namespace: Annotated[
-        str | None, typer.Option("--namespace", metavar="N", help="Only this namespace; by default all.")
+        str | None, typer.Option("--namespace", metavar="N", help="Limit to this namespace. Default: all.")
     ] = None,
-    watch: Annotated[bool, typer.Option("--watch", help="Show it again and again until Ctrl-C.")] = False,
+    watch: Annotated[bool, typer.Option("--watch", help="Refresh until interrupted.")] = False,
     every: Annotated[
-        float, typer.Option("--every", min=0.5, max=3600, help="Seconds between two looks with --watch.")
+        float, typer.Option("--every", min=0.5, max=3600, help="Refresh interval for --watch, in seconds.")
     ] = 2.0,
     dsn: DsnOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Show each stream's head and boundary, and for each subscription why nothing moves.
+    """Show stream positions and what each subscription is waiting for.
 
-    Reasons, the first that applies: DISABLED, PAUSED, HISTORY_EXPIRED, NOT_PULLED (there is work, but nobody claimed
-    any for a minute), WINDOW_FULL (with how many of it are EXPIRED), BACKOFF (until when), AWAITING_ACK, IDLE; or
-    `moving`. A cursor says how far the journal has been scanned, not what was acknowledged.
+    The reason is the first that applies: DISABLED, PAUSED, HISTORY_EXPIRED, NOT_PULLED (deliveries are available but no
+    consumer has claimed any for a minute), WINDOW_FULL (with the number of EXPIRED deliveries), BACKOFF (with its end
+    time), AWAITING_ACK, IDLE, or otherwise `moving`. The cursor is the scan position in the result journal, not the
+    acknowledged position.
 
-    Also shown, when there are any: sessions that wait for a lock, with who holds it, and sessions whose snapshot is
-    older than a minute. Every figure is a bounded probe, so that looking never costs the database more than a moment.
+    Also lists blocked sessions with their blockers, and sessions with a snapshot older than a minute. All queries are
+    bounded to keep the load on the database low.
     """
     database = redact_dsn(dsn_of(dsn))
     output = Output(as_json=as_json)
@@ -64,7 +65,7 @@ def status(
                 await _watch(output, connection, namespace, every)
             picture = await _picture(connection, namespace)
         if namespace is not None and not picture.streams:
-            output.note(f"orbit: there is no namespace {namespace}")
+            output.note(f"orbit: namespace {namespace} does not exist")
             return ExitCode.NOT_FOUND
         output.emit({"database": database, **_document(picture)}, Fields({"database": database}), *_blocks(picture))
         return ExitCode.DONE
@@ -121,7 +122,7 @@ def _blocks(picture: Picture) -> list[Block]:
                 "namespace",
                 "subscription",
                 "queue",
-                "why",
+                "reason",
                 "cursor",
                 "behind",
                 "pending",
@@ -149,7 +150,9 @@ def _blocks(picture: Picture) -> list[Block]:
     if picture.waits:
         blocks += [
             "",
-            Table(("waits", "for seconds", "held by", "state", "transaction seconds"), _waits(picture.waits)),
+            Table(
+                ("blocked session", "wait seconds", "blocked by", "state", "transaction seconds"), _waits(picture.waits)
+            ),
         ]
     if picture.snapshots:
         rows = [

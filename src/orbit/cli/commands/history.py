@@ -19,15 +19,18 @@ from seapost.database.sessions import connect
 from seapost.model.errors import SeapostError
 
 HistoryArgument = Annotated[
-    list[Path], typer.Argument(metavar="HISTORY...", help="Files that clients, `orbit demo` or `events export` wrote.")
+    list[Path],
+    typer.Argument(
+        metavar="HISTORY...", help="History files written by clients, `orbit demo` or `orbit events export`."
+    ),
 ]
 
 
 def verify(history: HistoryArgument, as_json: JsonOption = False) -> ExitCode:
-    """Check histories against every invariant; several files are one history.
+    """Check a recorded history against the delivery guarantees.
 
-    The exit code is 7 when a promise is broken; the first violations of each are shown. A promise that was held against
-    nothing is marked, because it is no proof.
+    Multiple files are merged into one history. Exits with 7 if an invariant is violated, and shows the first violations
+    of each. An invariant that the history does not exercise shows `nothing` in the `checked` column.
     """
     output = Output(as_json=as_json)
     try:
@@ -40,23 +43,21 @@ def verify(history: HistoryArgument, as_json: JsonOption = False) -> ExitCode:
 
 
 def export(
-    history: Annotated[
-        Path, typer.Argument(metavar="HISTORY", help="New file; one that exists is never written over.")
-    ],
+    history: Annotated[Path, typer.Argument(metavar="HISTORY", help="Output file; must not exist.")],
     namespace: Annotated[
-        str | None, typer.Option("--namespace", metavar="N", help="Only this namespace; by default all.")
+        str | None, typer.Option("--namespace", metavar="N", help="Limit to this namespace. Default: all.")
     ] = None,
     dsn: DsnOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Write what the database says into a history file, for `orbit events verify`.
+    """Export the database state as a history for `orbit events verify`.
 
-    Digests stand for results; neither secrets nor results leave the database.
+    Results are exported as digests only. Secrets are not exported.
     """
     output = Output(as_json=as_json)
     with connect(command_dsn(dsn)) as connection, output.progress("exporting"):
         lines = export_history(connection, history, namespace=namespace)
-    output.emit({"history": history, "lines": lines}, f"{lines} lines in {history}")
+    output.emit({"history": history, "lines": lines}, f"wrote {lines} lines to {history}")
     return ExitCode.DONE
 
 
@@ -84,12 +85,12 @@ def verdict_document(verdict: Verdict) -> dict[str, object]:
 def _blocks(verdict: Verdict) -> list[Block]:
     rows = [(one, verdict.checked[one] or "nothing", verdict.found[one], one.promise) for one in Invariant]
     blocks: list[Block] = [
-        Fields({"lines": verdict.lines, "operations without an end": verdict.open_operations}),
+        Fields({"lines": verdict.lines, "unfinished operations": verdict.open_operations}),
         "",
-        Table(("invariant", "held against", "violations", "promise"), rows),
+        Table(("invariant", "checked", "violations", "guarantee"), rows),
     ]
     if verdict.violations:
         found = [(one.invariant, one.subject, one.detail) for one in verdict.violations]
-        blocks += ["", Table(("broken", "subject", "what"), found)]
-    blocks += ["", "the history holds" if verdict.holds else "the history is broken"]
+        blocks += ["", Table(("invariant", "subject", "violation"), found)]
+    blocks += ["", "no violations found" if verdict.holds else "verification failed"]
     return blocks

@@ -14,8 +14,8 @@ from orbit.cli.options import ApplicationOption, DsnOption, JsonOption, Namespac
 from orbit.model.limits import OPEN_TASKS_MAX
 from seapost.cli.output import Fields, Output
 
-queues = typer.Typer(help="Make queues.", no_args_is_help=True)
-quotas = typer.Typer(help="Limit the open tasks of applications.", no_args_is_help=True)
+queues = typer.Typer(help="Create queues.", no_args_is_help=True)
+quotas = typer.Typer(help="Limit open tasks per application.", no_args_is_help=True)
 
 
 @queues.callback()
@@ -33,15 +33,15 @@ def create(
     namespace: NamespaceOption,
     name: Annotated[str, typer.Option("--name", metavar="Q", help="Name of the queue, unique in the namespace.")],
     max_running: Annotated[
-        int | None, typer.Option("--max-running", min=1, help="Most attempts at the same time; by default 100.")
+        int | None, typer.Option("--max-running", min=1, help="Maximum concurrent attempts. Default: 100.")
     ] = None,
     lease_seconds: Annotated[
-        int | None, typer.Option("--lease-seconds", min=5, max=3600, help="Lease of an attempt; by default 60.")
+        int | None, typer.Option("--lease-seconds", min=5, max=3600, help="Lease duration of an attempt. Default: 60.")
     ] = None,
     dsn: DsnOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Make a queue in an existing namespace."""
+    """Create a queue in an existing namespace."""
     members = asyncio.run(
         changed(
             dsn,
@@ -58,16 +58,16 @@ def create(
 def set_quota(
     application: ApplicationOption,
     max_open_tasks: Annotated[
-        int | None, typer.Option("--max-open-tasks", min=1, max=OPEN_TASKS_MAX, help="Most open tasks.")
+        int | None, typer.Option("--max-open-tasks", min=1, max=OPEN_TASKS_MAX, help="Maximum open tasks.")
     ] = None,
-    no_limit: Annotated[bool, typer.Option("--no-limit", help="Take the limit away.")] = False,
+    no_limit: Annotated[bool, typer.Option("--no-limit", help="Remove the limit.")] = False,
     namespace: SomeNamespaceOption = None,
     dsn: DsnOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
     """Set how many tasks of an application may be queued or running at a time."""
     if (max_open_tasks is None) is not no_limit:
-        raise typer.BadParameter("give either --max-open-tasks or --no-limit")
+        raise typer.BadParameter("exactly one of --max-open-tasks and --no-limit is required")
     members = asyncio.run(
         changed(
             dsn,

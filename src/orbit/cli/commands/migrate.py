@@ -14,22 +14,22 @@ from orbit.store.migrations import MigrationState, MigrationStatus, Resolution
 from seapost.cli.output import Fields, Output, Table
 from seapost.database.pool import redact_dsn
 
-app = typer.Typer(help="Create and upgrade the schema, and look at its history.", no_args_is_help=True)
+app = typer.Typer(help="Install, upgrade and inspect the database schema.", no_args_is_help=True)
 
 
 @app.command("up")
 def up(
     allow_active_writers: Annotated[
-        bool, typer.Option("--allow-active-writers", help="Go on although `orbit serve` is connected.")
+        bool, typer.Option("--allow-active-writers", help="Migrate even if `orbit serve` is connected.")
     ] = False,
     dsn: DsnOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Apply what is missing; running it again changes nothing.
+    """Apply pending migrations.
 
-    Stop the write nodes of the old version first: the command refuses (exit code 3) while connections of `orbit serve`
-    exist. It refuses as well when a migration stopped half-way (4), and when the history of the database is not that of
-    these files (5). Each migration is one transaction.
+    Each migration runs in one transaction, and the command is safe to repeat. Stop all servers of the old version
+    first. Exits with 3 if `orbit serve` is connected, 4 if a migration is dirty (interrupted), and 5 if the migration
+    history does not match this release.
     """
     output = Output(as_json=as_json)
     address = dsn_of(dsn)
@@ -48,9 +48,9 @@ def up(
 
 @app.command("status")
 def status(dsn: DsnOption = None, as_json: JsonOption = False) -> ExitCode:
-    """Show one line per migration: version, name, state and checksum.
+    """List migrations with their version, name, state and checksum.
 
-    States: applied, pending, dirty (stopped half-way), changed (the file is another one), unknown (not in these files).
+    States: applied, pending, dirty (interrupted), changed (checksum mismatch), unknown (not in this release).
     """
     found = migrations.status(dsn_of(dsn))
     Output(as_json=as_json).emit(
@@ -65,15 +65,15 @@ def status(dsn: DsnOption = None, as_json: JsonOption = False) -> ExitCode:
 
 @app.command("verify")
 def verify(dsn: DsnOption = None, as_json: JsonOption = False) -> ExitCode:
-    """Compare the database with the files; the exit code is 0 only if all agrees and nothing is dirty.
+    """Check that the database schema matches this release.
 
-    Otherwise it is 4 for a migration that stopped half-way, 5 for another history, 7 for what `orbit migrate up` would
-    still do.
+    Exits with 0 if it matches, 4 if a migration is dirty (interrupted), 5 if the migration history differs, and 7 if
+    `orbit migrate up` has changes to apply.
     """
     address = dsn_of(dsn)
     faults = migrations.verify(address)
     Output(as_json=as_json).emit(
-        {"verified": not faults, "faults": faults}, "\n".join(faults) or "the database is that of this release"
+        {"verified": not faults, "faults": faults}, "\n".join(faults) or "the schema matches this release"
     )
     return _verdict(migrations.status(address)) if faults else ExitCode.DONE
 
@@ -82,13 +82,16 @@ def verify(dsn: DsnOption = None, as_json: JsonOption = False) -> ExitCode:
 def resolve(
     version: Annotated[int, typer.Option("--version", min=1, metavar="N", help="Version of the dirty migration.")],
     state: Annotated[
-        Resolution, typer.Option("--state", help="applied: its objects are there; reverted: none of them is.")
+        Resolution, typer.Option("--state", help="applied if all of its changes are present, reverted if none are.")
     ],
-    reason: Annotated[str, typer.Option("--reason", help="Why you know; kept in the database.")],
+    reason: Annotated[str, typer.Option("--reason", help="How you verified the state; stored in the database.")],
     dsn: DsnOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Settle a migration that stopped half-way, after you have looked at what it left."""
+    """Mark a dirty (interrupted) migration as applied or reverted.
+
+    Inspect the database first to find out whether the migration took effect.
+    """
     migrations.resolve(dsn_of(dsn), version=version, state=state, reason=reason)
     document = {"version": version, "state": state, "reason": reason}
     Output(as_json=as_json).emit(document, Fields(document))

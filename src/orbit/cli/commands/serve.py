@@ -22,39 +22,46 @@ POOL_SIZE_DEFAULT = 8
 
 def serve(
     host: Annotated[str, typer.Option("--host", help="Address to listen on.")] = "127.0.0.1",
-    port: Annotated[int, typer.Option("--port", min=0, max=65_535, help="Port; 0 takes a free one.")] = 8080,
+    port: Annotated[
+        int, typer.Option("--port", min=0, max=65_535, help="Port to listen on; 0 selects a free port.")
+    ] = 8080,
     commit: Annotated[
         CommitMode,
         typer.Option(
             "--commit",
-            help="How results reach the disk before their receipts go out: fenced, many by one flush, or plain, each "
-            "by its own.",
+            help=(
+                "Commit mode: plain flushes each result; fenced shares one WAL flush among several. Both flush "
+                "before returning a receipt."
+            ),
         ),
     ] = CommitMode.PLAIN,
     pool_size: Annotated[
-        int, typer.Option("--pool-size", min=1, max=1000, help="Most connections to the database.")
+        int, typer.Option("--pool-size", min=1, max=1000, help="Maximum database connections.")
     ] = POOL_SIZE_DEFAULT,
     role: Annotated[
-        str | None, typer.Option("--role", metavar="ROLE", help="Role that each session takes on, e.g. orbit_server.")
+        str | None,
+        typer.Option("--role", metavar="ROLE", help="Database role to set on each session, e.g. orbit_server."),
     ] = None,
     allow_origin: Annotated[
         list[str] | None,
         typer.Option(
             "--allow-origin",
             metavar="ORIGIN",
-            help="Browser origin that may open the event connection, e.g. https://a.example; may be repeated.",
+            help="Browser origin allowed to open a WebSocket, e.g. https://a.example; repeatable.",
         ),
     ] = None,
-    access_log: Annotated[bool, typer.Option("--access-log/--no-access-log", help="One record per request.")] = True,
+    access_log: Annotated[bool, typer.Option("--access-log/--no-access-log", help="Log every request.")] = True,
     dsn: DsnOption = None,
     as_json: JsonOption = False,
     log_level: LogLevelOption = None,
 ) -> ExitCode:
-    """Serve until told to stop; the database need not be reachable yet.
+    """Run the HTTP and WebSocket server.
 
-    The first SIGTERM or SIGINT stops in order: no new request, claim or connection, what runs is finished, consumers
-    are told to come back elsewhere. After 10 seconds, or at a second signal, what is left is cut; leases lapse by
-    themselves, and nothing is half done. The exit code is 0. Logs are JSON on standard error.
+    The server starts even if the database is unreachable. It logs JSON to standard error.
+
+    SIGTERM or SIGINT starts a graceful shutdown: the server stops accepting requests, claims and connections, finishes
+    running requests and tells consumers to reconnect. After 10 seconds or a second signal, it closes the remaining
+    connections; their transactions roll back and their leases expire. The exit code is 0.
     """
     address = dsn_of(dsn)
     require("serve", "server", "fastapi", "uvicorn", "websockets")

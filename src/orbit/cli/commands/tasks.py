@@ -14,7 +14,7 @@ from orbit.model.limits import RECOVER_EVERY_SECONDS
 from orbit.store import tasks as store
 from seapost.cli.output import Output
 
-app = typer.Typer(help="Look after tasks.", no_args_is_help=True)
+app = typer.Typer(help="Run task maintenance.", no_args_is_help=True)
 
 BATCH = 100
 
@@ -26,15 +26,14 @@ def _group() -> None:
 
 @app.command("recover")
 def recover(
-    once: Annotated[
-        bool, typer.Option("--once", help="Recover what is lost now, and end; without it, every 10 seconds.")
-    ] = False,
+    once: Annotated[bool, typer.Option("--once", help="Run once and exit, instead of every 10 seconds.")] = False,
     dsn: DsnOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Recover attempts whose lease has ended: requeue, fail, or ask for a review, as the task's policy says.
+    """Recover attempts whose lease has expired.
 
-    Each attempt is one transaction. `orbit serve` does the same every 10 seconds; both together do no harm.
+    Each task is requeued, failed or marked for review according to its policy, in its own transaction. `orbit serve`
+    also does this every 10 seconds; it is safe to run both.
     """
     output = Output(as_json=as_json)
 
