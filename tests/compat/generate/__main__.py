@@ -8,7 +8,7 @@ import tempfile
 from pathlib import Path
 
 COMMIT = "50838a4"
-PARTS = ("surface",)
+PARTS = ("surface", "seapost_data", "orbit_data", "oceanway_data")
 COMPAT = Path(__file__).resolve().parents[1]
 
 
@@ -18,7 +18,7 @@ def main(parts):
         sys.exit(f"Unknown part {min(unknown)}; choose from {', '.join(PARTS)}.")
     with tempfile.TemporaryDirectory() as export:
         tree = subprocess.check_output(["git", "archive", COMMIT], cwd=COMPAT.parents[1])
-        subprocess.run(["tar", "-x"], input=tree, cwd=export, check=True)
+        subprocess.run(["tar", "-xm"], input=tree, cwd=export, check=True)
         shutil.copytree(COMPAT, Path(export, "tests", "compat"))
         released = {"cwd": export, "env": {**os.environ, "PYTHONPATH": f"{export}/src"}, "text": True}
         imported = subprocess.check_output([sys.executable, "-c", "import orbit; print(orbit.__file__)"], **released)

@@ -1,0 +1,59 @@
+"""Writes `stored/oceanway.tar.xz`: five databases with runs at each stage, settings, keys and passwords."""
+
+import sys
+from pathlib import Path
+from unittest import mock
+
+import pytest
+
+from oceanway.reads.server import Serving
+from seapost.dispatcher.settle import Settler
+from tests.compat.installation import empty
+from tests.kit.oceanway.lives import Life
+
+
+class Crash(BaseException):
+    """Stops a dispatcher or a worker in mid-step."""
+
+
+def _start(site, pipeline, name):
+    life = Life(pipeline, name).admit()
+    attempt = life.attempt()
+    site.client[name] = [one.canonical().decode() for one in (life.manifest, attempt.manifest, attempt.binding)]
+    return life, attempt
+
+
+def _execute(site, pipeline, name, tokens):
+    life, attempt = _start(site, pipeline, name)
+    life.finish(attempt)
+    life.usage(attempt, tokens)
+    life.cost(attempt, "0.31")
+    life.close()
+
+
+def write(site):
+    """Leave one run at each stage."""
+    site.run("oceanway init --server user=postgres")  # host and port come from PGHOST and PGPORT
+    with site.pipeline() as pipeline:
+        _execute(site, pipeline, "settled", "100")
+        _start(site, pipeline, "open")
+        pipeline.settle()
+
+        _execute(site, pipeline, "work-leased", "150")
+        pipeline.deliver()
+        for loop in ("metering", "finalization"):
+            with mock.patch.object(Serving, "answer", side_effect=Crash), pytest.raises(Crash):
+                pipeline.work(loop)
+
+        _execute(site, pipeline, "unacknowledged", "200")
+        for _destination in range(4):  # of core, execution (two) and gateway
+            with mock.patch.object(Settler, "run_once", side_effect=Crash), pytest.raises(Crash):
+                pipeline.deliver()
+
+        _execute(site, pipeline, "pending", "250")
+
+
+if __name__ == "__main__":
+    with empty() as installation:
+        write(installation)
+        installation.save(Path(sys.argv[1], "stored", "oceanway.tar.xz"))

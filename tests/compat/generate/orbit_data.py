@@ -1,0 +1,45 @@
+"""Writes `stored/orbit.tar.xz`: queued and running tasks, and results that a subscriber has not acknowledged."""
+
+import sys
+from pathlib import Path
+
+from orbit.sdk import EventConnection, ManagementClient, Worker
+from tests.compat.installation import empty
+from tests.kit.orbit.server import serving
+
+
+def write(site):
+    """Leave one task in each state; its input, result and idempotency key are the name of that state."""
+    site.run("orbit migrate up")
+    line = "orbit bootstrap --namespace shop --application web --queue billing --event-access"
+    token = site.run(line).document["token"]
+    with (
+        serving(site.dsn()) as server,
+        ManagementClient(server.base_url, token) as management,
+        Worker(server.base_url, token, worker_id="released") as worker,
+    ):
+        subscription = management.create_subscription(name="results", queue="billing").subscription_id
+        for state in ("acknowledged", "leased", "pending"):
+            worker.submit("billing", state, effect_policy="safe", idempotency_key=state)
+            (claim,) = worker.claim("billing")
+            receipt = worker.confirm(claim, outcome="succeeded", result=state)
+        worker.submit("billing", "running", effect_policy="safe", idempotency_key="running")
+        worker.claim("billing")
+        queued = worker.submit("billing", "queued", effect_policy="safe", idempotency_key="queued")
+        with EventConnection.connect(server.base_url, token, subscription, capacity=2) as connection:
+            acknowledged, leased = connection.pull(2)
+            connection.ack(acknowledged)
+    site.client = {
+        "token": token,
+        "subscription": subscription,
+        "claim": claim.model_dump(),
+        "receipt": receipt.receipt_id,
+        "queued": queued.task_id,
+        "leased": leased.snapshot_text,
+    }
+
+
+if __name__ == "__main__":
+    with empty() as installation:
+        write(installation)
+        installation.save(Path(sys.argv[1], "stored", "orbit.tar.xz"))

@@ -1,0 +1,170 @@
+"""Today's code migrates what release 0.1.0 stored, and finishes the work that it left in flight.
+
+Every lease and retry delay in the bundles has expired, and nothing else in them expires.
+"""
+
+from contextlib import contextmanager
+from decimal import Decimal
+
+import pytest
+
+from oceanway.contracts.facts.admission import RunAdmissionManifest
+from oceanway.contracts.facts.execution import AttemptExecutionManifest
+from oceanway.contracts.facts.gateway import AttemptRouteBinding
+from orbit.sdk import EventConnection, TaskClaim, Worker
+from tests.compat.installation import restored
+from tests.kit.eventually import eventually
+from tests.kit.oceanway.lives import Attempt, Life
+from tests.kit.orbit.server import serving
+from tests.kit.serving import free_port
+
+FACTS = ("seapost.outbox_events", "seapost.inbox_receipts", "seapost.outbox_deliveries", "seapost.outbox_quarantine")
+OCEANWAY = [f"oceanway_{name}" for name in ("core", "execution", "gateway", "metering", "billing")]
+BILLING = """select e.aggregate_id, d.status, d.attempt_count
+from seapost.outbox_deliveries as d join seapost.outbox_events as e using (event_id)
+where d.destination = 'billing' order by 1"""
+CHARGED = """select substr(billing_reservation_id, length('reservation-') + 1), sum(amount)
+from billing.ledger_entry where kind = 'settle' group by 1"""
+
+
+@contextmanager
+def unchanged(site, databases, relations):
+    """Check that the block keeps every row of these relations; it may add columns."""
+
+    def read(database, relation):
+        return [row for (row,) in site.rows(database, f"select to_jsonb(r) from {relation} as r")]  # noqa: S608
+
+    before = {(database, relation): read(database, relation) for database in databases for relation in relations}
+    assert any(before.values())
+    yield
+    for place, rows in before.items():
+        now = read(*place)
+        assert len(now) == len(rows), place
+        assert [row for row in rows if not any(row.items() <= one.items() for one in now)] == [], place
+
+
+@pytest.fixture(scope="module")
+def shop():
+    """The Seapost bundle, migrated with its own settings file."""
+    with restored("seapost") as site:
+        with unchanged(site, ("outbox", "consumer"), FACTS):
+            site.run("seapost migrate --post")
+            site.run("seapost migrate --post --consumer")
+        yield site
+
+
+def test_seapost_finishes_deliveries_in_every_state(shop):
+    """The released application, settings and keys apply each order once; the quarantined one stays quarantined."""
+    assert shop.rows("outbox", BILLING) == [
+        ("archived-1", "acknowledged", 1),
+        ("archived-2", "acknowledged", 1),
+        ("leased", "leased", 1),
+        ("pending", "pending", 0),
+        ("quarantined", "quarantined", 1),
+        ("retrying", "pending", 1),
+        ("unacknowledged", "leased", 1),
+    ]
+    assert shop.rows("consumer", "select from invoices where order_id = 'unacknowledged'")
+    shop.run("python shop.py new")
+    port = free_port()
+    over_http = {
+        "SEAPOST_DESTINATIONS_BILLING_URL": f"http://127.0.0.1:{port}",
+        "SEAPOST_DESTINATIONS_BILLING_ALLOW_NETWORKS": "127.0.0.0/8",
+    }
+
+    with shop.start(f"serve shop:billing --port {port}") as receiver:
+        receiver.logged("server.started")
+        with shop.start("dispatch --app shop:orders.inbox", **over_http) as dispatcher:
+            try:
+                eventually(lambda: shop.deliveries("outbox") == {"acknowledged": 15, "quarantined": 1})
+            except AssertionError as error:
+                error.add_note("".join([f"{shop.rows('outbox', BILLING)}\n", *dispatcher.stderr, *receiver.stderr]))
+                raise
+
+    billed = ["archived-1", "archived-2", "leased", "new", "pending", "retrying", "unacknowledged"]
+    assert shop.rows("consumer", "select * from invoices order by 1") == [(one, 'Zoë\n"€"', 1990) for one in billed]
+    assert dict(shop.rows("consumer", "select * from orders_1")) == dict.fromkeys([*billed, "quarantined"], 1990)
+    assert shop.rows("outbox", "select * from seapost.audit_places") == []
+
+
+def test_seapost_verifies_and_restores_the_archive(shop):
+    """The archive matches its registration, and restores to the envelopes that the outbox holds."""
+    shop.run("seapost archive verify archives --registered")
+    shop.run(f"seapost archive drill archives --to-dsn {shop.dsn('postgres')}")
+
+    archived = "select event_id, event_envelope from seapost.outbox_events order by 1 limit 2"
+    assert shop.rows("postgres", archived) == shop.rows("outbox", archived)
+    assert shop.deliveries("postgres") == {"acknowledged": 4}
+
+
+def test_orbit_finishes_tasks_and_delivers_unacknowledged_results():
+    """Token, subscription and receipts stay valid, and every result but the acknowledged one is delivered."""
+    states = "select state, count(*) from orbit.event_deliveries group by 1"
+    with restored("orbit") as site:
+        with unchanged(site, ["postgres"], ("orbit.tasks", "orbit.events", "orbit.event_deliveries")):
+            site.run("orbit migrate up")
+        assert dict(site.rows("postgres", states)) == {"ACKED": 1, "LEASED": 1, "PENDING": 1}
+        token, results = site.client["token"], []
+        with (
+            serving(site.dsn(), recovers=True) as server,
+            Worker(server.base_url, token, worker_id="current") as worker,
+            EventConnection.connect(server.base_url, token, site.client["subscription"], capacity=2) as connection,
+        ):
+            repeated = worker.confirm(TaskClaim(**site.client["claim"]), outcome="succeeded", result="pending")
+            assert repeated.receipt_id == site.client["receipt"]
+            queued = worker.submit("billing", "queued", effect_policy="safe", idempotency_key="queued")
+            assert queued.task_id == site.client["queued"]
+
+            def step():
+                for claim in worker.claim("billing"):
+                    worker.confirm(claim, outcome="succeeded", result=claim.input)
+                for event in connection.pull(1, wait=0.1):
+                    results.append(event)
+                    connection.ack(event)
+                return len(results) >= 4
+
+            eventually(step, what="four results")
+
+        attempts = {one.snapshot["result"]: one.attempts for one in results}
+        assert attempts == {"leased": 2, "pending": 1, "running": 1, "queued": 1}
+        assert site.client["leased"] in [one.snapshot_text for one in results]
+        assert site.rows("postgres", states) == [("ACKED", 5)]
+
+
+def _finish_open_run(site, pipeline):
+    run, manifest, binding = site.client["open"]
+    life = Life(pipeline, "open")
+    life.manifest = RunAdmissionManifest.decode(run)
+    attempt = Attempt(AttemptExecutionManifest.decode(manifest), AttemptRouteBinding.decode(binding))
+    life.finish(attempt)
+    life.usage(attempt, "300")
+    life.cost(attempt, "0.31")
+    life.close()
+
+
+def test_oceanway_settles_runs_from_every_stage():
+    """Each run is charged once, 0.02 for each token, and the upgrade keeps keys and passwords."""
+    with restored("oceanway") as site:
+        secrets = {path: path.read_bytes() for path in (site.folder / ".oceanway").rglob("*") if path.is_file()}
+        with unchanged(site, OCEANWAY, FACTS):
+            site.run("oceanway init")
+        assert secrets
+        assert all(content in path.read_bytes() for path, content in secrets.items())
+        assert site.rows("oceanway_billing", CHARGED) == [("settled", Decimal(2))]
+        assert all(site.deliveries(one).keys() == {"acknowledged", "leased", "pending"} for one in OCEANWAY[:3])
+        expected = {"settled": 2, "work-leased": 3, "unacknowledged": 4, "pending": 5, "open": 6}
+
+        with site.pipeline() as pipeline:
+            for database in OCEANWAY:  # a dispatcher process does this; the pipeline has no recovery loop
+                site.rows(database, "select from seapost.delivery_recover_v1(100)")
+            _finish_open_run(site, pipeline)
+
+            def step():
+                pipeline.settle()
+                return len(site.rows("oceanway_billing", CHARGED)) == len(expected)
+
+            eventually(step, what="a charge for every run")
+
+        assert dict(site.rows("oceanway_billing", CHARGED)) == expected
+        assert all(site.deliveries(one).keys() == {"acknowledged"} for one in OCEANWAY)
+        site.run("oceanway prove")
