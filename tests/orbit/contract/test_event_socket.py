@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from contextlib import suppress
 from typing import Any, Final
 
 import pytest
@@ -12,6 +13,7 @@ from websockets.asyncio.client import connect
 from websockets.exceptions import ConnectionClosed
 from websockets.typing import Subprotocol
 
+from orbit.model.limits import CLIENT_FRAME_BYTES_MAX
 from orbit.server.ws.channel import Channel, Gone, Heard
 from orbit.wire.frames import PROTOCOL
 from tests.kit.eventually import eventually_async
@@ -191,3 +193,31 @@ async def test_texts_that_belong_together_arrive_as_frames_of_their_own() -> Non
         for path in ("/batch", "/plain"):
             async with agreed(server.url + path) as client:
                 assert [await client.recv() for _ in texts] == texts
+
+
+@pytest.mark.req("orbit:WSS-04")
+async def test_fragments_are_joined_and_count_against_one_limit():
+    """A character may span two fragments, a ping is answered, and small fragments cannot exceed the limit together."""
+    async with listening(Application()) as server, agreed(server.url + "/x") as client:
+        await client.send([b"Zo\xc3", b"\xab"], text=True)
+        assert await client.recv() == "Zoë"
+        await (await client.ping())
+        with suppress(ConnectionClosed):
+            await client.send(["x" * (CLIENT_FRAME_BYTES_MAX // 2 + 1)] * 2)
+        await client.wait_closed()
+        assert client.close_code == 1009
+
+
+async def test_a_failing_application_ends_the_connection():
+    """The client gets status 500 before the handshake, and close code 1011 after it."""
+
+    async def failing(scope, receive, send):
+        if scope["path"] == "/accepted":
+            await Channel(scope, receive, send, write_seconds=5).accept()
+        raise RuntimeError
+
+    async with listening(failing) as server:
+        async with raw_socket(server.url + "/x") as client:
+            assert client.status == 500
+        async with raw_socket(server.url + "/accepted") as client:
+            assert await client.close_code() == 1011
