@@ -31,7 +31,18 @@ TESTED := $(shell find src tests examples benchmarks docs/spec -name '*.py' -o -
 # Database tests that another server cannot change: of files, of the demo, of servers that they start themselves.
 ABOUT_NO_SERVER := archive/test_places.py archive/test_verify.py examples test_embedded.py test_system_user.py testing
 
-UV_COMPILE = $(BIN)/uv pip compile --quiet --universal --python-version 3.11 \
+LOWEST := build/lowest
+# At least one real use of every library that users install.
+LOWEST_TESTS := tests/compat/test_dependencies.py tests/compat/test_stored_data.py tests/conformance/test_append.py \
+	tests/conformance/test_django.py tests/conformance/test_sqlalchemy.py tests/db/archive/test_places.py \
+	tests/db/test_sessions_and_pools.py tests/db/testing tests/orbit/contract/test_event_socket.py \
+	tests/orbit/e2e/test_conformance.py tests/orbit/e2e/test_http_problems.py \
+	$(addprefix tests/unit/,cli contracts server store telemetry transport)
+USER_EXTRAS := archive asyncpg django embedded otel sdk server sqlalchemy testing
+PLATFORMS := {x86_64,aarch64}-{manylinux_2_28,apple-darwin}
+
+UV := build/uv/bin/uv
+UV_COMPILE = $(UV) pip compile --quiet --universal --python-version 3.11 \
 	--no-emit-index-url --generate-hashes --no-header
 
 .PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' $(firstword $(MAKEFILE_LIST)))  # no target here is a file but those with a path
@@ -57,6 +68,18 @@ $(VENV)/.dev: requirements/dev.txt $(VENV)/.runtime
 	@echo "setting up $(VENV) (development)"
 	@$(PIP) install --require-hashes --no-deps --only-binary :all: -r requirements/dev.txt
 	@touch $@
+
+$(LOWEST)/.installed: requirements/lowest.txt pyproject.toml | $(BIN)/python
+	@$(BIN)/python -c 'import sys; sys.exit(sys.version_info >= (3, 13) and "The lowest versions have wheels for Python 3.11 and 3.12 only")'
+	@echo "setting up $(LOWEST)"
+	@$(BIN)/python -m venv --clear $(LOWEST)
+	@$(LOWEST)/bin/pip -qq install --no-compile --require-hashes --no-deps --only-binary :all: -r requirements/lowest.txt
+	@$(LOWEST)/bin/pip -qq install --no-deps --no-build-isolation --editable .
+	@touch $@
+
+$(UV):
+	@$(PYTHON) -m venv build/uv
+	@build/uv/bin/pip -qq install uv
 
 venv: $(VENV)/.dev ## Create or refresh .venv for tests, checks and docs
 
@@ -86,6 +109,9 @@ orbit-crash: venv ## Crash PostgreSQL while workers confirm results, with and wi
 test: venv ## Run every test on an embedded PostgreSQL (WORKERS=n, PYTEST_ARGS=...)
 	@mkdir -p build
 	@$(BIN)/python -m pytest -n $(WORKERS) --trace-json=build/trace.json $(PYTEST_ARGS)
+
+test-lowest: $(LOWEST)/.installed ## Run a selection of the tests with the declared minimum of every dependency
+	@$(LOWEST)/bin/python -m pytest -n $(WORKERS) $(PYTEST_ARGS) $(LOWEST_TESTS)
 
 test-pg: venv ## Run the database tests on the server named by SEAPOST_TEST_DSN
 	@test -n "$${SEAPOST_TEST_DSN:-}" || { echo "set SEAPOST_TEST_DSN=postgresql://user@host:5432/postgres" >&2; exit 2; }
@@ -183,7 +209,7 @@ orbit-stress: venv ## Stress one Orbit namespace, then check its invariants (SEC
 	@ORBIT_STRESS_SECONDS=$(or $(SECONDS),60) $(BIN)/python -m pytest -n 0 tests/orbit/race/test_subscription_stress.py
 
 docs: venv ## Build the manual into build/site; fail on warnings
-	@NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build --strict --quiet
+	@NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build --strict
 
 orbit-docs: venv ## Generate Orbit's OpenAPI, AsyncAPI, JSON Schema and reference pages
 	@$(BIN)/python -m orbit.server.http.publish docs
@@ -195,13 +221,19 @@ contracts: venv ## Verify the goldens, compile the exported TypeScript, reproduc
 manifest: venv ## Generate src/seapost/sql/manifest.json, the expected schema for `seapost doctor`
 	@$(BIN)/python -m tests.kit.manifest
 
-lock: venv ## Regenerate the pinned, hashed requirement files (UPGRADE=--upgrade)
-	@$(PIP) install uv
-	@$(UV_COMPILE) $(UPGRADE) --extra dev --group build pyproject.toml -o requirements/dev.txt
+lock: $(UV) ## Regenerate the pinned, hashed requirement files (UPGRADE=--upgrade)
+	@$(UV_COMPILE) $(UPGRADE) --extra dev --group build pyproject.toml requirements/platforms.in -o requirements/dev.txt
 	@$(UV_COMPILE) $(UPGRADE) --extra archive --extra server --extra embedded --extra otel --group build \
-		--constraint requirements/dev.txt pyproject.toml -o requirements/runtime.txt
+		--constraint requirements/dev.txt pyproject.toml requirements/platforms.in -o requirements/runtime.txt
 	@$(UV_COMPILE) $(UPGRADE) --no-deps requirements/demo.in -o requirements/demo.txt
 	@$(UV_COMPILE) $(UPGRADE) requirements/bench.in -o requirements/bench.txt
+	@$(UV_COMPILE) $(UPGRADE) --resolution lowest-direct $(addprefix --extra ,$(USER_EXTRAS)) --group build --group lowest \
+		pyproject.toml -o requirements/lowest.txt
+	@for platform in $(PLATFORMS); do for python in 3.11 3.12 3.13; do for lock in runtime dev; do \
+		$(UV) pip install --quiet --dry-run --target build/wheels --python-platform $$platform --python-version $$python \
+			--require-hashes --no-deps --only-binary :all: -r requirements/$$lock.txt || \
+			{ echo "requirements/$$lock.txt lacks a wheel for Python $$python on $$platform" >&2; exit 1; }; \
+	done; done; done
 
 clean: ## Remove all generated files
 	@rm -rf $(VENV) build dist .basedpyright .pytest_cache .ruff_cache .hypothesis .import_linter_cache

@@ -176,7 +176,7 @@ class EventSocketProtocol(asyncio.Protocol):
 
     async def _run(self, scope: Scope) -> None:
         try:
-            await self._config.loaded_app(scope, self._receive, self._send)
+            await cast("Any", self._config).loaded_app(scope, self._receive, self._send)
         except Exception as error:  # noqa: BLE001 - no caller awaits this task
             if not (self._ended and isinstance(error, OSError)):
                 _log.error(LogEvent.SESSION_FAILED, exc_info=error)
