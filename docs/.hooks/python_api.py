@@ -8,6 +8,8 @@ import inspect
 import re
 import textwrap
 from collections.abc import Iterator
+from functools import cache
+from itertools import takewhile
 from typing import Final
 
 MODULES: Final[dict[str, tuple[str, ...] | None]] = {
@@ -48,12 +50,16 @@ def python_api() -> Iterator[str]:
     yield "# Python API"
     yield ""
     yield "Generated from docstrings. [Errors](errors.md) lists every Seapost exception with its SQLSTATE."
-    for path, names in MODULES.items():
-        module = importlib.import_module(path)
+    for path in MODULES:
         yield f"\n## {path}"
-        for name in names or module.__all__:
+        for name, member in _members(path).items():
             yield f"\n### {name}"
-            yield from _member(getattr(module, name))
+            yield from _member(member)
+
+
+def _members(path: str) -> dict[str, type]:
+    module = importlib.import_module(path)
+    return {name: getattr(module, name) for name in MODULES[path] or module.__all__}
 
 
 def _member(member: type) -> Iterator[str]:
@@ -78,6 +84,7 @@ def _member(member: type) -> Iterator[str]:
             yield _prose(method)
 
 
+@cache
 def _parsed(member: type) -> ast.ClassDef | Function:
     """Read the source, where annotations and defaults have the same text in every Python version."""
     node = ast.parse(textwrap.dedent(inspect.getsource(member))).body[0]
@@ -87,8 +94,10 @@ def _parsed(member: type) -> ast.ClassDef | Function:
 
 
 def _methods(member: type) -> dict[str, Function]:
-    """The methods of a class, including those of its private base classes."""
-    owners = [member, *(base for base in member.__mro__ if base.__name__.startswith("_"))]
+    """The methods of a class, including those inherited from project classes that have no entry."""
+    documented = {one for path in MODULES for one in _members(path).values()}
+    inherited = takewhile(lambda base: base not in documented, member.__mro__[1:])
+    owners = [member, *(base for base in inherited if base.__module__.startswith(("seapost.", "orbit.")))]
     return {one.name: one for owner in reversed(owners) for one in _parsed(owner).body if isinstance(one, Function)}
 
 

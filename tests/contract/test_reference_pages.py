@@ -79,6 +79,7 @@ def test_the_python_reference_has_signatures_and_docstrings(reference):
     assert "def on_many(self, *events: type[Event])" in entry
     assert "**Raises:** - `ContractError`:" in entry
     assert "async def append_async(" in page
+    assert "#### `EventConsumer.stats`" in page, "inherited from a class without an entry"
 
 
 def _settings_files() -> Iterator[tuple[str, str]]:
