@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import copy
 import importlib
 import inspect
 import re
@@ -50,6 +51,7 @@ def python_api() -> Iterator[str]:
     yield "# Python API"
     yield ""
     yield "Generated from docstrings. [Errors](errors.md) lists every Seapost exception with its SQLSTATE."
+    yield "\n<!-- fmt:off -->"  # ruff formats code blocks in Markdown
     for path in MODULES:
         yield f"\n## {path}"
         for name, member in _members(path).items():
@@ -72,7 +74,7 @@ def _member(member: type) -> Iterator[str]:
     head = f"class {node.name}({bases})" if bases else f"class {node.name}"
     methods = _methods(member)
     body = [ast.unparse(one) for one in node.body if isinstance(one, ast.AnnAssign | ast.Assign)]
-    body = [line for line in body if not line.startswith(("_", "model_config"))]
+    body = [line for line in body if not line.startswith(("_", "model_config")) and line.split()[0] not in methods]
     if "__init__" in methods:
         body.append(_signature(methods["__init__"]))
     yield _code(f"{head}:\n" + textwrap.indent("\n".join(body), "    ") if body else head)
@@ -98,7 +100,19 @@ def _methods(member: type) -> dict[str, Function]:
     documented = {one for path in MODULES for one in _members(path).values()}
     inherited = takewhile(lambda base: base not in documented, member.__mro__[1:])
     owners = [member, *(base for base in inherited if base.__module__.startswith(("seapost.", "orbit.")))]
-    return {one.name: one for owner in reversed(owners) for one in _parsed(owner).body if isinstance(one, Function)}
+    methods = {one.name: one for owner in reversed(owners) for one in _parsed(owner).body if isinstance(one, Function)}
+    for name, value in vars(member).items():
+        if name not in methods and not name.startswith("_") and hasattr(value, "__wrapped__"):
+            methods[name] = _operation(name, value)
+    return methods
+
+
+def _operation(name: str, method: type) -> Function:
+    """A method that the SDK derives from a function returning `Call[T]`: it takes `self` and returns `T`."""
+    source = copy.deepcopy(_parsed(method))
+    source.args.args.insert(0, ast.arg("self"))
+    kind = ast.AsyncFunctionDef if inspect.iscoroutinefunction(method) else ast.FunctionDef
+    return kind(name=name, args=source.args, body=source.body, decorator_list=[], returns=source.returns.slice)
 
 
 def _signature(function: Function) -> str:

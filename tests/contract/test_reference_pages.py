@@ -78,7 +78,7 @@ def test_the_python_reference_has_signatures_and_docstrings(reference):
     assert "name: str, version: str, *, consumer: str | None = None," in entry
     assert "def on_many(self, *events: type[Event])" in entry
     assert "**Raises:** - `ContractError`:" in entry
-    assert "async def append_async(" in page
+    assert "async def get_subscription(self, subscription_id: str) -> Subscription\n" in page
     assert "#### `EventConsumer.stats`" in page, "inherited from a class without an entry"
 
 
