@@ -1,1 +1,1 @@
-"""OceanWay: a metered, prepaid run from reservation to receipt, over five fact databases."""
+"""OceanWay: a metering and billing pipeline for prepaid usage, built on Seapost with five databases."""

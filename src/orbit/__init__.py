@@ -1,1 +1,1 @@
-"""Orbit: a task platform whose results reach outside consumers through durable subscriptions."""
+"""Orbit: a task queue on PostgreSQL with durable subscriptions to task results."""

@@ -1,1 +1,1 @@
-"""What a run costs."""
+"""`oceanway bench`: settlement throughput, latency and database cost per run."""

@@ -58,9 +58,9 @@ class BenchSettings:
     def __post_init__(self) -> None:
         for name in ("runs", "rate", "seconds"):
             if not 1 <= getattr(self, name) <= RUNS_MAX:
-                raise InvalidSetting(f"{name}: 1 to {RUNS_MAX}, not {getattr(self, name)}")
+                raise InvalidSetting(f"{name}: must be 1 to {RUNS_MAX}, not {getattr(self, name)}")
         if self.growth and self.growth < SLICES_MIN * SLICE_RUNS:
-            raise InvalidSetting(f"growth: at least {SLICES_MIN * SLICE_RUNS}, not {self.growth}")
+            raise InvalidSetting(f"growth: must be at least {SLICES_MIN * SLICE_RUNS}, not {self.growth}")
 
 
 @dataclass(slots=True)
@@ -161,7 +161,7 @@ class _Bench:
             command, env=supervise.environment(), capture_output=True, text=True, check=False
         )
         if done.returncode != 0:
-            raise DemoFailed(f"the driver ended with exit code {done.returncode}:\n{done.stderr[-2_000:]}")
+            raise DemoFailed(f"the load generator exited with code {done.returncode}:\n{done.stderr[-2000:]}")
         return plan(SEED, runs, first).runs
 
     def took(self, runs: Sequence[PlannedRun]) -> float:

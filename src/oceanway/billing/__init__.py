@@ -1,1 +1,1 @@
-"""Reservations, finalization, and the settlement of what comes later."""
+"""The billing service: reservations, finalization and late corrections."""

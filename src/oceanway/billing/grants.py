@@ -67,10 +67,10 @@ def verify_grant(
     stated: Any = read_grant(token, keys, contract=contract)
     for name, value in {"sub": caller, **expected}.items():
         if not hmac.compare_digest(str(getattr(stated, name)).encode(), str(value).encode()):
-            raise InvalidToken(f"The grant allows another {name}")
+            raise InvalidToken(f"The grant was issued for a different {name}")
     moment = time.time() if now is None else now
     if not stated.iat - LEEWAY_SECONDS <= moment < stated.exp:
-        raise InvalidToken("The grant is not valid at this time")
+        raise InvalidToken("The grant has expired or is not yet valid")
     return stated
 
 
@@ -82,11 +82,11 @@ def read_grant(token: str, keys: Iterable[Ed25519PublicKey], *, contract: type[G
     try:
         key = known.get(str(jwt.get_unverified_header(token).get("kid")))
         if key is None:
-            raise InvalidToken("The grant is signed with a key unknown here")
+            raise InvalidToken("The grant is signed with an unknown key")
         claims = jwt.decode(token, key, algorithms=[ALGORITHM], options=_SIGNATURE_ONLY)
     except (jwt.PyJWTError, ValueError, TypeError):
         raise InvalidToken("The grant is malformed or its signature is wrong") from None
     try:
         return contract.decode(claims)
     except ContractError as error:
-        raise InvalidToken(f"The grant breaks its contract at {error.pointer}") from None
+        raise InvalidToken(f"The grant has an invalid field at {error.pointer}") from None

@@ -22,6 +22,7 @@ app = typer.Typer(
     help="A metering and billing pipeline for prepaid usage, built on Seapost.",
     epilog="OCEANWAY_… variables override the TOML settings file. The CLI reference lists the exit codes.",
     no_args_is_help=True,
+    rich_markup_mode="markdown",
     add_completion=False,
     pretty_exceptions_enable=False,
     context_settings={"help_option_names": ["-h", "--help"]},

@@ -1,1 +1,1 @@
-"""What the owners agree on: events, facts, works, receipts, owner reads and the release definition."""
+"""Contracts between services: events, records, work items, receipts, read APIs and routing."""

@@ -110,7 +110,7 @@ def envelope_of(
     """
     if isinstance(event, TenantFields):
         if tenant is not None and tenant != event.tenant():
-            raise ContractError("The payload says another tenant", pointer="/tenant", rule="tenant")
+            raise ContractError("The tenant must match the payload's tenant", pointer="/tenant", rule="tenant")
         tenant = event.tenant()
     if tenant is None:
         raise ContractError("This payload has no tenant; pass one", pointer="/tenant", rule="missing_field")

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class OceanWayError(SeapostError):
-    """OceanWay could not do what was asked.
+    """The OceanWay operation failed.
 
     `code` is the SQLSTATE of class `OW`; the kernel's own registry reads only `sqlstate` and knows only class `SP`.
     """
@@ -25,7 +25,7 @@ class OceanWayError(SeapostError):
 
 
 class OwnerConflict(OceanWayError):
-    """The owner already holds other content under this identity."""
+    """A record with this identity already exists with different content."""
 
     code = "OW001"
 
@@ -37,37 +37,37 @@ class Stale(OceanWayError):
 
 
 class InvalidArgument(OceanWayError):
-    """An argument of an owner's function breaks its rule."""
+    """An argument is invalid."""
 
     code = "OW003"
 
 
 class NotFound(OceanWayError):
-    """The owner does not know this, or cannot bind it yet."""
+    """The record does not exist or cannot be linked yet."""
 
     code = "OW004"
 
 
 class AlreadyClosed(OceanWayError):
-    """This has ended for good: it cannot be closed, finished or finalized a second time."""
+    """The record is already closed, finished or finalized."""
 
     code = "OW005"
 
 
 class GateClosed(OceanWayError):
-    """The feature gate of this command or producer is closed (REF-43)."""
+    """The feature gate of this command or producer is closed."""
 
     code = "OW006"
 
 
 class GrantConsumed(OceanWayError):
-    """The grant was consumed by another command (SEC-15)."""
+    """The grant was consumed by another command."""
 
     code = "OW007"
 
 
 class NotCovered(OceanWayError):
-    """What the account covers is no longer what the decision was based on; decide again."""
+    """The account's available funds changed after the decision; evaluate it again."""
 
     code = "OW008"
 

@@ -34,23 +34,23 @@ def _check_order(keys: Sequence[Any]) -> None:
     for before, after in pairwise(keys):
         if before == after:
             kind = "duplicate"
-            raise PydanticCustomError(kind, "The list holds this item twice")
+            raise PydanticCustomError(kind, "The list must not contain duplicates")
         if before > after:
             kind = "not_sorted"
-            raise PydanticCustomError(kind, "The list is not sorted by Unicode code point")
+            raise PydanticCustomError(kind, "The list must be sorted by Unicode code point")
 
 
 def require_count(stated: int, items: Sequence[object], pointer: str) -> None:
     """Raise `ContractError` unless the count is that of the list."""
     if stated != len(items):
-        message = f"The count says {stated}, but there are {len(items)}"
+        message = f"The count must equal the number of items, {len(items)}, not {stated}"
         raise ContractError(message, pointer=pointer, rule="count")
 
 
 def require_equal(stated: object, expected: object, pointer: str, rule: str) -> None:
     """Raise `ContractError` unless a value is the one that follows from the rest of the document."""
     if stated != expected:
-        message = "The value does not follow from the rest of the document"
+        message = "The value must match the one derived from the rest of the document"
         raise ContractError(message, pointer=pointer, rule=rule)
 
 

@@ -92,13 +92,19 @@ def check_definition(definition: DeliverySetDefinition) -> None:
 def _check_member(member: DeliverySetMember, pointer: str) -> None:
     consumer = CONSUMERS.get(member.destination)
     if consumer is None:
-        raise ContractError("No such destination", pointer=f"{pointer}/destination", rule="unknown_destination")
+        raise ContractError("Unknown destination", pointer=f"{pointer}/destination", rule="unknown_destination")
     if member.consumer_name != consumer.name:
-        raise ContractError("Another consumer's name", pointer=f"{pointer}/consumerName", rule="member_consumer")
+        raise ContractError(
+            "The consumer name must match the destination", pointer=f"{pointer}/consumerName", rule="member_consumer"
+        )
     receipt = (member.expected_receipt_type, member.expected_receipt_schema_version)
     if receipt != (consumer.receipt, "1"):
-        raise ContractError("Another receipt type", pointer=f"{pointer}/expectedReceiptType", rule="member_receipt")
+        raise ContractError(
+            "The receipt type must match the destination",
+            pointer=f"{pointer}/expectedReceiptType",
+            rule="member_receipt",
+        )
     is_projected = isinstance(member.projection_target, RequiredProjectionTarget)
     if is_projected != (member.destination == "core_operations"):
-        message = "Exactly operations has a projection target"
+        message = "A projection target is required for core_operations and not allowed for other destinations"
         raise ContractError(message, pointer=f"{pointer}/projectionTarget", rule="member_branch")

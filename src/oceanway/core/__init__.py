@@ -1,1 +1,1 @@
-"""Admission: the run and the reservation of its wallet."""
+"""The core service: admits runs and records their reserved funds."""

@@ -1,1 +1,1 @@
-"""A working day, with every worker killed now and then."""
+"""`oceanway demo`: a simulated day of runs with fault injection and a final audit."""

@@ -94,7 +94,7 @@ def _flow(found: Audit, sessions: Mapping[Database, psycopg.Connection[Any]]) ->
             found.lost += missing - 1
             found.lose(f"{missing} deliveries of {database} have no receipt")
         if misplaced := store.misplaced(session):
-            found.lose(f"{misplaced} deliveries of {database} are in no place, or in two")
+            found.lose(f"{misplaced} deliveries of {database} have a missing or duplicate state row")
         for _, event_type, envelope, kind, identity, revision in store.events(session):
             revisions[database, kind, identity, revision] += 1
             fold.add(event_type, json.loads(bytes(envelope))["payload"])
@@ -123,7 +123,7 @@ def _beliefs(found: Audit, sessions: Mapping[Database, psycopg.Connection[Any]])
             seen.add((place, one.event_id, consumer))
     told = {(place, event_id, name) for place, every in held.items() for (event_id, _), (_, name) in every.items()}
     if told - seen:
-        found.double(f"{len(told - seen)} receipts that no delivery stands for")
+        found.double(f"{len(told - seen)} receipts have no matching delivery")
 
 
 def _reservations(found: Audit, billing: psycopg.Connection[Any], expected: Ledger) -> None:
@@ -147,7 +147,7 @@ def _reservations(found: Audit, billing: psycopg.Connection[Any], expected: Ledg
     for kind, identity in store.stuck(billing):
         found.lose(f"{kind} of {identity} has not ended")
     for ref, kind, count in store.doubled_entries(billing):
-        found.double(f"{ref} booked {kind} {count} times")
+        found.double(f"{ref} posted {kind} {count} times")
 
 
 def _reservation(found: Audit, one: store.Reservation, booked: Mapping[str, Decimal], planned: Decimal) -> None:
@@ -170,7 +170,7 @@ def _dimensions(found: Audit, billing: psycopg.Connection[Any], expected: Ledger
     for one in store.dimensions(billing):
         target = targets.pop((one.attempt, one.charge), None)
         if target is None:
-            found.double(f"a dimension {one.charge} of {one.attempt} that nobody planned")
+            found.double(f"unexpected dimension {one.charge} of {one.attempt}")
         elif one.settled + one.waived + one.exposure != target:
             found.tip(f"{one.attempt} {one.charge}: {one.settled} + {one.waived} + {one.exposure}, not {target}")
     for attempt, charge in targets:
@@ -186,20 +186,20 @@ def _view(found: Audit, core: psycopg.Connection[Any], fold: Fold) -> None:
     summaries = {run: amounts for run, *amounts in store.summaries(core)}
     for run_id, run in fold.runs.items():
         if summaries.pop(run_id, None) != [run.reserved, run.settled, run.released]:
-            found.lose(f"operations sees {run_id} otherwise than its events say")
+            found.lose(f"the read model of {run_id} does not match its events")
     for run_id in summaries:
-        found.double(f"operations sees a run {run_id} without events")
+        found.double(f"the read model has run {run_id} without events")
     dimensions = {(run, attempt, charge): tuple(rest) for run, attempt, charge, *rest in store.seen_dimensions(core)}
     for run_id, run in fold.runs.items():
         for (attempt, charge), one in run.dimensions.items():
             told = (one.amount, one.waived, one.revision, one.exposure_state, one.exposure)
             if dimensions.pop((run_id, attempt, charge), None) != told:
-                found.lose(f"operations sees {charge} of {attempt} otherwise than its events say")
+                found.lose(f"the read model of {charge} of {attempt} does not match its events")
     for place in dimensions:
-        found.double(f"operations sees a dimension {place} without events")
+        found.double(f"the read model has dimension {place} without events")
     seen, told_cases = store.seen_cases(core), fold.cases
     found.cases = len(told_cases)
     found.resolved = sum(state in ENDED for state in told_cases.values())
     for case in seen.keys() | told_cases.keys():
         if seen.get(case) != told_cases.get(case):
-            found.lose(f"operations sees case {case} as {seen.get(case)}, its events say {told_cases.get(case)}")
+            found.lose(f"case {case} is {seen.get(case)} in the read model but {told_cases.get(case)} in its events")

@@ -92,9 +92,9 @@ class Chaos:
         holders = self._holders()
         if holders:
             name, leases = holders[0]
-            self._strike(name, f"with {leases} leases in its hands")
+            self._strike(name, f"holding {leases} leases")
         elif now > blow.at_seconds + HOLDER_SECONDS_MAX:
-            self._strike(next(iter(self._processes.members)), "nobody held anything")
+            self._strike(next(iter(self._processes.members)), "no leases were held")
 
     def _strike(self, name: str, effect: str) -> None:
         _ = self._waiting.pop(0)

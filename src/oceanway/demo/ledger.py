@@ -78,7 +78,7 @@ class Ledger:
         lines = [json.loads(line) for line in path.read_text(encoding="utf-8").splitlines()]
         day = next((line for line in lines if line["record"] == "day"), None)
         if day is None:
-            raise ValueError(f"{path.name} names no day")
+            raise ValueError(f"{path.name} has no workload definition")
         planned = plan(day["seed"], day["runs"], day["first"])
         ledger = cls(planned.runs, planned.deposits)
         charges = {charge.key: charge for charge in CHARGES}

@@ -32,7 +32,7 @@ STOP_SECONDS_MAX: Final = 25.0
 
 
 class DemoFailed(SeapostError):
-    """The demo could not be run to its end; nothing is proved either way."""
+    """The demo did not finish, so its result is inconclusive."""
 
 
 @dataclass(slots=True)
@@ -115,7 +115,7 @@ class Processes:
                 return False
             os.kill(process_id, signal.SIGKILL)
             if not self._changed.wait_for(lambda: member.process_id != process_id, REAP_SECONDS_MAX):
-                raise DemoFailed(f"{name} outlives SIGKILL")
+                raise DemoFailed(f"{name} is still running after SIGKILL")
             if member.code != -signal.SIGKILL:
                 return False
             member.kills += 1
@@ -140,7 +140,7 @@ class Processes:
                 continue
             member.crashes += 1
             if member.crashes > CRASHES_MAX:
-                message = f"{member.name} ended with exit code {member.code}; the end of its log:"
+                message = f"{member.name} exited with code {member.code}; last log lines:"
                 raise DemoFailed(f"{message}\n{member.last_lines()}")
             self._launch(member)
 

@@ -136,11 +136,11 @@ def show(
     seconds: float,
 ) -> None:
     """Print what was done to the run, its processes, and what is wrong, if anything is."""
-    happened = Table("second", "SIGKILL to", "effect", title="what was done to it", title_justify="left")
+    happened = Table("second", "SIGKILL to", "effect", title="injected faults", title_justify="left")
     for incident in incidents:
         happened.add_row(f"{incident.at_seconds:.1f}", incident.target, incident.effect)
     console.print(happened)
-    lives = Table("process", "starts", "kills", "ended by itself", title="processes", title_justify="left")
+    lives = Table("process", "starts", "kills", "exited unexpectedly", title="processes", title_justify="left")
     for member in processes.members.values():
         lives.add_row(member.name, str(member.starts), str(member.kills), str(member.crashes))
     console.print(lives)

@@ -69,9 +69,9 @@ class DemoSettings:
 
     def __post_init__(self) -> None:
         if not 1 <= self.runs <= RUNS_MAX:
-            raise InvalidSetting(f"runs: 1 to {RUNS_MAX}, not {self.runs}")
+            raise InvalidSetting(f"runs: must be 1 to {RUNS_MAX}, not {self.runs}")
         if self.kills < 0:
-            raise InvalidSetting(f"kills: at least 0, not {self.kills}")
+            raise InvalidSetting(f"kills: must be at least 0, not {self.kills}")
 
     @property
     def seconds(self) -> float:
@@ -87,8 +87,8 @@ def run_demo(settings: DemoSettings, console: Console) -> Evidence:
         KeyboardInterrupt: interrupted; everything that it started has been ended.
     """
     console.print(
-        f"[bold]{settings.runs:,} runs of a day with seed {settings.seed}[/]; "
-        f"{settings.kills or 'nobody'} of {len(supervise.WORKERS)} processes killed meanwhile"
+        f"[bold]{settings.runs:,} runs with seed {settings.seed}[/]; {settings.kills} kills across "
+        f"{len(supervise.WORKERS)} processes"
     )
     with ExitStack() as stack:
         stack.enter_context(interruptible())
@@ -108,7 +108,7 @@ def run_demo(settings: DemoSettings, console: Console) -> Evidence:
         codes = supervise.stop(processes)
         unclean = {name: code for name, code in codes.items() if code != 0}
         if unclean:
-            console.print(f"[yellow]not stopped in order: {unclean}[/]")
+            console.print(f"[yellow]did not shut down cleanly: {unclean}[/]")
         with console.status("auditing the five databases"):
             found = audit({name.value: dsn for name, dsn in platform.dsns.items()}, platform.ledger)
         if renewed is not None:
@@ -192,7 +192,7 @@ class _Day:
                 if is_done and (still > STANDSTILL_SECONDS_MAX or store_platform.is_quiet(self._observers)):
                     return  # a work that waits for a person is for the auditor to judge
                 if still > STANDSTILL_SECONDS_MAX:
-                    what = f"nothing has moved for {STANDSTILL_SECONDS_MAX:.0f} s: {standing}"
+                    what = f"no progress for {STANDSTILL_SECONDS_MAX:.0f} s: {standing}"
                     raise DemoFailed(f"{what}\n{self._processes.troubles()}")
                 _ = pause.wait(PAUSE_SECONDS)
 
@@ -262,4 +262,4 @@ def _check(driver: subprocess.Popen[bytes], platform: Platform) -> None:
     code = driver.poll()
     if code not in {None, 0}:
         lines = (platform.folder / "driver.log").read_text(encoding="utf-8", errors="replace").splitlines()
-        raise DemoFailed(f"the driver ended with exit code {code}:\n" + "\n".join(lines[-LOG_LINES_SHOWN:]))
+        raise DemoFailed(f"the load generator exited with code {code}:\n" + "\n".join(lines[-LOG_LINES_SHOWN:]))

@@ -1,1 +1,1 @@
-"""Attempts: manifests, eligibility, and the closing of a run's attempt set."""
+"""The execution service: attempt manifests, outcomes and run closure."""

@@ -107,7 +107,7 @@ def eligibility_fact(
             result=outcome,
         )
     else:
-        message = "An attempt without a gateway has no result"
+        message = "An attempt without a gateway must not have a result"
         raise InvalidArgument(message)
     return ExecutionEligibilityFact.assemble(
         execution_eligibility_fact_ref=det("execution_eligibility_fact", manifest.execution_attempt_id),

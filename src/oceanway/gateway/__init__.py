@@ -1,1 +1,1 @@
-"""What the providers report: evidence and its availability."""
+"""The gateway service: provider reports of usage and cost, and their availability."""

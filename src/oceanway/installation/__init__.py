@@ -1,1 +1,1 @@
-"""Five databases: schemas, roles, and the release that all of them activate."""
+"""Installation of schemas, roles and routing in the five databases."""

@@ -6,4 +6,4 @@ from seapost.model.errors import SeapostError
 
 
 class ReleaseIncomplete(SeapostError):
-    """The active definition of this database does not hold what this release's events need; activate it first."""
+    """The active routing definition lacks routes that this release needs; run `oceanway init`."""

@@ -49,7 +49,7 @@ class WorkloadVerifier(TokenVerifier):
         """The key that the token's header names; only the header is read, because a read's token is long."""
         key = self._keys.get(_key_id_in(token))
         if key is None:
-            raise InvalidToken("The workload token is signed with a key unknown here")
+            raise InvalidToken("The workload token is signed with an unknown key")
         return key
 
 
@@ -97,5 +97,5 @@ def _read(path: Path) -> bytes:
     try:
         return path.read_bytes()
     except OSError as error:
-        reason = f"trust.folder: {path.name} cannot be read: {error.strerror}; `oceanway init` makes the keys."
+        reason = f"trust.folder: {path.name} cannot be read: {error.strerror}; run `oceanway init` to create the keys."
         raise InvalidSetting(reason) from None

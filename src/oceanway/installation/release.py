@@ -115,7 +115,7 @@ def register_projections(
             wanted = RequiredProjectionTarget(projection_name=target.name, projection_version=target.version)
             members = [member for member in application if member.projection_target == wanted]
             if not members:
-                raise ReleaseIncomplete(f"The release sends nothing to {target.name} version {target.version}.")
+                raise ReleaseIncomplete(f"The release has no route to {target.name} version {target.version}.")
             _ = projections.register(
                 connection,
                 target=target,
@@ -152,7 +152,7 @@ def check_release(connection: Connection[Any], application: Application, events:
     """
     candidate = store.active_candidate(connection)
     if candidate is None:
-        raise ReleaseIncomplete("This database has no active definition; activate the release first.")
+        raise ReleaseIncomplete("This database has no active definition of its routes; run `oceanway init`.")
     active = DeliverySetDefinition.from_candidate(candidate)
     pairs = {event.key() for event in active.applicable_events}
     for event in events:
@@ -162,4 +162,4 @@ def check_release(connection: Connection[Any], application: Application, events:
         declared = [_line(one) for one in application if (one.event_type, one.event_schema_version) == pair]
         frozen = [_line(one) for one in active.members if (one.event_type, one.event_schema_version) == pair]
         if declared != frozen:
-            raise ReleaseIncomplete(f"The active definition sends {pair[0]} {pair[1]} elsewhere than declared.")
+            raise ReleaseIncomplete(f"The active definition does not match the declared routes of {pair[0]} {pair[1]}.")

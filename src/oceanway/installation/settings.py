@@ -37,11 +37,11 @@ class _Section(BaseModel):
 class DatabasesSettings(_Section):
     """Connection strings of the five databases; a process puts its own login role into the one it needs."""
 
-    core: SecretStr | None = Field(default=None, description="Database of Core and Operations.")
-    execution: SecretStr | None = Field(default=None, description="Database of Execution.")
-    gateway: SecretStr | None = Field(default=None, description="Database of Gateway.")
-    metering: SecretStr | None = Field(default=None, description="Database of Metering.")
-    billing: SecretStr | None = Field(default=None, description="Database of Billing.")
+    core: SecretStr | None = Field(default=None, description="Connection string of the core and operations database.")
+    execution: SecretStr | None = Field(default=None, description="Connection string of the execution database.")
+    gateway: SecretStr | None = Field(default=None, description="Connection string of the gateway database.")
+    metering: SecretStr | None = Field(default=None, description="Connection string of the metering database.")
+    billing: SecretStr | None = Field(default=None, description="Connection string of the billing database.")
 
 
 class AddressesSettings(_Section):
@@ -59,52 +59,61 @@ class TrustSettings(_Section):
 
     issuer: str = Field(default="oceanway", min_length=1, max_length=200, description="Issuer of every workload token.")
     folder: Path = Field(
-        default=Path(".oceanway"), description="Folder of the keys and passwords, relative to the settings file."
+        default=Path(".oceanway"), description="Directory for keys and passwords, relative to the settings file."
     )
-    own_logins: bool = Field(default=True, description="Each process logs in with a role of its own.")
+    own_logins: bool = Field(default=True, description="Use a separate login role for each process.")
 
 
 class DispatchSettings(_Section):
     """How each database's dispatcher carries its events."""
 
-    batch_size: int = Field(default=200, ge=1, le=1_000, description="Deliveries per call.")
-    lanes: int = Field(default=1, ge=1, le=16, description="Calls in flight per destination.")
+    batch_size: int = Field(default=200, ge=1, le=1_000, description="Maximum deliveries per request.")
+    lanes: int = Field(default=1, ge=1, le=16, description="Concurrent requests per destination.")
     linger_seconds: float = Field(
         default=0.05,
         ge=0,
         le=1,
-        description="Rest after a claim that did not fill its batch, so that more come together.",
+        description="Delay after a partial batch, to let deliveries accumulate.",
     )
-    lease_seconds: float = Field(default=30.0, gt=0, le=3_600, description="How long a claim lasts without renewal.")
-    timeout_seconds: float = Field(default=20.0, gt=0, le=3_600, description="Longest call.")
-    backoff_base_seconds: float = Field(default=0.5, gt=0, le=3_600, description="First retry delay; it doubles.")
-    backoff_max_seconds: float = Field(default=60.0, gt=0, le=86_400, description="Longest retry delay.")
+    lease_seconds: float = Field(default=30.0, gt=0, le=3_600, description="Lease duration without renewal.")
+    timeout_seconds: float = Field(default=20.0, gt=0, le=3_600, description="Request timeout.")
+    backoff_base_seconds: float = Field(
+        default=0.5, gt=0, le=3_600, description="Initial retry delay; doubles with each attempt."
+    )
+    backoff_max_seconds: float = Field(default=60.0, gt=0, le=86_400, description="Maximum retry delay.")
     breaker_open_seconds: float = Field(
-        default=5.0, gt=0, le=3_600, description="Rest after several failed calls; then one delivery probes."
+        default=5.0,
+        gt=0,
+        le=3_600,
+        description="Pause after repeated request failures, before probing with one delivery.",
     )
 
 
 class ServeSettings(_Section):
     """How each owner's process receives and answers."""
 
-    pool_size: int = Field(default=4, ge=2, le=64, description="Most connections for consumers, and for reads.")
-    read_threads: int = Field(default=2, ge=1, le=32, description="Reads worked on at once.")
-    drain_seconds: float = Field(default=20.0, gt=0, le=3_600, description="How long requests may run after a signal.")
+    pool_size: int = Field(
+        default=4, ge=2, le=64, description="Maximum database connections for consumers, and for reads."
+    )
+    read_threads: int = Field(default=2, ge=1, le=32, description="Maximum concurrent reads.")
+    drain_seconds: float = Field(
+        default=20.0, gt=0, le=3_600, description="Time allowed for running requests at shutdown."
+    )
 
 
 class WorkSettings(_Section):
     """The pace of every work loop, and the connections of its process."""
 
-    batch: int = Field(default=50, ge=1, le=1_000, description="Most works of one step.")
+    batch: int = Field(default=50, ge=1, le=1_000, description="Maximum work items per batch.")
     linger_seconds: float = Field(
-        default=0.1, ge=0, le=1, description="Rest after a step that was not full, so that more come together."
+        default=0.1, ge=0, le=1, description="Delay after a partial batch, to let work items accumulate."
     )
-    idle_seconds_min: Seconds = Field(default=0.02, description="First rest when there is nothing to do.")
-    idle_seconds_max: Seconds = Field(default=1.0, description="Longest such rest.")
-    failure_seconds_min: Seconds = Field(default=0.1, description="First rest after a step that failed.")
-    failure_seconds_max: Seconds = Field(default=5.0, description="Longest such rest.")
-    lease_seconds: Seconds = Field(default=30.0, description="How long a work is held before another may take it.")
-    pool_size: int = Field(default=2, ge=1, le=64, description="Most connections of the process.")
+    idle_seconds_min: Seconds = Field(default=0.02, description="Initial polling interval when idle.")
+    idle_seconds_max: Seconds = Field(default=1.0, description="Maximum polling interval when idle.")
+    failure_seconds_min: Seconds = Field(default=0.1, description="Initial retry delay after a failed batch.")
+    failure_seconds_max: Seconds = Field(default=5.0, description="Maximum retry delay after a failed batch.")
+    lease_seconds: Seconds = Field(default=30.0, description="Lease duration of a work item.")
+    pool_size: int = Field(default=2, ge=1, le=64, description="Maximum database connections per process.")
 
 
 class Settings(_Section):
@@ -121,7 +130,7 @@ class Settings(_Section):
         """The connection string of a database as the settings have it; raise InvalidSetting when there is none."""
         found: SecretStr | None = getattr(self.databases, database)
         if found is None:
-            raise InvalidSetting(f"databases.{database}: it is missing; name the database or run `oceanway init`.")
+            raise InvalidSetting(f"databases.{database}: must be set; add a connection string or run `oceanway init`.")
         return check_dsn(found.get_secret_value())
 
     def process_dsn(self, process: Process) -> str:
@@ -179,13 +188,13 @@ def _read(path: Path, *, required: bool) -> dict[str, dict[str, Any]]:
         document = tomllib.loads(path.read_text(encoding="utf-8"))
     except FileNotFoundError:
         if required:
-            raise InvalidSetting(f"{path}: there is no such settings file.") from None
+            raise InvalidSetting(f"{path}: the settings file does not exist.") from None
         return {}
     except (OSError, UnicodeDecodeError, tomllib.TOMLDecodeError):
-        raise InvalidSetting(f"{path}: it cannot be read as TOML.") from None
+        raise InvalidSetting(f"{path}: must be a readable, valid TOML file.") from None
     for section, content in document.items():
         if not isinstance(content, dict):
-            raise InvalidSetting(f"{section}: it is a table.")
+            raise InvalidSetting(f"{section}: must be a TOML table.")
     return document
 
 
@@ -200,7 +209,7 @@ def _from_environment(variables: Mapping[str, str]) -> list[tuple[tuple[str, str
         if not variable.startswith(PREFIX) or variable in NOT_SETTINGS:
             continue
         if variable not in known:
-            raise InvalidSetting(f"{variable}: there is no such setting.")
+            raise InvalidSetting(f"{variable}: unknown setting.")
         found.append((known[variable], value))
     return found
 

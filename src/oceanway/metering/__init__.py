@@ -1,1 +1,1 @@
-"""Usage and cost of an attempt, turned into settlement inputs."""
+"""The metering service: computes settlement inputs from each attempt's usage and cost."""

@@ -120,7 +120,7 @@ def observe(source: Source, watermarks: Sequence[Source]) -> Outcome:
     if known is None or known.state_version < source.state_version:
         return "advanced"
     if known.state_version == source.state_version and known != source:
-        raise OwnerConflict("Another event has told this version of the source otherwise.")
+        raise OwnerConflict("Another event reported different content for this source version.")
     return "already_observed"
 
 

@@ -68,9 +68,7 @@ class Manifests:
         for at, payload in enumerate(payloads):
             one = found[at]
             if isinstance(one, KnownManifest) and differs(payload, one.document):
-                found[at] = Reject(
-                    "The event does not fit the manifest of its attempt", code=ErrorCode.IDENTITY_CONFLICT
-                )
+                found[at] = Reject("The event does not match its attempt's manifest", code=ErrorCode.IDENTITY_CONFLICT)
         return found
 
     def _known(self, payload: Document) -> KnownManifest | None:

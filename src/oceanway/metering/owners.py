@@ -100,7 +100,7 @@ class Owners:
                 case "conflicting":
                     found.append(OwnerConflicting(quad("executionEligibilityConflictFact", answer.to_json())))
                 case _:
-                    found.append(Later("execution does not show the eligibility fact yet"))
+                    found.append(Later("the eligibility fact is not yet visible in the execution service"))
         return found
 
     def source_events(self, envelopes: Sequence[Document], stages: tuple[str, str]) -> list[Document | Refused]:
@@ -120,7 +120,7 @@ class Owners:
                 case "conflicting":
                     found.append(_gateway_conflict(answer))
                 case _:
-                    found.append(Later("the gateway does not show the body of the event yet"))
+                    found.append(Later("the event's source record is not yet visible in the gateway"))
         return found
 
     def validate(self, validations: Sequence[Validation]) -> list[Sealed | Refused]:
@@ -188,8 +188,8 @@ def _manifest(answer: Any) -> Document | Retry | Reject:  # noqa: ANN401 - a uni
             return Reject(str(error), code=ErrorCode.DIGEST_CONFLICT)
         return answer.manifest.to_json()
     if answer.result == "conflicting":
-        return Reject("Execution holds another manifest under this identity", code=ErrorCode.IDENTITY_CONFLICT)
-    return Retry("Execution does not show the manifest yet", code=ErrorCode.OWNER_UNREADABLE)
+        return Reject("The manifest does not match the execution service's record", code=ErrorCode.IDENTITY_CONFLICT)
+    return Retry("The manifest is not yet visible in the execution service", code=ErrorCode.OWNER_UNREADABLE)
 
 
 def _body(answer: Any, stages: tuple[str, str]) -> Document | Refused:  # noqa: ANN401 - the branch `found`
@@ -243,8 +243,8 @@ def _receipt(asked: Validation, answer: Any) -> Sealed | Refused:  # noqa: ANN40
                 return LocalConflict(asked.stage, "receipt_differs", document)
             return Sealed(document, encode(document), answer.receipt.quad())
         case "superseded":
-            return Later("a newer event of the source is on its way")
+            return Later("waiting for a newer event from the source")
         case "conflicting":
             return _gateway_conflict(answer)
         case _:
-            return Later("the gateway does not show what is to be validated yet")
+            return Later("the record to validate is not yet visible in the gateway")

@@ -1,1 +1,1 @@
-"""What operators see: runs, cases and timelines, folded from events."""
+"""The operations service: runs, cases and timelines projected from events."""

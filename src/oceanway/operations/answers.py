@@ -74,6 +74,6 @@ class KeptAnswers:
         answers: list[R] = []
         for answer in found:
             if answer is None:
-                raise OwnerUnreadable(operation.audience, operation.name, "no answer was kept")
+                raise OwnerUnreadable(operation.audience, operation.name, "no response was stored")
             answers.append(operation.answer.decode(answer))
         return answers

@@ -44,7 +44,7 @@ def verify_decision(event: FinalizationReconciliationCaseRequested, decision: Bi
         and outcome.reason.kind == event.reason
     )
     if not fits:
-        raise refuse("the owner's decision does not request this case")
+        raise refuse("the billing decision does not request this case")
 
 
 def resolution_question(event: FinalizationReconciliationResolutionAppliedEvent) -> ResolutionForOperations:
@@ -65,7 +65,7 @@ def verify_resolution(
         getattr(fact, name) == getattr(event, name) for name in stated
     )
     if not fits:
-        raise refuse("the owner's fact is not the resolution of this event")
+        raise refuse("the billing resolution does not match this event")
 
 
 def known_requests(known: list[KnownGeneration]) -> dict[int, Request]:

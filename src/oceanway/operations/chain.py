@@ -54,7 +54,7 @@ class Chain:
         """
         document = self.documents.get(name)
         if document is None:
-            raise Incomplete(f"The step {name} has not been taken.")
+            raise Incomplete(f"The step {name} must be completed first.")
         return kind.decode(document)
 
 
@@ -73,7 +73,7 @@ def current(connection: Connection[Any], operation_id: str, is_over: Callable[[C
         chain = Chain(chain_id, store.read(connection, chain_id=chain_id))
         if not chain.documents or not is_over(chain):
             return chain
-    raise OwnerConflict(f"{ATTEMPTS_MAX} chains of this operation ended without an effect.")
+    raise OwnerConflict(f"This operation has reached its limit of {ATTEMPTS_MAX} unsuccessful approval chains.")
 
 
 def record(

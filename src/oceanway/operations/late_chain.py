@@ -82,7 +82,7 @@ def verify(event: CaseResolutionApplied, asked: ExposureChainQuestion, found: Ex
         and all(_is_about(one, subject, event.case_ref) for one in steps)
     )
     if not fits:
-        raise refuse("the owner's chain does not lead to this resolution")
+        raise refuse("the exposure history in billing does not lead to this resolution")
 
 
 def _is_about(step: StepTransition | StepLateCommandResult, subject: dict[str, object], case_ref: str) -> bool:

@@ -118,7 +118,7 @@ class Handlers:
         for one in event.dimensions:
             place = (event.billing_reservation_id, one.run_step_id, one.execution_attempt_id, one.charge_dimension_key)
             if one.settlement_dimension_id != settlement_dimension_id(*place):
-                raise refuse("a dimension has another identifier than follows from its place")
+                raise refuse("the dimension ID does not match the one derived from its key fields")
         with refusing():
             store.finalization_committed(transaction, version=self._version, envelope=context.envelope)
 

@@ -170,9 +170,11 @@ def _answered(
     found: Any = getattr(answer, "answer")  # noqa: B009 - every answer of a read has this one field
     if isinstance(found, NotFound):
         # The event says that the fact exists, so the owner will know it again: nothing is written meanwhile (CASE-30).
-        return Retry(f"{operation.name} does not find the fact of its own event", code=ErrorCode.OWNER_UNREADABLE)
+        return Retry(
+            f"{operation.name} did not find the record that the event refers to", code=ErrorCode.OWNER_UNREADABLE
+        )
     if found.result != "found":
-        return refuse(f"{operation.name} answers {found.result}")
+        return refuse(f"{operation.name} returned {found.result}")
     try:
         quad = verify(event, question, found)
     except Reject as refusal:
@@ -200,5 +202,5 @@ def _verified_resolution(
 def _predecessor(identity: bytes) -> Quad:
     before = FinalizationReconciliationCaseIdentityReservation.decode(identity).predecessor
     if not isinstance(before, CasePredecessorDirect):
-        raise refuse("a later generation has a predecessor")
+        raise refuse("a generation after the first must have a predecessor")
     return quad_of(before, "finalization_case_identity_reservation")

@@ -95,9 +95,9 @@ def find(
         InvalidArgument: the value is no identifier of this kind.
     """
     if not 1 <= len(value) <= VALUE_LENGTH_MAX:
-        raise InvalidArgument(f"An identifier has 1 to {VALUE_LENGTH_MAX} characters.")
+        raise InvalidArgument(f"The identifier must be 1 to {VALUE_LENGTH_MAX} characters.")
     if kind is IdentifierKind.EVENT and not _is_uuid(value):
-        raise InvalidArgument("An event is named by its UUID.")
+        raise InvalidArgument("An event identifier must be a UUID.")
     limit = OPERATIONS_MAX + 1
     found = store.find(connection, version=version, kind=kind.value, value=value, limit=limit)
     key = store.pseudonym_key(connection) if audience is Audience.SUPPORT else b""

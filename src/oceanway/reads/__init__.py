@@ -1,1 +1,1 @@
-"""Owner reads: one question about one fact, with a token bound to its arguments."""
+"""Read requests between services, authenticated by a token bound to the request's arguments."""

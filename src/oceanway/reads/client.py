@@ -52,7 +52,7 @@ class LocalReader:
         """See `Reader`."""
         serving = self._servings.get(operation.audience)
         if serving is None:
-            raise InvalidSetting(f"Nothing says how to read {operation.audience}.")
+            raise InvalidSetting(f"No reader is configured for {operation.audience}.")
         return [answer for part in parts_of(arguments) for answer in _ask(serving, operation, part, self._signer)]
 
 
@@ -65,7 +65,7 @@ def _ask(serving: Serving, operation: ReadOperation[A, R], arguments: Sequence[A
         raise ReadRefused(owner, name, refused.reason) from None
     except Exception as error:
         _log.warning("read_failed", owner=owner, operation=name, exc_info=error)
-        raise OwnerUnreadable(owner, name, "the owner failed") from error
+        raise OwnerUnreadable(owner, name, "the service failed") from error
     return answers_of(operation, answer, len(arguments))
 
 
@@ -74,7 +74,7 @@ def answers_of(operation: ReadOperation[A, R], body: bytes, count: int) -> list[
     try:
         return decode_response(operation, body, count)
     except ContractError as error:
-        reason = f"its answer breaks the contract: {error}"
+        reason = f"its response violates the contract: {error}"
         raise OwnerUnreadable(operation.audience, operation.name, reason) from None
 
 

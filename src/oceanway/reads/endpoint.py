@@ -44,7 +44,7 @@ class ReadsEndpoint:
 
     def __init__(self, serving: Serving, *, threads: int = 2, waiting_max: int = 16) -> None:
         if threads < 1 or waiting_max < 0:
-            raise InvalidSetting("An endpoint has at least one thread.")
+            raise InvalidSetting("An endpoint must have at least one thread.")
         self._serving = serving
         self._threads = ThreadPoolExecutor(threads, f"oceanway-reads-{serving.owner}")
         self._calls_max = threads + waiting_max

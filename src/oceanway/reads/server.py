@@ -59,10 +59,10 @@ class Serving:
         if operation.audience != self.owner:
             raise InvalidSetting(f"{operation.name} is a read of {operation.audience}, not of {self.owner}.")
         if not operation.callers:
-            raise InvalidSetting(f"{operation.name} names no caller.")
+            raise InvalidSetting(f"{operation.name} must allow at least one caller.")
         purposes = self._registered.setdefault(operation.name, {})
         if operation.purpose in purposes:
-            raise InvalidSetting(f"{operation.name} is served for {operation.purpose} already.")
+            raise InvalidSetting(f"{operation.name} is already registered for {operation.purpose}.")
         purposes[operation.purpose] = (operation, function)
 
     def answer(self, name: str, body: bytes) -> bytes:
@@ -74,18 +74,20 @@ class Serving:
         """
         purposes = self._registered.get(name)
         if purposes is None:
-            raise CallRefused(HTTPStatus.NOT_FOUND, "not-found", "This owner has no such read")
+            raise CallRefused(HTTPStatus.NOT_FOUND, "not-found", "The service does not provide this read operation")
         try:
             request = decode_request(body)
         except ContractError as error:
             raise CallRefused(HTTPStatus.BAD_REQUEST, "invalid-request", str(error)) from None
         if request.purpose not in purposes:
-            raise CallRefused(HTTPStatus.FORBIDDEN, "forbidden", "This read does not exist for the stated purpose")
+            raise CallRefused(
+                HTTPStatus.FORBIDDEN, "forbidden", "The read operation does not support the stated purpose"
+            )
         operation, function = purposes[request.purpose]
         arguments, caller = self._checked(operation, request)
         answers = function(caller, arguments)
         if len(answers) != len(arguments):
-            raise RuntimeError(f"{name} gave {len(answers)} answers to {len(arguments)} items")
+            raise RuntimeError(f"{name} returned {len(answers)} results for {len(arguments)} items")
         return encode_response([one if isinstance(one, bytes) else one.canonical() for one in answers])
 
     def _checked(self, operation: ReadOperation[Any, Any], request: ReadRequest) -> tuple[list[Any], Caller]:
@@ -100,7 +102,7 @@ class Serving:
         except InvalidToken as error:
             raise CallRefused(HTTPStatus.FORBIDDEN, "forbidden", str(error)) from None
         if claims.workload not in operation.callers:
-            reason = "The workload is not one of this read's callers"
+            reason = "The workload is not allowed to call this read operation"
             raise CallRefused(HTTPStatus.FORBIDDEN, "forbidden", reason)
         try:
             return [operation.arguments.decode(one) for one in request.items], Caller(claims.workload)

@@ -1,1 +1,1 @@
-"""The loop that leases works and runs them."""
+"""The worker loop that leases and runs work items."""

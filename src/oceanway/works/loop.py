@@ -46,15 +46,15 @@ class Pace:
     def __post_init__(self) -> None:
         """Refuse a pace that never works or never rests."""
         if self.batch < 1:
-            raise InvalidSetting(f"A step does at least 1 work, not {self.batch}.")
+            raise InvalidSetting(f"batch: must be at least 1, not {self.batch}.")
         if self.linger_seconds < 0:
-            raise InvalidSetting(f"linger_seconds: at least 0, not {self.linger_seconds}.")
+            raise InvalidSetting(f"linger_seconds: must be at least 0, not {self.linger_seconds}.")
         for name, low, high in (
             ("idle", self.idle_seconds_min, self.idle_seconds_max),
             ("failure", self.failure_seconds_min, self.failure_seconds_max),
         ):
             if not 0 < low <= high:
-                raise InvalidSetting(f"{name}_seconds: 0 < min <= max, not {low} and {high}.")
+                raise InvalidSetting(f"{name}_seconds: must satisfy 0 < min <= max, not {low} and {high}.")
 
 
 class WorkLoop:

@@ -1,1 +1,1 @@
-"""Who may do what: credentials, their actions and their queue scope, checked inside every transaction."""
+"""Authorization: credentials, their actions and queue scope, checked inside every transaction."""

@@ -1,1 +1,1 @@
-"""`orbit bench`: how fast results are confirmed and delivered, measured on a database of its own."""
+"""`orbit bench`: confirmation and delivery benchmarks on a temporary database."""

@@ -54,7 +54,7 @@ def _wait_until_ready(base_url: str, process: subprocess.Popen[bytes]) -> None:
         except httpx.TransportError:
             pass
         time.sleep(POLL_SECONDS)
-    raise SeapostError(f"The server of the benchmark did not become ready (exit code {process.poll()}).")
+    raise SeapostError(f"The benchmark server did not become ready (exit code {process.poll()}).")
 
 
 def _free_port() -> int:

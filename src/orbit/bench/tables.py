@@ -12,7 +12,7 @@ from orbit.bench.result_stream import StreamFigures, StreamSettings
 
 STREAM_HEADS: Final = (
     "writers",
-    "what",
+    "workload",
     "per second",
     "p50 / p95 / p99 ms",
     "wait per transaction, queue · stream · quota ms",
@@ -20,7 +20,14 @@ STREAM_HEADS: Final = (
     "lock timeouts",
     "stream pages",
 )
-DELIVERY_HEADS: Final = ("subscriptions", "what", "deliveries per second", "first tenth", "last tenth", "kept")
+DELIVERY_HEADS: Final = (
+    "subscriptions",
+    "workload",
+    "deliveries per second",
+    "first tenth",
+    "last tenth",
+    "last / first",
+)
 LATENCY_HEADS: Final = ("results per second", "reached", "commit to handler p50 / p95 / p99 ms", "worst ms")
 
 Row = tuple[str, ...]

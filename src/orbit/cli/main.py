@@ -20,6 +20,7 @@ app = typer.Typer(
     help="A task queue on PostgreSQL with durable subscriptions to task results.",
     epilog="Select the database with --dsn or ORBIT_DATABASE_URL. The CLI reference lists the exit codes.",
     no_args_is_help=True,
+    rich_markup_mode="markdown",
     add_completion=False,
     pretty_exceptions_enable=False,
     context_settings={"help_option_names": ["-h", "--help"]},

@@ -1,1 +1,1 @@
-"""`orbit demo`: real flights as tasks, three subscribers under a chaos loop, and the evidence."""
+"""`orbit demo`: flight data as tasks, three subscribers, fault injection and a final audit."""

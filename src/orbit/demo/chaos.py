@@ -109,7 +109,7 @@ class Chaos:
         """Kill a process; the subscriber while deliveries are in its hands."""
         effect = ""
         if act.target == KILLED.name:
-            effect = f"with {await self._in_flight()} deliveries in its hands"
+            effect = f"holding {await self._in_flight()} deliveries"
         if await asyncio.to_thread(self._processes.kill, act.target):
             note(act, effect)
 

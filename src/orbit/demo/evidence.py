@@ -139,7 +139,7 @@ def judge_inbox(evidence: Evidence, role: Role, contents: Contents, journal: Map
     """An inbox is exactly its queue's journal, text for text, and each result was applied once."""
     for event_id, entry in journal.items():
         if contents.entries.get(event_id) != entry:
-            evidence.lose(f"{role.name} has not, or not like this, result {entry.sequence}")
+            evidence.lose(f"{role.name} has a missing or different copy of result {entry.sequence}")
     for event_id in contents.entries.keys() - journal.keys():
         evidence.double(f"{role.name} has {event_id}, which is not in the journal")
     evidence.met += contents.met
@@ -151,7 +151,7 @@ def judge_inbox(evidence: Evidence, role: Role, contents: Contents, journal: Map
     for task_id, entry in last.items():
         state = entry.event_type.removeprefix("task.")
         if contents.states.get(task_id) != state:
-            evidence.lose(f"{role.name} believes {contents.states.get(task_id)} of {task_id}, which is {state}")
+            evidence.lose(f"{role.name} recorded {contents.states.get(task_id)} for {task_id}, which is {state}")
 
 
 def _count(connection: psycopg.Connection, query: str) -> int:

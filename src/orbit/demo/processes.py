@@ -22,7 +22,7 @@ REAP_SECONDS_MAX: Final = 10.0
 
 
 class DemoFailed(SeapostError):
-    """The demo could not be run to its end; nothing is proved either way."""
+    """The demo did not finish, so its result is inconclusive."""
 
 
 @dataclass(slots=True)
@@ -107,8 +107,8 @@ class Processes:
                 member.crashes += 1
                 if member.crashes > CRASHES_MAX:
                     raise DemoFailed(
-                        f"{member.name} ended with exit code {member.process.returncode}; the end of its log:\n"
-                        f"{member.last_lines()}"
+                        f"{member.name} exited with code {member.process.returncode}; last log "
+                        f"lines:\n{member.last_lines()}"
                     )
                 self._launch(member)
 

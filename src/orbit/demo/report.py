@@ -24,22 +24,22 @@ def show(
     seconds: float,
 ) -> None:
     """Print incidents, processes, the history's verdict and what is wrong, if anything is."""
-    happened = Table("second", "what", "to", "effect", title="what was done to it", title_justify="left")
+    happened = Table("second", "fault", "target", "effect", title="injected faults", title_justify="left")
     for incident in incidents:
         happened.add_row(f"{incident.at_seconds:.1f}", incident.what, incident.target, incident.effect)
     console.print(happened)
-    lives = Table("process", "starts", "kills", "ended by itself", title="processes", title_justify="left")
+    lives = Table("process", "starts", "kills", "exited unexpectedly", title="processes", title_justify="left")
     for member in processes.members.values():
         lives.add_row(member.name, str(member.starts), str(member.kills), str(member.crashes))
     console.print(lives)
     console.print(
-        f"{evidence.tasks:,} tasks became {evidence.results:,} results; {len(ROLES)} subscribers got "
-        f"{evidence.deliveries:,} deliveries of them in {seconds:.0f} s, {evidence.redelivered:,} times again;\n"
-        f"{evidence.met:,} of these were found in the inbox and not applied again"
+        f"{evidence.tasks:,} tasks produced {evidence.results:,} results; {len(ROLES)} subscribers received "
+        f"{evidence.deliveries:,} deliveries in {seconds:.0f} s, with {evidence.redelivered:,} "
+        f"redeliveries;\n{evidence.met:,} of these were deduplicated by the inbox"
     )
     kept = ", ".join(f"{one} {count:,}" for one, count in verdict.checked.items())
-    clean = "every promise is kept" if verdict.holds else "[red]broken[/]"
-    console.print(f"history of {verdict.lines:,} lines: {clean} (held against: {kept})")
+    clean = "no violations" if verdict.holds else "[red]broken[/]"
+    console.print(f"history of {verdict.lines:,} lines: {clean} (checked: {kept})")
     for violation in verdict.violations:
         console.print(f"[red]{violation.invariant}[/] {violation.subject}: {violation.detail}", markup=True)
     for defect in evidence.defects:

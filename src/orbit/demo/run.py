@@ -62,7 +62,7 @@ class DemoSettings:
 
     def __post_init__(self) -> None:
         if not 1 <= self.flights <= FLIGHTS_MAX:
-            raise InvalidSetting(f"flights: 1 to {FLIGHTS_MAX}, not {self.flights}")
+            raise InvalidSetting(f"flights: must be 1 to {FLIGHTS_MAX}, not {self.flights}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,9 +90,9 @@ def run_demo(settings: DemoSettings, console: Console) -> Outcome:
     reviewed = sum(fate_of(flight.task_input) is Fate.REVIEWED for flight in flights)
     blows = f"{settings.kills} × SIGKILL to one subscriber, one to each worker and to the server"
     console.print(
-        f"[bold]{len(flights):,} flights from New York in 2013 as tasks, {reviewed:,} of them unclear[/]\n"
-        f"planned with seed {settings.seed}: {blows if settings.kills else 'nobody is killed'}; "
-        "another subscriber is paused, the third is slow"
+        f"[bold]{len(flights):,} flights from New York in 2013 as tasks, {reviewed:,} needing review[/]\nfaults "
+        f"with seed {settings.seed}: {blows if settings.kills else 'no kills'}; one subscriber is paused and one "
+        "is slow"
     )
     with contextlib.ExitStack() as stack:
         stack.enter_context(interruptible())
@@ -174,13 +174,13 @@ async def _watch(
             if standing != before:
                 moved_at, before = time.monotonic(), standing
             elif time.monotonic() - moved_at > STANDSTILL_SECONDS_MAX:
-                raise DemoFailed(f"nothing has moved for {STANDSTILL_SECONDS_MAX:.0f} s: {_missing(standing, tasks)}")
+                raise DemoFailed(f"no progress for {STANDSTILL_SECONDS_MAX:.0f} s: {_missing(standing, tasks)}")
             await asyncio.sleep(LOOK_SECONDS)
 
 
 def _missing(standing: Standing, tasks: int) -> str:
     shares = ", ".join(f"{name} {share.acked} of {share.results}" for name, share in standing.shares.items())
-    return f"{standing.final} of {tasks} tasks have their end; acknowledged: {shares}"
+    return f"{standing.final} of {tasks} tasks finished; acknowledged: {shares}"
 
 
 async def _start_server(platform: Platform, processes: Processes) -> None:
@@ -189,7 +189,7 @@ async def _start_server(platform: Platform, processes: Processes) -> None:
         *("-c", ORBIT, "serve", "--port", str(platform.port), "--role", "orbit_server", "--no-access-log"),
         environment={"ORBIT_DATABASE_URL": platform.dsn},
     )
-    deadline, said = time.monotonic() + READY_SECONDS_MAX, "no answer"
+    deadline, said = time.monotonic() + READY_SECONDS_MAX, "no response"
     async with httpx.AsyncClient(base_url=platform.base_url) as client:
         while True:
             with contextlib.suppress(httpx.TransportError):

@@ -1,1 +1,1 @@
-"""Histories of a run, and the checker that holds them to the promises."""
+"""Operation histories and the checker that verifies them against the delivery guarantees."""

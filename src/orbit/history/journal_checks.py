@@ -39,7 +39,7 @@ def _check_sequences(history: History, verdict: Verdict) -> None:
     events: set[str] = set()
     for result in history.results:
         by_namespace[result.namespace].append(result)
-        verdict.expect(result.event not in events, H1, result.event, "stands in the journal twice")
+        verdict.expect(result.event not in events, H1, result.event, "appears in the journal twice")
         events.add(result.event)
     for namespace, results in by_namespace.items():
         stream = streams.get(namespace)
@@ -48,7 +48,7 @@ def _check_sequences(history: History, verdict: Verdict) -> None:
             if result.sequence < expected and stream is not None and result.sequence < stream.retained_from:
                 continue
             where = f"{namespace}/{result.sequence}"
-            verdict.expect(result.sequence == expected, H1, where, f"stands where sequence {expected} should stand")
+            verdict.expect(result.sequence == expected, H1, where, f"found where sequence {expected} was expected")
             expected = result.sequence + 1
         if stream is not None:
             last = expected - 1
@@ -75,7 +75,7 @@ def _check_content(history: History, journal: dict[str, ResultFact], verdict: Ve
     }
     for mention in _mentions(history):
         if journal:
-            verdict.expect(mention.event in journal, H8, mention.event, f"sequence {mention.sequence} is not there")
+            verdict.expect(mention.event in journal, H8, mention.event, f"sequence {mention.sequence} is missing")
         first = known.setdefault(mention.event, mention)
         verdict.expect(
             mention.sequence == first.sequence, H1, mention.event, f"{first.sequence} and {mention.sequence}"

@@ -52,7 +52,7 @@ def _check_epochs(delivery: str, leases: list[_Handout], verdict: Verdict) -> No
     verdict.count(H5, len(leases))
     for earlier, later in pairwise(leases):
         if earlier.leased.epoch == later.leased.epoch:
-            verdict.refuse(H5, delivery, f"epoch {later.leased.epoch} was given twice")
+            verdict.refuse(H5, delivery, f"epoch {later.leased.epoch} was issued twice")
         elif later.end < earlier.claim.begin:
             verdict.refuse(H5, delivery, f"epoch {later.leased.epoch} came before epoch {earlier.leased.epoch}")
 
@@ -104,7 +104,7 @@ def _check_agreement(handouts: dict[tuple[str, bool], list[_Handout]], verdict: 
         for each in leases:
             said = audited.get(each.leased.epoch)
             same = said is not None and said.lease_expires_at == each.leased.lease_expires_at
-            verdict.expect(same, H5, delivery, f"epoch {each.leased.epoch} is not what the audit log says")
+            verdict.expect(same, H5, delivery, f"epoch {each.leased.epoch} does not match the audit log")
 
 
 def _check_acks(history: History, handouts: dict[tuple[str, bool], list[_Handout]], verdict: Verdict) -> None:
@@ -125,7 +125,7 @@ def _check_acks(history: History, handouts: dict[tuple[str, bool], list[_Handout
         times = {ack.acked_at for ack in acks if ack.acked_at is not None}
         if delivery in acked_at:
             times.add(acked_at[delivery])
-        verdict.expect(len(times) <= 1, H6, delivery, "its acknowledgement has two times")
+        verdict.expect(len(times) <= 1, H6, delivery, "has two different acknowledgement timestamps")
         if delivery in facts:
             verdict.expect(delivery in acked_at, H6, delivery, "was acknowledged and is not ACKED")
         for ack in acks:
@@ -137,7 +137,7 @@ def _check_proof(ack: Ack, leases: list[_Handout], verdict: Verdict) -> None:
     given = [each for each in leases if each.leased.epoch == ack.epoch]
     if leases:
         matches = any(ack.proof is None or each.leased.proof in {None, ack.proof} for each in given)
-        verdict.expect(matches, H6, ack.delivery, f"was acknowledged with a proof that epoch {ack.epoch} never had")
+        verdict.expect(matches, H6, ack.delivery, f"was acknowledged with a proof not issued for epoch {ack.epoch}")
     for each in leases:
         replaced = each.leased.epoch > ack.epoch and each.claim.end is not None and each.claim.end < ack.begin
         if replaced and not ack.duplicate:

@@ -29,9 +29,9 @@ Digest = Annotated[str, Field(pattern=rf"^[0-9a-f]{{{DIGEST_LENGTH}}}$")]
 
 
 def digest_of(content: str) -> str:
-    """What stands in a history for a secret, a key, a receipt or a snapshot: 32 hex digits.
+    """Return the 32 hex digits that represent a secret, key, receipt or snapshot in a history.
 
-    The text is hashed behind a prefix, so that the digest of a lease secret is not the one that the database compares.
+    A prefix is hashed with the text, so a lease secret's digest differs from the one that the database checks.
     """
     return hashlib.sha256(b"orbit-history\0" + content.encode("utf-8", "surrogatepass")).hexdigest()[:DIGEST_LENGTH]
 
@@ -58,11 +58,11 @@ class Operation(Line):
 
 
 class Confirm(Operation):
-    """A task reached a result: by a worker, a cancellation, an operator's word or a recovery (SRC-09).
+    """A task outcome set by a worker, a cancellation, an operator or lease recovery.
 
     Attributes:
-        sequence: position in the stream; None for a requeued task, and while the answer is missing.
-        receipt: digest of the receipt that the worker got.
+        sequence: position in the stream, or None if the task was requeued or no response has arrived.
+        receipt: digest of the receipt returned to the worker.
     """
 
     op: Literal["confirm"] = "confirm"

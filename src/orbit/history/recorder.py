@@ -20,11 +20,11 @@ OperationT = TypeVar("OperationT", bound=Operation)
 
 
 class HistoryRecorder:
-    """Appends operations of one process to a history file; close it, or use it as a context manager.
+    """Appends one process's operations to a history file. Close it or use it as a context manager.
 
     Args:
-        path: made if it is missing; readable by its owner only.
-        process: who acts, for instance a worker's name.
+        path: history file; created with owner-only permissions if missing.
+        process: name of the recording process, such as a worker's name.
     """
 
     def __init__(self, path: Path, *, process: str) -> None:
@@ -32,23 +32,23 @@ class HistoryRecorder:
         self._file = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, MODE)
 
     def begin(self, kind: type[OperationT], **members: Any) -> OperationT:
-        """Write that an operation begins now, and return it to hand it to `end`."""
+        """Record the start of an operation. Pass the return value to `end`."""
         operation = kind(id=uuid.uuid4().hex, process=self.process, begin=datetime.now(UTC), **members)
         self._write(operation)
         return operation
 
     def end(self, operation: OperationT, **members: Any) -> OperationT:
-        """Write that its answer has come, with what the answer said."""
+        """Record the completion of an operation and its response."""
         known = {name: getattr(operation, name) for name in operation.model_fields_set}
         ended = type(operation).model_validate(known | members | {"end": datetime.now(UTC)})
         self._write(ended)
         return ended
 
     def note(self, kind: type[OperationT], *, begin: datetime, **members: Any) -> OperationT:
-        """Write an operation that began earlier and has ended now, in one line.
+        """Record an operation that has just completed, in a single line.
 
         Args:
-            begin: no later than its effect can have been; a lease, for instance, is given 30 s before its deadline.
+            begin: a time no later than the operation took effect; for a lease, 30 seconds before its expiry.
         """
         operation = kind(id=uuid.uuid4().hex, process=self.process, begin=begin, end=datetime.now(UTC), **members)
         self._write(operation)

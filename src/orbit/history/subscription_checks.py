@@ -49,9 +49,9 @@ def _check_completeness(
         seen[delivery.sequence] = delivery.event
         verdict.expect(first, H3, delivery.delivery, f"sequence {delivery.sequence} was materialised twice")
         right = expected.get(delivery.sequence) == delivery.event
-        verdict.expect(right, H3, delivery.delivery, f"sequence {delivery.sequence} does not belong to it")
+        verdict.expect(right, H3, delivery.delivery, f"sequence {delivery.sequence} does not match the subscription")
     for sequence in expected.keys() - seen.keys():
-        verdict.refuse(H3, subscription.subscription, f"sequence {sequence} lies behind the cursor and was skipped")
+        verdict.refuse(H3, subscription.subscription, f"sequence {sequence} is behind the cursor and was skipped")
 
 
 def _check_claimed_prefix(history: History, by_queue: dict[str, list[ResultFact]], verdict: Verdict) -> None:
@@ -68,7 +68,7 @@ def _check_claimed_prefix(history: History, by_queue: dict[str, list[ResultFact]
         expected = _matching(subscription, by_queue.get(subscription.queue, []), max(sequences))
         verdict.count(H3, len(expected))
         for sequence in expected.keys() - sequences:
-            verdict.refuse(H3, name, f"sequence {sequence} was passed over by leases of greater ones")
+            verdict.refuse(H3, name, f"sequence {sequence} was skipped while later sequences were leased")
 
 
 def _check_window(subscription: SubscriptionFact, deliveries: list[DeliveryFact], verdict: Verdict) -> None:
@@ -81,7 +81,12 @@ def _check_window(subscription: SubscriptionFact, deliveries: list[DeliveryFact]
         within = pending <= subscription.max_pending
         verdict.expect(within, H4, subscription.subscription, f"{pending} pending at {at.isoformat()}")
     counted = subscription.pending_count == pending
-    verdict.expect(counted, H4, subscription.subscription, f"says {subscription.pending_count}, has {pending}")
+    verdict.expect(
+        counted,
+        H4,
+        subscription.subscription,
+        f"pending_count is {subscription.pending_count}, but {pending} deliveries are pending",
+    )
 
 
 def _check_reported_windows(history: History, verdict: Verdict) -> None:

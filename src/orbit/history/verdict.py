@@ -32,16 +32,16 @@ class Invariant(StrEnum):
 
 
 PROMISES: Final[dict[Invariant, str]] = {
-    Invariant.H1: "each result has one sequence; those of a namespace have no hole and never change content",
+    Invariant.H1: "each result has one sequence number; a namespace's journal is gapless and immutable",
     Invariant.H2: "a result confirmed before another began has the smaller sequence",
     Invariant.H3: "a subscription gets exactly the matching results from its start to its cursor, each once",
     Invariant.H4: "a window never holds more than max_pending deliveries",
-    Invariant.H5: "a delivery has one live lease at a time, and each has the next epoch",
-    Invariant.H6: "only the newest proof acknowledges, once, and nothing is delivered after it",
-    Invariant.H7: "a repeated request gets the receipt of the first, byte for byte",
-    Invariant.H8: "whatever was delivered or confirmed is in the journal",
-    Invariant.H9: "no delivery comes back before its lease and its backoff are over",
-    Invariant.H12: "nothing is leased between the answers to a pause and the next resume",
+    Invariant.H5: "a delivery has at most one active lease, and each new lease increments the epoch",
+    Invariant.H6: "only the latest lease can acknowledge, once, and no redelivery follows",
+    Invariant.H7: "a repeated request returns the original receipt, byte for byte",
+    Invariant.H8: "every delivered or confirmed result is in the journal",
+    Invariant.H9: "a delivery is not resent until its lease and backoff have elapsed",
+    Invariant.H12: "nothing is leased while the subscription is paused",
     Invariant.H13: "each change of state has exactly one row in the audit log",
 }
 

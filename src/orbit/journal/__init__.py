@@ -1,1 +1,1 @@
-"""The commit-ordered journal: its wake-ups inside one process."""
+"""In-process notifications of new entries in the commit-ordered result journal."""

@@ -1,1 +1,1 @@
-"""Values of Orbit: codes, states, limits, exact JSON text. Imports nothing but the standard library."""
+"""Error codes, states, limits and lossless JSON handling. Depends only on the standard library."""

@@ -81,50 +81,56 @@ class CodeFacts:
 
 CODES: Final[Mapping[ErrorCode, CodeFacts]] = MappingProxyType(
     {
-        ErrorCode.MALFORMED_REQUEST: CodeFacts("The body is not what JSON allows", 400),
-        ErrorCode.INVALID_MESSAGE: CodeFacts("The frame breaks the protocol", None, 4400),
+        ErrorCode.MALFORMED_REQUEST: CodeFacts("The body is not valid JSON", 400),
+        ErrorCode.INVALID_MESSAGE: CodeFacts("The frame violates the protocol", None, 4400),
         ErrorCode.SUBPROTOCOL_REQUIRED: CodeFacts("The subprotocol orbit.events.v1 is required", 400),
         ErrorCode.INVALID_CURSOR: CodeFacts("The cursor is unknown or belongs to another list", 400),
-        ErrorCode.IDEMPOTENCY_KEY_REQUIRED: CodeFacts("The header Idempotency-Key is missing", 400),
+        ErrorCode.IDEMPOTENCY_KEY_REQUIRED: CodeFacts("The Idempotency-Key header is required", 400),
         ErrorCode.UNAUTHENTICATED: CodeFacts("The token is missing, unknown, expired or revoked", 401, 4401, "OB001"),
         ErrorCode.NAMESPACE_DISABLED: CodeFacts("The namespace is disabled", 403, 4403, "OB002"),
         ErrorCode.APPLICATION_DISABLED: CodeFacts("The application is disabled", 403, 4403, "OB003"),
-        ErrorCode.ACTION_NOT_ALLOWED: CodeFacts("The credential lacks the action", 403, 4403, "OB004"),
+        ErrorCode.ACTION_NOT_ALLOWED: CodeFacts("The credential does not allow this action", 403, 4403, "OB004"),
         ErrorCode.QUEUE_NOT_ALLOWED: CodeFacts("The queue is outside the credential's scope", 403, 4403, "OB005"),
-        ErrorCode.QUEUE_NOT_FOUND: CodeFacts("There is no such queue", 404, None, "OB006"),
+        ErrorCode.QUEUE_NOT_FOUND: CodeFacts("The queue was not found", 404, None, "OB006"),
         ErrorCode.QUEUE_DISABLED: CodeFacts("The queue is disabled", 409, None, "OB007"),
-        ErrorCode.ROUTE_NOT_FOUND: CodeFacts("There is nothing at this path", 404),
+        ErrorCode.ROUTE_NOT_FOUND: CodeFacts("The path was not found", 404),
         ErrorCode.METHOD_NOT_ALLOWED: CodeFacts("The method is not allowed here", 405),
         ErrorCode.UNSUPPORTED_MEDIA_TYPE: CodeFacts("The body must be application/json", 415),
-        ErrorCode.TASK_NOT_FOUND: CodeFacts("There is no such task", 404, None, "OB008"),
-        ErrorCode.ATTEMPT_NOT_FOUND: CodeFacts("There is no such attempt", 404, None, "OB009"),
-        ErrorCode.ATTEMPT_LEASE_LOST: CodeFacts("The attempt belongs to somebody else now", 409, None, "OB010"),
-        ErrorCode.RESULT_CONFLICT: CodeFacts("Another result was confirmed for the attempt", 409, None, "OB011"),
+        ErrorCode.TASK_NOT_FOUND: CodeFacts("The task was not found", 404, None, "OB008"),
+        ErrorCode.ATTEMPT_NOT_FOUND: CodeFacts("The attempt was not found", 404, None, "OB009"),
+        ErrorCode.ATTEMPT_LEASE_LOST: CodeFacts("The caller does not hold the attempt's lease", 409, None, "OB010"),
+        ErrorCode.RESULT_CONFLICT: CodeFacts("The attempt already has a different result", 409, None, "OB011"),
         ErrorCode.TASK_STATE_CONFLICT: CodeFacts("The task's state does not allow this", 409, None, "OB012"),
         ErrorCode.APPLICATION_QUOTA_EXCEEDED: CodeFacts("The application has too many open tasks", 409, None, "OB013"),
-        ErrorCode.REVISION_CONFLICT: CodeFacts("The revision is another one by now", 409, None, "OB014"),
-        ErrorCode.IDEMPOTENCY_CONFLICT: CodeFacts("The key belongs to another request", 409, None, "OB015"),
-        ErrorCode.SUBSCRIPTION_NOT_FOUND: CodeFacts("There is no such subscription", 404, 4404, "OB016"),
-        ErrorCode.SUBSCRIPTION_DISABLED: CodeFacts("The subscription is disabled", 409, 4403, "OB017"),
-        ErrorCode.SUBSCRIPTION_NAME_CONFLICT: CodeFacts("The name is taken", 409, None, "OB018"),
-        ErrorCode.SUBSCRIPTION_LIMIT_REACHED: CodeFacts("The namespace has 64 subscriptions", 409, None, "OB019"),
-        ErrorCode.SUBSCRIPTION_STATE_CONFLICT: CodeFacts(
-            "The subscription is in that state already", 409, None, "OB020"
+        ErrorCode.REVISION_CONFLICT: CodeFacts("The expected revision is not the current revision", 409, None, "OB014"),
+        ErrorCode.IDEMPOTENCY_CONFLICT: CodeFacts(
+            "The idempotency key was used for a different request", 409, None, "OB015"
         ),
-        ErrorCode.SEQUENCE_IN_FUTURE: CodeFacts("The sequence is greater than the newest result's", 422, None, "OB021"),
-        ErrorCode.EVENT_HISTORY_EXPIRED: CodeFacts("The position lies before what is retained", 410, None, "OB022"),
-        ErrorCode.DELIVERY_NOT_FOUND: CodeFacts("The subscription has no such delivery", 404, None, "OB023"),
+        ErrorCode.SUBSCRIPTION_NOT_FOUND: CodeFacts("The subscription was not found", 404, 4404, "OB016"),
+        ErrorCode.SUBSCRIPTION_DISABLED: CodeFacts("The subscription is disabled", 409, 4403, "OB017"),
+        ErrorCode.SUBSCRIPTION_NAME_CONFLICT: CodeFacts("The name is already in use", 409, None, "OB018"),
+        ErrorCode.SUBSCRIPTION_LIMIT_REACHED: CodeFacts(
+            "The namespace has reached its limit of 64 subscriptions", 409, None, "OB019"
+        ),
+        ErrorCode.SUBSCRIPTION_STATE_CONFLICT: CodeFacts(
+            "The subscription is already in that state", 409, None, "OB020"
+        ),
+        ErrorCode.SEQUENCE_IN_FUTURE: CodeFacts("The sequence is beyond the latest result", 422, None, "OB021"),
+        ErrorCode.EVENT_HISTORY_EXPIRED: CodeFacts(
+            "The position is older than the retained history", 410, None, "OB022"
+        ),
+        ErrorCode.DELIVERY_NOT_FOUND: CodeFacts("The delivery was not found in this subscription", 404, None, "OB023"),
         ErrorCode.DELIVERY_NOT_EXPIRED: CodeFacts("Delivery is not expired", 409, None, "OB024"),
-        ErrorCode.DELIVERY_LEASE_LOST: CodeFacts("The proof is not the current one"),
+        ErrorCode.DELIVERY_LEASE_LOST: CodeFacts("The epoch and secret do not match the current lease"),
         ErrorCode.ATTEMPT_BUDGET_EXCEEDED: CodeFacts("The budget would exceed 1000000 attempts", 422, None, "OB025"),
         ErrorCode.RESULT_TOO_LARGE: CodeFacts("The result is larger than 1 MiB", 413),
         ErrorCode.REQUEST_TOO_LARGE: CodeFacts("The body is larger than the limit", 413, 1009),
-        ErrorCode.VALIDATION_FAILED: CodeFacts("A member is missing, unknown or out of range", 422, None, "OB026"),
-        ErrorCode.PULL_IN_PROGRESS: CodeFacts("A pull is open already"),
+        ErrorCode.VALIDATION_FAILED: CodeFacts("A field is missing, unknown or out of range", 422, None, "OB026"),
+        ErrorCode.PULL_IN_PROGRESS: CodeFacts("A pull is already in progress"),
         ErrorCode.SERVICE_BUSY: CodeFacts("The service is busy; try again", 503, 4503),
         ErrorCode.SERVICE_NOT_READY: CodeFacts("The service is not ready", 503, 4503),
         ErrorCode.SERVER_SHUTTING_DOWN: CodeFacts("The server is shutting down", 503, 1001),
-        ErrorCode.INTERNAL: CodeFacts("The server failed", 500, 1011),
+        ErrorCode.INTERNAL: CodeFacts("Internal server error", 500, 1011),
     }
 )
 """Code → facts."""

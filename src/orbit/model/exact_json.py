@@ -128,7 +128,7 @@ def text_of(value: object) -> str:
             numbers.append(other.text)
             return mark
         if not isinstance(other, Decimal):
-            raise TypeError(f"{type(other).__name__} is no JSON value")
+            raise TypeError(f"{type(other).__name__} is not JSON serializable")
         if not other.is_finite():
             raise ValueError("NaN and Infinity are not JSON numbers")
         numbers.append(str(other))
@@ -159,14 +159,14 @@ def _members(text: str) -> dict[str, str]:
             name, start = _name(text, at)
             end = _end_of_value(text, start)
             if name in found:
-                raise ValueError("a member occurs twice")
+                raise ValueError("duplicate object key")
             found[name] = text[start:end]
             between = _BETWEEN.match(text, end)
             if between is None:
                 raise ValueError(f"a comma or the end of the object is expected at character {end}")
             following, at = between[1], between.end()
     if at != len(text):
-        raise ValueError(f"there is text after the object at character {at}")
+        raise ValueError(f"unexpected text after the object at character {at}")
     return found
 
 

@@ -1,8 +1,8 @@
-"""The client: management, event connection, automatic consumer and worker, asynchronous and synchronous.
+"""Synchronous and asynchronous Orbit clients for managing subscriptions, consuming results and running tasks.
 
-Delivery is at least once: store an event in your own inbox first, commit, and only then acknowledge it. The automatic
-consumer does the second half: it acknowledges after your handler has returned. Nothing here imports the server; what
-is needed besides the standard library is httpx, websockets and pydantic (SDK-02).
+Delivery is at least once: commit each event to your own inbox before acknowledging it. `EventConsumer` acknowledges
+automatically after your handler returns. The SDK depends on httpx, websockets and pydantic, and does not import the
+server.
 """
 
 from orbit.model.exact_json import RawNumber

@@ -34,10 +34,10 @@ class Access:
         if parts.scheme not in {"http", "https"} or not parts.hostname:
             raise ValueError("base_url must be http:// or https:// with a host")
         if parts.username is not None or parts.password is not None or parts.query or parts.fragment:
-            raise ValueError("base_url must have neither user, query nor fragment: a URL is no place for secrets")
+            raise ValueError("base_url must not contain credentials, a query or a fragment")
         loopback = _is_loopback(parts.hostname)
         if parts.scheme == "http" and not loopback:
-            raise ValueError("plain http is for this machine only; use https")
+            raise ValueError("base_url must use https unless the host is a loopback address")
         if not _VISIBLE.fullmatch(token):
             raise ValueError("the token must be visible ASCII characters without spaces")
         return cls(

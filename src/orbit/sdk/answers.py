@@ -53,7 +53,10 @@ def value_in(status: int, headers: Mapping[str, str], body: bytes, read: Callabl
     except (ValidationError, ValueError, KeyError, TypeError):
         # Their texts may quote the answer.
         raise OrbitApiError(
-            status, f"HTTP_{status}", "the answer is not what this version reads", headers.get(REQUEST_ID_HEADER)
+            status,
+            f"HTTP_{status}",
+            "the response does not match the format that this SDK version expects",
+            headers.get(REQUEST_ID_HEADER),
         ) from None
 
 
@@ -64,6 +67,6 @@ def error_in(status: int, headers: Mapping[str, str], body: bytes) -> OrbitApiEr
         members = {name: value_of(text) for name, text in raw_members(body.decode()).items()}
         code, detail = str(members["code"]), str(members.get("detail") or members["title"])
     except (ValueError, KeyError):
-        return api_error(status, f"HTTP_{status}", "the answer is no problem of Orbit's", request_id)
+        return api_error(status, f"HTTP_{status}", "the error response is not an Orbit problem document", request_id)
     extensions = {name: value for name, value in members.items() if name not in _MEMBERS_OF_A_PROBLEM}
     return api_error(status, code, detail, members.get("request_id") or request_id, extensions)

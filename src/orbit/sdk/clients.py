@@ -53,7 +53,7 @@ class AsyncHttpClient:
         await self.aclose()
 
     async def send(self, call: Call[ValueT]) -> ValueT:
-        """Carry out a call, repeated as SDK-04 says. Raises OrbitApiError or Unreachable."""
+        """Send a request with retries. Raises OrbitApiError or Unreachable."""
         steps = exchange(call, self._retries_max, Backoff())
         outcome: httpx.Response | Exception | None = None
         try:
@@ -76,7 +76,7 @@ class AsyncHttpClient:
         *args: str,
         **filters: Any,
     ) -> AsyncIterator[ValueT]:
-        """Every item of a list, one page after the other, from the cursor in `filters` on."""
+        """Iterate over the items of all pages, starting at the cursor in `filters`."""
         more = True
         while more:
             page = await self.send(make(*args, **filters))

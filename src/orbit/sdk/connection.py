@@ -52,14 +52,14 @@ def _proof(event: ReceivedEvent | Proof) -> Proof:
 
 
 def _no_answer(seconds: float) -> Unreachable:
-    return Unreachable(f"the server did not answer within {seconds:g} s; what it did is not known")
+    return Unreachable(f"the server did not respond within {seconds:g} s; the outcome is unknown")
 
 
 class AsyncEventConnection:
-    """One event connection of one subscription.
+    """A WebSocket connection to one subscription, with manual pull and acknowledgement.
 
     Attributes:
-        connection_id: what the server calls the connection.
+        connection_id: server-assigned connection ID.
     """
 
     connection_id: str
@@ -81,10 +81,10 @@ class AsyncEventConnection:
         capacity: int,
         timeout: float = 10.0,  # noqa: ASYNC109 - part of the interface
     ) -> AsyncEventConnection:
-        """Open a connection, `timeout` seconds for the handshake and for each answer.
+        """Open a connection. `timeout` is in seconds and applies to the handshake and each response.
 
-        Raises OrbitApiError of the refused handshake, ConnectionClosed where the server refuses the subscription,
-        Unreachable where no answer comes.
+        Raises OrbitApiError if the handshake is rejected, ConnectionClosed if the subscription is rejected, and
+        Unreachable if the server does not respond.
         """
         access = Access.of(base_url, token)
         checked_capacity(capacity)
@@ -98,23 +98,23 @@ class AsyncEventConnection:
         return connection
 
     async def pull(self, max: int, *, wait: float = 0.0) -> list[ReceivedEvent]:  # noqa: A002 - part of the interface
-        """At most `max` deliveries, waiting up to `wait` seconds for the first; they are leased for 30 s.
+        """Lease up to `max` deliveries for 30 seconds, waiting up to `wait` seconds for the first.
 
-        Raises HistoryExpired where the position lies before what is retained.
+        Raises HistoryExpired if the position is older than the retained history.
         """
         _checked_pull(max, wait)
         return await self._ask(*self._calls.pull(max, wait), patience=wait)
 
     async def ack(self, event: ReceivedEvent | Proof) -> AckResult:
-        """Say that the event is stored durably. Raises DeliveryLeaseLost where a newer delivery replaced the proof."""
+        """Acknowledge a durably stored event. Raises DeliveryLeaseLost if a newer lease has replaced this one."""
         return await self._ask(*self._calls.ack(_proof(event)))
 
     async def ping(self) -> None:
-        """Have the server answer once."""
+        """Send a ping and wait for the pong."""
         await self._ask(*self._calls.ping())
 
     async def close(self) -> None:
-        """Close with 1000; repeatable."""
+        """Close the connection with code 1000. Safe to call more than once."""
         await self._socket.close()
         await asyncio.wait({self._reader})
 
@@ -154,10 +154,10 @@ class AsyncEventConnection:
 
 
 class EventConnection:
-    """One event connection of one subscription; as `AsyncEventConnection`.
+    """Synchronous version of `AsyncEventConnection`.
 
     Attributes:
-        connection_id: what the server calls the connection.
+        connection_id: server-assigned connection ID.
     """
 
     connection_id: str
@@ -197,11 +197,11 @@ class EventConnection:
         return self._ask(lambda calls: calls.ack(_proof(event)))
 
     def ping(self) -> None:
-        """Have the server answer once."""
+        """Send a ping and wait for the pong."""
         self._ask(Calls.ping)
 
     def close(self) -> None:
-        """Close with 1000; repeatable."""
+        """Close the connection with code 1000. Safe to call more than once."""
         self._socket.close()
         self._reader.join()
 

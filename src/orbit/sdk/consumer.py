@@ -35,14 +35,14 @@ TICK_SECONDS: Final = 0.1
 
 
 class AsyncEventConsumer(BaseConsumer):
-    """Runs the coroutine `handler` for every event, at most `capacity` at once.
+    """Awaits `handler` for each event and acknowledges the event when it returns.
 
     Args:
-        handler: stores the event durably and returns; an exception leaves the event unacknowledged.
-        capacity: 1 to 32 handlers at once.
-        wait: how long a pull stays open on the server, seconds, up to 30.
-        on_error: told of every failed handler, with its event, and of every lost connection, with None; else the
-            logger `orbit.sdk.consumer` is. It may be a coroutine function.
+        handler: must store the event durably before returning. An exception leaves the event unacknowledged.
+        capacity: maximum concurrent handlers, 1 to 32.
+        wait: long-poll timeout in seconds, at most 30.
+        on_error: called with the error and the event when a handler fails, or with the error and None when the
+            connection is lost. May be a coroutine function. By default, errors are logged to `orbit.sdk.consumer`.
     """
 
     def __init__(
@@ -65,9 +65,9 @@ class AsyncEventConsumer(BaseConsumer):
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def run(self) -> None:
-        """Consume until `stop()` or a terminal error, which is raised: a refused token, subscription or protocol.
+        """Consume until `stop()` is called. Raises if the server rejects the token, subscription or protocol.
 
-        HistoryExpired is raised after the running handlers and their ACKs are done; nothing is skipped by itself.
+        HistoryExpired is raised after running handlers and their ACKs finish. Events are never skipped automatically.
         """
         self._begin()
         serving = asyncio.create_task(self._serve())
@@ -89,9 +89,9 @@ class AsyncEventConsumer(BaseConsumer):
         self._raise_end()
 
     async def stop(self, *, grace: float = GRACE_SECONDS) -> None:
-        """Pull no more, let running handlers end within `grace` seconds, send their ACKs, close with 1000.
+        """Stop pulling, give running handlers `grace` seconds to finish, send their ACKs and close with code 1000.
 
-        Returns when `run` is about to; called by a handler it only gives the order.
+        Waits for shutdown, unless called from an event handler.
         """
         self._core.stop(grace)
         self._nudge.set()
@@ -229,10 +229,10 @@ class AsyncEventConsumer(BaseConsumer):
 
 
 class EventConsumer(BaseConsumer):
-    """Runs the function `handler` for every event, in a pool of `capacity` threads; as `AsyncEventConsumer`.
+    """Synchronous version of `AsyncEventConsumer` that runs `handler` in a pool of `capacity` threads.
 
-    `run` blocks. The threads are daemons: a handler that is still busy when the process ends is cut off like by a
-    crash, and its event is delivered again. Coroutines of `handler` and `on_error` run on one shared event loop.
+    `run` blocks. The threads are daemons: a handler still running at process exit is aborted and its event is
+    redelivered. If `handler` or `on_error` is a coroutine function, it runs on one shared event loop.
     """
 
     def __init__(
@@ -280,7 +280,7 @@ class EventConsumer(BaseConsumer):
         self._raise_end()
 
     def stop(self, *, grace: float = GRACE_SECONDS) -> None:
-        """As `AsyncEventConsumer.stop`; called by a handler, or by a signal handler, it only gives the order."""
+        """As `AsyncEventConsumer.stop`. Does not wait when called from an event handler or a signal handler."""
         self._core.stop(grace)
         if self._has_run and threading.get_ident() not in self._inside and not self._loop.is_current:
             self._ended.wait()

@@ -55,7 +55,7 @@ class BaseConsumer(ABC):
 
     @property
     def stats(self) -> ConsumerStats:
-        """Whether it is connected and when something came last: tells an idle consumer from a broken one (SDK-18)."""
+        """Connection state, counters and last-activity timestamps, for health checks."""
         return self._core.stats
 
     @property
@@ -65,7 +65,7 @@ class BaseConsumer(ABC):
 
     def _begin(self) -> None:
         if self._has_run:
-            raise RuntimeError("a consumer runs once; make another one")
+            raise RuntimeError("run() can be called only once; create a new consumer")
         self._has_run = True
 
     def _report(self, event: ReceivedEvent | None, error: Exception) -> None:

@@ -125,7 +125,7 @@ class Consumption:
         patience = PATIENCE_SECONDS + (self._wait if owes_pull else 0.0)
         if time.monotonic() - self._last_sign < patience:
             return None
-        return Unreachable(f"the connection is open, but nothing came for {patience:g} s")
+        return Unreachable(f"no frame was received on the open connection for {patience:g} s")
 
     # Frames
 
@@ -184,7 +184,9 @@ class Consumption:
         if isinstance(outcome, AckResult):
             self._acked += 1
         elif isinstance(outcome, DeliveryLeaseLost):
-            _log.info("delivery %s was replaced before its ACK; its redelivery is awaited", answer.delivery_id)
+            _log.info(
+                "the lease of delivery %s was replaced before its ACK; waiting for redelivery", answer.delivery_id
+            )
         else:
             self.report(None, outcome)
 

@@ -98,7 +98,7 @@ def dial(access: Access, timeout: float) -> Socket:
 
 
 def _wrong_protocol() -> OrbitApiError:
-    return OrbitApiError(101, ErrorCode.SUBPROTOCOL_REQUIRED, f"the server does not speak {PROTOCOL} at this address")
+    return OrbitApiError(101, ErrorCode.SUBPROTOCOL_REQUIRED, f"the server does not support {PROTOCOL} at this address")
 
 
 def _refusal(error: Exception) -> OrbitSdkError:

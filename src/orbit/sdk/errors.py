@@ -13,22 +13,22 @@ _NOTHING: Final[Mapping[str, object]] = MappingProxyType({})
 
 
 class OrbitSdkError(Exception):
-    """Everything that the SDK raises on purpose, except for wrong arguments (ValueError)."""
+    """Base class of SDK errors. Invalid arguments raise built-in exceptions such as ValueError instead."""
 
 
 class Unreachable(OrbitSdkError):
-    """No answer came: the server cannot be reached, or the time was up; what it did is not known."""
+    """The server is unreachable or the request timed out. The request may have taken effect."""
 
 
 class OrbitApiError(OrbitSdkError):
-    """The server refused; programs decide on `code`.
+    """The server rejected the request. Use `code` to distinguish errors.
 
     Attributes:
-        status: HTTP status; for an `error` frame the status that HTTP has for the same code, or 409.
-        code: as in the error table, or `HTTP_<status>` where somebody else than Orbit answered.
-        detail: one sentence for a person.
-        request_id: what the server's log calls the request; None where the answer had none.
-        extensions: further members of the problem, for instance `current_revision`.
+        status: HTTP status. For an `error` frame, the HTTP status of the same code, or 409 if it has none.
+        code: Orbit error code, or `HTTP_<status>` if the response came from another server, such as a proxy.
+        detail: human-readable explanation.
+        request_id: ID of the request in the server log, or None if the response had none.
+        extensions: additional fields of the problem document, such as `current_revision`.
     """
 
     def __init__(
@@ -56,30 +56,30 @@ class Unauthenticated(OrbitApiError):
 
 
 class Forbidden(OrbitApiError):
-    """403: the credential may not do this, or its owner is disabled."""
+    """403: the credential lacks permission, or its application or namespace is disabled."""
 
 
 class NotFound(OrbitApiError):
-    """404: there is no such thing for this credential."""
+    """404: the resource does not exist or is not visible to this credential."""
 
 
 class Conflict(OrbitApiError):
-    """409: the state, the revision or an earlier request stands against it."""
+    """409: the request conflicts with the current state, the revision or an earlier request."""
 
 
 class ValidationFailed(OrbitApiError):
-    """422 or 400: the request is not what the interface takes."""
+    """400 or 422: the request is malformed or invalid."""
 
 
 class HistoryExpired(OrbitApiError):
-    """410: the position lies before what is retained (`EVENT_HISTORY_EXPIRED`); nothing is skipped silently."""
+    """410 (`EVENT_HISTORY_EXPIRED`): the position is older than the retained history. No events are skipped."""
 
 
 class DeliveryLeaseLost(OrbitSdkError):
-    """The proof was replaced by a newer delivery, or is wrong: drop it and await the redelivery (SDK-11).
+    """The proof is invalid or a newer lease has replaced it. Discard it and wait for redelivery.
 
     Attributes:
-        delivery_id: the delivery that was to be acknowledged.
+        delivery_id: the delivery that could not be acknowledged.
     """
 
     def __init__(self, delivery_id: str) -> None:
@@ -87,15 +87,15 @@ class DeliveryLeaseLost(OrbitSdkError):
         self.delivery_id = delivery_id
 
     def __str__(self) -> str:
-        return f"the proof of delivery {self.delivery_id} is not the current one"
+        return f"the proof does not match the current lease of delivery {self.delivery_id}"
 
 
 class ConnectionClosed(OrbitSdkError):
-    """The event connection has ended.
+    """The WebSocket connection is closed.
 
     Attributes:
-        code: the WebSocket close code; 1006 where the connection was lost without one.
-        problem: code of the fatal `error` frame that came before, or None.
+        code: WebSocket close code, or 1006 if the connection was lost without one.
+        problem: code of the preceding fatal `error` frame, or None.
     """
 
     def __init__(self, code: int, problem: str | None = None) -> None:

@@ -121,9 +121,9 @@ def _by_model(text: str) -> Incoming | None:
             return None
         frame = SERVER_FRAME.validate_python(values)
     except ValidationError as error:
-        raise BadFrame(f"the server sent a frame with {error.error_count()} wrong members") from None
+        raise BadFrame(f"the server sent a frame with {error.error_count()} invalid fields") from None
     except ValueError as error:
-        raise BadFrame(f"the server sent what is no frame: {error}") from None
+        raise BadFrame(f"the server sent a malformed frame: {error}") from None
     if isinstance(frame, AckResultFrame):
         return AckAnswer(frame.request_id, frame.delivery_id, frame.acked_at, frame.duplicate, frame.code)
     if not isinstance(frame, Delivery):

@@ -15,12 +15,12 @@ from orbit.sdk.values import Delivery, Subscription
 class AsyncManagementClient(AsyncHttpClient):
     """Manages the subscriptions of one credential.
 
-    Every call repeats itself after connection errors, timeouts and 503, at most `max_retries` times, with the same
-    idempotency key and body (SDK-04). Pass a key of your own where the repetition must survive your process.
+    Calls are retried up to `max_retries` times after connection errors, timeouts and 503 responses, with the same
+    idempotency key and body. Pass your own key to retry safely across process restarts.
 
     Args:
-        base_url: `https://…`; plain `http` on this machine only.
-        timeout: seconds for each step of one try.
+        base_url: server URL. Must use `https` unless the host is a loopback address.
+        timeout: timeout in seconds for each network operation of a request.
     """
 
     create_subscription = async_operation(subscriptions.create_subscription)
@@ -43,7 +43,7 @@ class AsyncManagementClient(AsyncHttpClient):
 
 
 class ManagementClient(HttpClient):
-    """Manages the subscriptions of one credential; as `AsyncManagementClient`, without `await`."""
+    """Synchronous version of `AsyncManagementClient`."""
 
     create_subscription = operation(subscriptions.create_subscription)
     get_subscription = operation(subscriptions.get_subscription)

@@ -95,7 +95,7 @@ def exchange(
         elif isinstance(outcome, httpx.TransportError):
             was_sent = not isinstance(outcome, httpx.ConnectError | httpx.ConnectTimeout | httpx.PoolTimeout)
             if not tries_left or (was_sent and not call.repeatable):
-                raise Unreachable(f"no answer from {call.method} {call.path}: {type(outcome).__name__}") from outcome
+                raise Unreachable(f"no response from {call.method} {call.path}: {type(outcome).__name__}") from outcome
             yield backoff.after_failure()
         else:
             raise TypeError("a response or an error of httpx is expected")

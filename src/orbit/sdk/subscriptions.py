@@ -23,7 +23,7 @@ def create_subscription(
     max_attempts: int | None = None,
     idempotency_key: str | None = None,
 ) -> Call[Subscription]:
-    """Subscribe to the results of one queue: after the newest, or after `from_sequence`, 0 for the whole journal."""
+    """Subscribe to a queue's future results, or those after `from_sequence` (0 for the whole journal)."""
     members = {
         "name": name,
         "queue": queue,
@@ -36,46 +36,46 @@ def create_subscription(
 
 
 def get_subscription(subscription_id: str) -> Call[Subscription]:
-    """One subscription. `cursor_sequence` is how far the journal was looked at, not what was acknowledged."""
+    """Get a subscription. Its `cursor_sequence` is the journal scan position, not the acknowledged position."""
     return get(_one(subscription_id), reading(Subscription))
 
 
 def list_subscriptions(
     *, status: str | None = None, queue: str | None = None, limit: int = 50, cursor: str | None = None
 ) -> Call[Page[Subscription]]:
-    """A page of the credential's subscriptions, the oldest first."""
+    """List a page of the credential's subscriptions, oldest first."""
     return get(ROOT, reading_page(Subscription), status=status, queue=queue, limit=limit, cursor=cursor)
 
 
 def pause_subscription(
     subscription_id: str, *, expected_revision: int, reason: str | None = None, idempotency_key: str | None = None
 ) -> Call[Subscription]:
-    """Deliver nothing new; ACKs still count. Raises Conflict when the revision is another one by now."""
+    """Pause new deliveries; ACKs are still accepted. Raises Conflict if the revision has changed."""
     return _change("pause", subscription_id, expected_revision, reason, idempotency_key)
 
 
 def resume_subscription(
     subscription_id: str, *, expected_revision: int, reason: str | None = None, idempotency_key: str | None = None
 ) -> Call[Subscription]:
-    """Deliver again, from where it was. Raises Conflict when the revision is another one by now."""
+    """Resume deliveries from the paused position. Raises Conflict if the revision has changed."""
     return _change("resume", subscription_id, expected_revision, reason, idempotency_key)
 
 
 def list_deliveries(
     subscription_id: str, *, states: Sequence[str] = (), limit: int = 50, cursor: str | None = None
 ) -> Call[Page[Delivery]]:
-    """A page of deliveries in the order of their sequence. One may look `LEASED` past its deadline (LSE-15)."""
+    """List a page of deliveries in sequence order. An expired lease may still show as `LEASED`."""
     path = f"{_one(subscription_id)}/deliveries"
     return get(path, reading_page(Delivery), state=list(states), limit=limit, cursor=cursor)
 
 
 def get_delivery(subscription_id: str, delivery_id: str) -> Call[Delivery]:
-    """One delivery; results and secrets are not part of it."""
+    """Get a delivery, without its result or lease secret."""
     return get(_delivery(subscription_id, delivery_id), reading(Delivery))
 
 
 def list_exhausted(subscription_id: str, *, limit: int = 50, cursor: str | None = None) -> Call[Page[Delivery]]:
-    """A page of the deliveries whose budget is used up: they wait for `retry_delivery` or a late ACK."""
+    """List a page of deliveries with no attempts left. They remain until `retry_delivery` or a late ACK."""
     return get(f"{_one(subscription_id)}/exhausted", reading_page(Delivery), limit=limit, cursor=cursor)
 
 
@@ -88,7 +88,7 @@ def retry_delivery(
     additional_attempts: int,
     idempotency_key: str | None = None,
 ) -> Call[Delivery]:
-    """Add to the budget of an exhausted delivery. Raises Conflict when it is not exhausted, or was changed."""
+    """Allow more attempts for an exhausted delivery. Raises Conflict if it is not exhausted or has changed."""
     members = {"expected_revision": expected_revision, "reason": reason, "additional_attempts": additional_attempts}
     return keyed(f"{_delivery(subscription_id, delivery_id)}/retry", reading(Delivery), members, idempotency_key)
 

@@ -22,20 +22,20 @@ def submit(
     max_attempts: int = 3,
     idempotency_key: str | None = None,
 ) -> Call[Task]:
-    """Submit a task. `effect_policy="safe"` says that repeating its work does no harm."""
+    """Submit a task. Pass `effect_policy="safe"` if it is safe to run more than once."""
     members = {"queue": queue, "effect_policy": effect_policy, "max_attempts": max_attempts}
     call = keyed("/v1/tasks", reading(Task), members, idempotency_key)
     return with_member(call, "input", text_of(input))
 
 
 def claim_tasks(queue: str, worker_id: str, most: int) -> Call[list[TaskClaim]]:
-    """Take ready tasks. Not repeatable: claims whose answer is lost run out on their own."""
+    """Claim ready tasks. Not idempotent: if the response is lost, the leases expire."""
     members = {"queue": queue, "worker_id": worker_id, "max": most}
     return Call("POST", "/v1/worker/claims", reading_items(TaskClaim), body=body_of(members), repeatable=False)
 
 
 def heartbeat(claim: TaskClaim) -> Call[None]:
-    """Keep the lease of an attempt. Raises Conflict when it belongs to somebody else by now."""
+    """Renew an attempt's lease. Raises Conflict if the lease has been lost."""
 
     def read(body: Any) -> None:  # noqa: ANN401
         AttemptLease.model_validate(body)
@@ -53,13 +53,13 @@ def confirm(
     result: Any = None,  # noqa: ANN401 - any JSON value
     result_text: str | None = None,
 ) -> Call[Receipt]:
-    """Confirm the result of an attempt: a value, or `result_text` to be stored byte for byte, or neither.
+    """Confirm an attempt, optionally with a `result` value or a `result_text` to store byte for byte.
 
-    Repeating it with the same content gives the same receipt; another content raises Conflict. When it returns, the
-    result and its notification are durable.
+    An identical retry returns the same receipt; different content raises Conflict. On return, the result and its
+    notification are durable.
     """
     if result is not None and result_text is not None:
-        raise ValueError("give result or result_text, not both")
+        raise ValueError("pass either result or result_text, not both")
     members = {"lease_secret": claim.lease_secret, "outcome": outcome, "effect": effect, "retryable": retryable}
     call = Call("POST", f"{ATTEMPTS}/{segment(claim.attempt_id)}/result", reading(Receipt), body=body_of(members))
     text = text_of(result) if result is not None else result_text

@@ -34,9 +34,9 @@ ItemT = TypeVar("ItemT")
 
 
 class Category(StrEnum):
-    """What a result means to an integrator (SDK-07, SRC-03).
+    """The outcome category of a result.
 
-    `review` is its own category: neither success nor failure, and an authoritative result may follow.
+    `review` is neither success nor failure; an authoritative result may follow.
     """
 
     SUCCESS = "success"
@@ -61,7 +61,7 @@ class _InMemoryOnly:
     __slots__ = ()
 
     def __reduce__(self) -> NoReturn:
-        raise TypeError(f"{type(self).__name__} holds a lease secret and is not pickled")
+        raise TypeError(f"{type(self).__name__} contains a lease secret and cannot be pickled")
 
     def __copy__(self) -> Any:  # noqa: ANN401 - frozen: the copy is the thing itself
         return self
@@ -72,7 +72,7 @@ class _InMemoryOnly:
 
 @dataclass(frozen=True, slots=True)
 class Proof(_InMemoryOnly):
-    """The right to acknowledge one delivery, over any connection of the same credential (LSE-30)."""
+    """The lease epoch and secret that acknowledge a delivery, valid on any connection with the same credential."""
 
     delivery_id: str
     lease_epoch: int
@@ -83,7 +83,7 @@ class Proof(_InMemoryOnly):
 
 @dataclass(frozen=True, slots=True)
 class AckResult:
-    """A delivery is acknowledged: since when (RFC 3339), and whether it had been before this ACK."""
+    """The time of an acknowledgement (RFC 3339), and whether the delivery was already acknowledged."""
 
     acked_at: str
     duplicate: bool
@@ -91,24 +91,24 @@ class AckResult:
 
 @dataclass(frozen=True, slots=True)
 class Page(Generic[ItemT]):
-    """A part of a list, and the cursor of the next part; None at the end."""
+    """A page of items and the cursor of the next page, which is None on the last page."""
 
     items: Sequence[ItemT]
     next_cursor: str | None
 
 
 class ReceivedEvent(_InMemoryOnly):
-    """One delivery of one result event. It may have been delivered before: only a durable inbox decides (SDK-10).
+    """One delivery of a result event. It may be a redelivery, so deduplicate with a durable inbox.
 
-    `event_type`, `sequence` and the rest are what the frame says; the snapshot is read when it is asked for.
+    Attributes such as `event_type` and `sequence` come from the frame. The snapshot is parsed on demand.
 
     Attributes:
-        lease_expires_at: deadline of the lease, RFC 3339; an ACK after it counts unless a newer delivery replaced it.
-        attempts: which send this is, from 1; `attempt_budget` is how many are allowed in all.
+        lease_expires_at: lease expiry (RFC 3339). A later ACK is accepted unless a newer lease has replaced this one.
+        attempts: delivery attempt number, from 1. `attempt_budget` is the total allowed.
 
     Args:
-        snapshot_text: the stored snapshot; else `tail` is the text of the frame from the snapshot on, which is read
-            when somebody asks for it.
+        snapshot_text: the stored snapshot. If omitted, it is extracted on demand from `tail`, the frame text from the
+            start of the snapshot onwards.
     """
 
     __slots__ = (
@@ -159,12 +159,12 @@ class ReceivedEvent(_InMemoryOnly):
 
     @property
     def proof(self) -> Proof:
-        """The proof of this delivery, to be kept and used over another connection (SDK-17)."""
+        """The lease proof, which can acknowledge this delivery on another connection."""
         return Proof(self.delivery_id, self.lease_epoch, self._secret)
 
     @property
     def category(self) -> Category:
-        """What the result means; `review` is neither success nor failure."""
+        """The outcome category; `review` is neither success nor failure."""
         return _CATEGORIES[self.event_type]
 
     @property
@@ -182,9 +182,9 @@ class ReceivedEvent(_InMemoryOnly):
 
     @property
     def snapshot(self) -> dict[str, Any]:
-        """The snapshot as values: integers exact, other numbers `decimal.Decimal` (SDK-06).
+        """The parsed snapshot, with integers as `int` and other numbers as `decimal.Decimal`.
 
-        A number whose exponent is beyond what `Decimal` holds is a `RawNumber`.
+        A number whose exponent is out of range for `Decimal` becomes a `RawNumber`.
         """
         if self._snapshot is None:
             snapshot: dict[str, Any] = value_of(self.snapshot_text)
@@ -207,17 +207,17 @@ class ReceivedEvent(_InMemoryOnly):
 
 @dataclass(frozen=True, slots=True)
 class ConsumerStats:
-    """Tells a consumer that is idle from one that only looks healthy (SDK-18).
+    """Consumer counters and timestamps, for distinguishing an idle consumer from a stalled one.
 
-    Times are seconds since the epoch, as `time.time()` gives them, None before the first. A server that is well
-    answers a pull at the latest when its `wait` is over, so `last_frame_at` is never much older than that.
+    Timestamps are `time.time()` values, or None until the first occurrence. A healthy server responds to a pull within
+    `wait` seconds, so `last_frame_at` should not be much older than that.
 
     Attributes:
-        connected: the server has confirmed the subscription on the connection that is open now.
-        last_pull_reason: why the last pull ended, for instance `DELIVERED`, `EMPTY`, `PAUSED`, `WINDOW_FULL`.
-        running: handlers that run now.
-        acked: deliveries that the server has confirmed as acknowledged.
-        redelivered: deliveries that came for the second time or later.
+        connected: whether the server has confirmed the subscription on the current connection.
+        last_pull_reason: why the last pull ended, such as `DELIVERED`, `EMPTY`, `PAUSED` or `WINDOW_FULL`.
+        running: number of running handlers.
+        acked: number of acknowledgements confirmed by the server.
+        redelivered: number of redeliveries received.
     """
 
     connected: bool = False

@@ -11,8 +11,8 @@ class AsyncWorker(AsyncHttpClient):
     """Submits tasks, claims them and confirms their results.
 
     Args:
-        worker_id: what the attempts are recorded under.
-        timeout: seconds for each step of one try.
+        worker_id: worker name recorded on each attempt.
+        timeout: timeout in seconds for each network operation of a request.
     """
 
     def __init__(self, base_url: str, token: str, *, worker_id: str, timeout: float = 10.0) -> None:
@@ -24,12 +24,12 @@ class AsyncWorker(AsyncHttpClient):
     confirm = async_operation(tasks.confirm)
 
     async def claim(self, queue: str, *, max: int = 1) -> list[TaskClaim]:  # noqa: A002 - part of the interface
-        """Take at most `max` ready tasks of a queue, 1 to 16, each with the secret that confirms it."""
+        """Claim up to `max` (1 to 16) ready tasks from a queue. Each claim includes the secret needed to confirm it."""
         return await self.send(tasks.claim_tasks(queue, self._worker_id, max))
 
 
 class Worker(HttpClient):
-    """Submits tasks, claims them and confirms their results; as `AsyncWorker`, without `await`."""
+    """Synchronous version of `AsyncWorker`."""
 
     def __init__(self, base_url: str, token: str, *, worker_id: str, timeout: float = 10.0) -> None:
         super().__init__(base_url, token, timeout=timeout)
@@ -40,5 +40,5 @@ class Worker(HttpClient):
     confirm = operation(tasks.confirm)
 
     def claim(self, queue: str, *, max: int = 1) -> list[TaskClaim]:  # noqa: A002 - part of the interface
-        """Take at most `max` ready tasks of a queue, 1 to 16, each with the secret that confirms it."""
+        """Claim up to `max` (1 to 16) ready tasks from a queue. Each claim includes the secret needed to confirm it."""
         return self.send(tasks.claim_tasks(queue, self._worker_id, max))

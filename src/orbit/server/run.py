@@ -161,7 +161,7 @@ def open_listener(settings: ServerSettings) -> Generator[socket.socket]:
         family = socket.AF_INET6 if ":" in settings.host else socket.AF_INET
         listening = socket.create_server((settings.host, settings.port), family=family, backlog=BACKLOG)
     except OSError as error:
-        raise InvalidSetting(f"port: {settings.host}:{settings.port} cannot be listened on: {error.strerror}") from None
+        raise InvalidSetting(f"port: cannot listen on {settings.host}:{settings.port}: {error.strerror}") from None
     # asyncio does this itself only where a socket names its protocol; else small frames wait 40 ms for a delayed ACK
     listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     with listening:

@@ -1,1 +1,1 @@
-"""One Python function for each SQL function of the schema `orbit`; the only room with SQL strings."""
+"""Database access: one Python wrapper for each SQL function in the `orbit` schema."""

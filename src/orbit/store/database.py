@@ -96,7 +96,7 @@ class Database:
                 `SERVICE_NOT_READY` the transaction may have been committed.
         """
         if self._pool is None:
-            raise RuntimeError("The database is used outside its `async with`.")
+            raise RuntimeError("The database must be used inside its `async with` block.")
         for attempt in range(1, TRANSACTION_TRIES + 1):
             try:
                 async with self._pool.connection() as connection:
@@ -110,21 +110,23 @@ class Database:
                         raise
                     raise refused from error
                 if attempt == TRANSACTION_TRIES:
-                    raise OrbitError(ErrorCode.SERVICE_BUSY, "others hold what the request needs; try again") from error
+                    raise OrbitError(
+                        ErrorCode.SERVICE_BUSY, "the request conflicted with another transaction; try again"
+                    ) from error
             await asyncio.sleep(random.uniform(0, PAUSE_SECONDS * 2 ** (attempt - 1)))
         raise AssertionError("unreachable: the last attempt returns or raises")
 
     def _no_connection(self) -> OrbitError:
         """Busy when every connection is in use, not ready when there is none."""
         if self._pool is not None and self._pool.connector is not None and self._pool.connector.slots.count:
-            return OrbitError(ErrorCode.SERVICE_BUSY, "no database connection became free; try again")
+            return OrbitError(ErrorCode.SERVICE_BUSY, "timed out waiting for a database connection; try again")
         return OrbitError(ErrorCode.SERVICE_NOT_READY, "the database cannot be reached")
 
 
 def _refused(error: psycopg.Error) -> OrbitError | None:
     """The answer to an error of the database that is no defect of ours, or None."""
     if error.sqlstate in BUSY_SQLSTATES:
-        return OrbitError(ErrorCode.SERVICE_BUSY, "the database took too long; try again")
+        return OrbitError(ErrorCode.SERVICE_BUSY, "the database timed out; try again")
     if isinstance(error, psycopg.errors.ReadOnlySqlTransaction):
         return OrbitError(ErrorCode.SERVICE_NOT_READY, READ_ONLY)
     if isinstance(error, psycopg.errors.TransactionResolutionUnknown):

@@ -171,7 +171,7 @@ def verify(dsn: str, *, tree: SqlTree | None = None) -> list[str]:
         faults.append(str(error))
     stale = changes(shipment.objects, recorded=state.recorded, existing=state.existing, schema=shipment.tree.schema)
     if state.migrations:
-        faults.extend(f"the {one.label} is missing or not that of this release" for one in stale)
+        faults.extend(f"the {one.label} is missing or does not match this release" for one in stale)
     return faults
 
 
@@ -184,7 +184,7 @@ def resolve(dsn: str, *, version: int, state: Resolution | str, reason: str, tre
     try:
         decided = Resolution(state)
     except ValueError:
-        raise InvalidSetting(f"The state is one of {', '.join(Resolution)}.") from None
+        raise InvalidSetting(f"state must be one of {', '.join(Resolution)}.") from None
     resolve_marker(dsn, tree or orbit_tree(), MigrationKey(version, 0), state=decided, reason=reason)
 
 
@@ -211,7 +211,7 @@ def _refuse_writers(dsn: str) -> None:
     if writers:
         shown = ", ".join(f"process {pid} ({name})" for pid, name in writers)
         raise WritersActive(
-            f"Write nodes are connected: {shown}. Stop them first; old and new writers never run mixed."
+            f"Orbit servers are connected: {shown}. Stop them first; old and new versions must not write concurrently."
         )
 
 
@@ -234,6 +234,6 @@ def _label(one: MigrationStatus) -> str:
 
 def _how_to_resolve(dirty: MigrationStatus) -> str:
     return (
-        f"Migration {_label(dirty)} is marked as half-way. Look at what it left, then run "
-        f"`orbit migrate resolve --version {dirty.version} --state applied` or `--state reverted`, with `--reason`."
+        f"Migration {_label(dirty)} is marked dirty. Check whether it took effect, then run `orbit migrate resolve "
+        f"--version {dirty.version} --state applied` or `--state reverted`, with `--reason`."
     )

@@ -20,11 +20,12 @@ def checked_text(text: str, too_large: ErrorCode) -> str:
         exact = members["value"]
         size = len(exact.encode())
     except ValueError:
-        raise OrbitError(ErrorCode.MALFORMED_REQUEST, "the text is not one JSON value in UTF-8") from None
+        raise OrbitError(ErrorCode.MALFORMED_REQUEST, "the text must be a single JSON value in UTF-8") from None
     if len(members) > 1 or depth(exact) > JSON_DEPTH_MAX:
         raise OrbitError(
-            ErrorCode.MALFORMED_REQUEST, f"the text is not one value, or nested deeper than {JSON_DEPTH_MAX} levels"
+            ErrorCode.MALFORMED_REQUEST,
+            f"the text must be a single JSON value nested at most {JSON_DEPTH_MAX} levels deep",
         )
     if size > RESULT_BYTES_MAX:
-        raise OrbitError(too_large, f"the text has {size} bytes, more than {RESULT_BYTES_MAX}")
+        raise OrbitError(too_large, f"the text must be at most {RESULT_BYTES_MAX} bytes, not {size}")
     return exact

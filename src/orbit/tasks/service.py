@@ -82,7 +82,7 @@ class Tasks:
             The body of the response, with the secrets, which exist nowhere else.
         """
         if not 1 <= maximum <= WORKER_CLAIM_MAX:
-            raise OrbitError(ErrorCode.VALIDATION_FAILED, f"max is 1 to {WORKER_CLAIM_MAX}")
+            raise OrbitError(ErrorCode.VALIDATION_FAILED, f"max must be 1 to {WORKER_CLAIM_MAX}")
         lost = await self._database.run(
             lambda connection: store.expired(connection, RECOVERED_PER_CLAIM_MAX, token.sha256, queue)
         )

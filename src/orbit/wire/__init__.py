@@ -1,1 +1,1 @@
-"""What goes over the wire: bodies, problems and frames, and the documents made from them."""
+"""Wire formats: HTTP bodies, problem details, WebSocket frames and their generated schemas."""

@@ -33,9 +33,9 @@ class Subscription(AnswerBody):
     queue_id: Id
     types: list[EventType]
     status: Literal["ACTIVE", "PAUSED", "DISABLED"]
-    from_sequence: Count = Field(description="results after this sequence are covered")
+    from_sequence: Count = Field(description="the subscription receives results after this sequence")
     cursor_sequence: Count = Field(
-        description="how far the journal was looked at and deliveries made; no position that the consumer acknowledged"
+        description="journal position up to which deliveries have been created; not the acknowledged position"
     )
     max_pending: Annotated[int, Field(ge=1, le=MAX_PENDING_MAX)]
     max_attempts: Annotated[int, Field(ge=1, le=MAX_ATTEMPTS_MAX)]
@@ -47,7 +47,7 @@ class Subscription(AnswerBody):
 
 
 class Delivery(AnswerBody):
-    """One result event for one subscription; a lease may look `LEASED` past its deadline until the next claim."""
+    """One result event for one subscription. An expired lease may show as `LEASED` until the next claim."""
 
     delivery_id: Id
     subscription_id: Id
@@ -100,7 +100,7 @@ class TaskClaim(AnswerBody):
 
 
 class TaskClaims(AnswerBody):
-    """What a worker was given."""
+    """The tasks claimed by a worker."""
 
     items: list[TaskClaim] = Field(max_length=WORKER_CLAIM_MAX)
 
@@ -112,7 +112,7 @@ class AttemptLease(AnswerBody):
 
 
 class Receipt(AnswerBody):
-    """The proof that a result is confirmed; `sequence` is null for `task.requeued`, which is no result."""
+    """Receipt for a confirmed attempt. `sequence` is null for `task.requeued`, which is not a result."""
 
     receipt_id: Id
     task_id: Id
@@ -126,20 +126,20 @@ class Receipt(AnswerBody):
 
 
 class SubscriptionPage(AnswerBody):
-    """A part of a list, and the cursor of the next part."""
+    """A page of items and the cursor of the next page."""
 
     items: list[Subscription]
     next_cursor: str | None
 
 
 class DeliveryPage(AnswerBody):
-    """A part of a list, and the cursor of the next part."""
+    """A page of items and the cursor of the next page."""
 
     items: list[Delivery]
     next_cursor: str | None
 
 
 class Health(AnswerBody):
-    """The process or the service can be used."""
+    """A successful liveness or readiness check."""
 
     status: Literal["ok"]

@@ -47,7 +47,7 @@ class CloseCode:
 
 
 STOP: Final = "stop"
-DEFECT: Final = "defect, stop"
+DEFECT: Final = "stop; fix the client"
 RECONNECT: Final = "reconnect with backoff"
 
 CLOSE_CODES: Final = (
@@ -56,30 +56,34 @@ CLOSE_CODES: Final = (
     CloseCode(1003, "binary frame", DEFECT),
     CloseCode(1009, "frame too large", DEFECT),
     CloseCode(1011, "internal error", RECONNECT),
-    CloseCode(4400, "frame that breaks the protocol, wrong first message, second `hello`", DEFECT),
-    CloseCode(4401, "token unknown; also: revoked or expired during the connection", STOP),
+    CloseCode(4400, "invalid frame, first frame not `hello`, or repeated `hello`", DEFECT),
+    CloseCode(4401, "token unknown, or revoked or expired while connected", STOP),
     CloseCode(4403, "action or queue not allowed; namespace, application or subscription disabled", STOP),
     CloseCode(4404, "no such subscription, or owned by another credential", STOP),
-    CloseCode(4408, "no `hello` in time, or no pong", RECONNECT),
+    CloseCode(4408, "`hello` or pong timed out", RECONNECT),
     CloseCode(4503, "the service is busy or not ready", RECONNECT),
 )
 
 LIMITS: Final = (
-    ("clientFrameBytesMax", "bytes of a client frame", limits.CLIENT_FRAME_BYTES_MAX),
-    ("serverFrameBytesMax", "bytes of a server frame; set your receive limit to it", limits.SERVER_FRAME_BYTES_MAX),
-    ("connectionsMax", "connections of one server process", limits.EVENT_CONNECTIONS_MAX),
+    ("clientFrameBytesMax", "bytes per client frame", limits.CLIENT_FRAME_BYTES_MAX),
+    ("serverFrameBytesMax", "bytes per server frame; use this as your receive limit", limits.SERVER_FRAME_BYTES_MAX),
+    ("connectionsMax", "connections per server process", limits.EVENT_CONNECTIONS_MAX),
     ("capacityMax", "deliveries leased to one connection", limits.CAPACITY_MAX),
-    ("pullMax", "deliveries of one pull", limits.PULL_MAX),
+    ("pullMax", "deliveries per pull", limits.PULL_MAX),
     ("pullWaitMsMax", "milliseconds that a pull waits", limits.PULL_WAIT_MS_MAX),
-    ("openPullsMax", "open pulls of one connection", 1),
-    ("leaseSeconds", "seconds of a lease", limits.LEASE_SECONDS),
-    ("acksPerTransactionMax", "ACKs settled together", limits.ACKS_PER_TRANSACTION_MAX),
-    ("helloSeconds", "seconds until `hello` must have come", limits.HELLO_SECONDS),
-    ("pingIntervalSeconds", "seconds between WebSocket pings of the server", limits.PING_INTERVAL_SECONDS),
-    ("pongSeconds", "seconds until the pong must have come", limits.PONG_SECONDS),
-    ("rightsSeconds", "seconds within which a lost right closes an idle connection", limits.RIGHTS_CHECK_SECONDS),
-    ("writeSeconds", "seconds within which a client must read what it is sent", limits.WRITE_SECONDS),
-    ("shutdownSeconds", "seconds after which a stopping server cuts a connection", limits.SHUTDOWN_SECONDS),
+    ("openPullsMax", "open pulls per connection", 1),
+    ("leaseSeconds", "seconds per lease", limits.LEASE_SECONDS),
+    ("acksPerTransactionMax", "ACKs per batch", limits.ACKS_PER_TRANSACTION_MAX),
+    ("helloSeconds", "seconds allowed for `hello`", limits.HELLO_SECONDS),
+    ("pingIntervalSeconds", "seconds between server WebSocket pings", limits.PING_INTERVAL_SECONDS),
+    ("pongSeconds", "seconds allowed for a pong", limits.PONG_SECONDS),
+    (
+        "rightsSeconds",
+        "seconds until an idle connection closes after losing authorization",
+        limits.RIGHTS_CHECK_SECONDS,
+    ),
+    ("writeSeconds", "seconds allowed for a client to read a frame", limits.WRITE_SECONDS),
+    ("shutdownSeconds", "seconds until shutdown forces a connection to close", limits.SHUTDOWN_SECONDS),
 )
 
 
@@ -92,7 +96,10 @@ def asyncapi_document() -> dict[str, Any]:
         "info": {
             "title": PROTOCOL,
             "version": "1.0.0",
-            "description": "Durable result subscriptions: pull, delivery with a lease, acknowledgement with its proof.",
+            "description": (
+                "Durable result subscriptions: pull leased deliveries and acknowledge them with the lease epoch and "
+                "secret."
+            ),
         },
         "defaultContentType": "application/json",
         "servers": {
@@ -113,7 +120,10 @@ def asyncapi_document() -> dict[str, Any]:
                 "bearer": {
                     "type": "http",
                     "scheme": "bearer",
-                    "description": "In the handshake's header only; a token in the query string is not accepted.",
+                    "description": (
+                        "Send the token in the handshake's Authorization header. A token in the query string is not "
+                        "accepted."
+                    ),
                 }
             },
             "messages": {frame_name(frame): _message(frame) for frame in (*CLIENT_FRAMES, *SERVER_FRAMES)},
@@ -213,7 +223,7 @@ def reference_page() -> str:
     """The page `docs/reference/orbit-events-v1.md`."""
     frames = [(frame, "client") for frame in CLIENT_FRAMES] + [(frame, "server") for frame in SERVER_FRAMES]
     messages = _Table(
-        ("Message", "From", "Members besides `type`", "What it is"),
+        ("Message", "From", "Fields besides `type`", "Description"),
         tuple((f"`{frame_name(frame)}`", side, _members(frame), _summary(frame)) for frame, side in frames),
     )
     refusals = _Table(("Status", "Code"), tuple((str(CODES[code].status), f"`{code}`") for code in HANDSHAKE_CODES))
@@ -221,12 +231,12 @@ def reference_page() -> str:
     errors = _Table(
         ("Code", "Means", "Then"),
         tuple(
-            (f"`{code}`", CODES[code].title, "the connection stays" if close is None else f"close {close}")
+            (f"`{code}`", CODES[code].title, "stays open" if close is None else f"close {close}")
             for code, close in error_codes()
         ),
     )
     closes = _Table(
-        ("Close code", "Meaning", "A client"),
+        ("Close code", "Meaning", "Client action"),
         tuple((str(close.code), close.meaning, close.reaction) for close in CLOSE_CODES),
     )
     return _PAGE.format(
@@ -248,36 +258,36 @@ def _members(frame: type[BaseModel]) -> str:
     )
 
 
-_PAGE: Final = """<!-- Generated from src/orbit/wire; `python -m orbit.wire.publish` writes it again. -->
+_PAGE: Final = """<!-- Generated from src/orbit/wire; `python -m orbit.wire.publish` regenerates it. -->
 
 # Event connection `{protocol}`
 
-A WebSocket at `{path}` that carries results to a consumer: the consumer gives credit with `pull`, gets each result as
-a `delivery` under a lease of 30 seconds, stores it, and gives the proof back with `ack`. What is not acknowledged comes
-again. Formal documents:
+The WebSocket at `{path}` delivers results to consumers. A consumer sends `pull`, receives each result as a `delivery`
+with a 30-second lease, stores it, and sends `ack` with the lease's epoch and secret (the *proof*). Unacknowledged
+results are redelivered. Machine-readable definitions:
 [JSON Schema](https://json-schema.org/draft/2020-12) of every frame in `docs/schemas/orbit.events.v1.schema.json`,
 AsyncAPI 3 in `docs/schemas/orbit.events.v1.asyncapi.json`.
 
 ## Connecting
 
 Send `Sec-WebSocket-Protocol: {protocol}` and `Authorization: Bearer <token>`. A token in the query string is not
-accepted. A browser page of another origin is refused unless the operator allows it. Compression is not offered: frames
-carry secrets. A refused handshake is an HTTP answer with a problem (`application/problem+json`):
+accepted. Cross-origin browser requests are rejected unless allowed with `--allow-origin`. Compression is disabled
+because frames carry secrets. A rejected handshake returns HTTP problem details (`application/problem+json`):
 
 {refusals}
 
 ## Frames
 
-One JSON object per text frame. A client frame with an unknown member, or one that is named twice, is refused; a client
-ignores members of server frames that it does not know.
+One JSON object per text frame. The server rejects frames with unknown or duplicate fields. Clients must ignore unknown
+fields in server frames.
 
 {messages}
 
-- `ack_result` frames come in the order of their `ack` frames; ACKs that arrive together are settled together.
-- A `pull` ends with `pull_done`, also when nothing came; without an open pull nothing is delivered.
-- The last member of a `delivery` is `snapshot`: the stored text, byte for byte. Take exact numbers from the text.
-- Closing a connection changes no delivery. A proof stays good on any connection of the same credential until the
-  delivery is leased again.
+- `ack_result` frames follow the order of their `ack` frames. ACKs that arrive together are processed as a batch.
+- Every `pull` ends with `pull_done`, even if it was empty. The server only sends deliveries during a pull.
+- The last field of a `delivery` is `snapshot`, the stored text byte for byte. Parse that text for exact numbers.
+- Closing a connection does not release its leases. A proof is valid on any connection with the same credential until
+  the delivery is leased again.
 
 ## Limits
 

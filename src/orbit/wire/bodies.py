@@ -42,13 +42,13 @@ RAW_MEMBERS: Final = frozenset({"input", "result"})
 
 def _distinct(types: list[EventType]) -> list[EventType]:
     if len(set(types)) < len(types):
-        raise ValueError("types are named once each")
+        raise ValueError("types must not contain duplicates")
     return types
 
 
 def _storable(text: str) -> str:
     if "\0" in text:
-        raise ValueError("the character U+0000 cannot be stored")
+        raise ValueError("must not contain the character U+0000")
     return text
 
 
@@ -67,7 +67,7 @@ Reason = Annotated[
             "minLength": 1,
             "maxLength": REASON_LENGTH_MAX,
             "pattern": r"^[^\u0000]*[^\s\u0000][^\u0000]*$",
-            "description": f"1 to {REASON_LENGTH_MAX} characters after trimming white space",
+            "description": f"must be 1 to {REASON_LENGTH_MAX} characters after trimming white space",
         }
     ),
 ]
@@ -108,15 +108,15 @@ class SubscriptionCreate(RequestBody):
 
     name: Annotated[str, StringConstraints(pattern=SUBSCRIPTION_NAME_PATTERN)]
     queue: Name
-    types: Types | None = Field(default=None, description="omitted or empty: all four")
+    types: Types | None = Field(default=None, description="result event types to deliver; omitted or empty: all four")
     from_sequence: Annotated[int, Field(ge=0, le=SEQUENCE_MAX)] | None = Field(
         default=None, description="results after this sequence; omitted: after the newest; 0: the whole journal"
     )
     max_pending: Annotated[int, Field(ge=0, le=MAX_PENDING_MAX)] | None = Field(
-        default=None, description=f"deliveries made but not acknowledged; omitted or 0: {MAX_PENDING_DEFAULT}"
+        default=None, description=f"maximum unacknowledged deliveries; omitted or 0: {MAX_PENDING_DEFAULT}"
     )
     max_attempts: Annotated[int, Field(ge=0, le=MAX_ATTEMPTS_MAX)] | None = Field(
-        default=None, description=f"sends of each delivery; omitted or 0: {MAX_ATTEMPTS_DEFAULT}"
+        default=None, description=f"maximum attempts per delivery; omitted or 0: {MAX_ATTEMPTS_DEFAULT}"
     )
 
 
@@ -143,7 +143,7 @@ class TaskSubmit(RequestBody):
     queue: Name
     input: ExactJson
     effect_policy: Literal["safe", "unsafe"] | None = Field(
-        default=None, description="whether repeating the work does harm; omitted: unsafe"
+        default=None, description="whether the task is safe to run again; omitted: unsafe"
     )
     max_attempts: Annotated[int, Field(ge=1, le=TASK_ATTEMPTS_MAX)] | None = Field(
         default=None, description=f"omitted: {TASK_ATTEMPTS_DEFAULT}"
@@ -160,18 +160,18 @@ class TaskCancel(RequestBody):
 
 
 class TaskResolve(RequestBody):
-    """Give the authoritative result of a task in `needs_review`."""
+    """Set the authoritative result of a task in `needs_review`."""
 
     bytes_max: ClassVar[int] = TASK_BODY_BYTES_MAX
 
     expected_revision: Revision
     outcome: Literal["succeeded", "failed", "cancelled"]
     reason: Reason
-    result: ExactJson | None = Field(default=None, description="omitted: the earlier result stays; null: no result")
+    result: ExactJson | None = Field(default=None, description="omitted: keep the previous result; null: no result")
 
 
 class WorkerClaim(RequestBody):
-    """Take ready tasks of a queue."""
+    """Claim ready tasks from a queue."""
 
     queue: Name
     worker_id: WorkerId
@@ -179,7 +179,7 @@ class WorkerClaim(RequestBody):
 
 
 class AttemptHeartbeat(RequestBody):
-    """Keep an attempt's lease."""
+    """Renew an attempt's lease."""
 
     lease_secret: Secret
 

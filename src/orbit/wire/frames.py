@@ -54,7 +54,7 @@ EventType = Literal["task.succeeded", "task.failed", "task.cancelled", "task.nee
 
 def _distinct(types: list[EventType]) -> list[EventType]:
     if len(set(types)) < len(types):
-        raise ValueError("types are named once each")
+        raise ValueError("types must not contain duplicates")
     return types
 
 
@@ -71,7 +71,7 @@ class ServerFrame(BaseModel):
 
 
 class Hello(ClientFrame):
-    """The first frame: which subscription, and how many deliveries may be leased at once (WSS-06)."""
+    """The first frame. Selects the subscription and the maximum number of concurrent leases."""
 
     type: Literal["hello"]
     request_id: Id
@@ -81,7 +81,7 @@ class Hello(ClientFrame):
 
 
 class Pull(ClientFrame):
-    """Credit for `max` deliveries, waiting up to `wait_ms` milliseconds for the first (WSS-07)."""
+    """Requests up to `max` deliveries, waiting up to `wait_ms` milliseconds for the first."""
 
     type: Literal["pull"]
     request_id: Id
@@ -90,7 +90,7 @@ class Pull(ClientFrame):
 
 
 class Ack(ClientFrame):
-    """The proof that came with a delivery, given back (WSS-10)."""
+    """Acknowledges a delivery with its lease epoch and secret."""
 
     type: Literal["ack"]
     request_id: Id
@@ -100,14 +100,14 @@ class Ack(ClientFrame):
 
 
 class Ping(ClientFrame):
-    """Asks for a `pong` (WSS-12)."""
+    """Requests a `pong`."""
 
     type: Literal["ping"]
     request_id: Id
 
 
 class HelloOk(ServerFrame):
-    """The connection serves the subscription now."""
+    """Confirms that the connection is attached to the subscription."""
 
     type: Literal["hello_ok"]
     request_id: Id
@@ -124,7 +124,7 @@ class HelloOk(ServerFrame):
 
 
 class Snapshot(BaseModel):
-    """The immutable result (SRC-12, SRC-13). Whoever needs exact numbers takes its text, not this model."""
+    """The immutable result. Parse the raw JSON text if you need exact numbers."""
 
     model_config = ConfigDict(strict=True, frozen=True, extra="forbid")
 
@@ -139,7 +139,7 @@ class Snapshot(BaseModel):
 
 
 class Delivery(ServerFrame):
-    """One leased delivery; `snapshot` is the stored text, unchanged and last (WSS-09)."""
+    """A leased delivery. The last field, `snapshot`, is the stored text, unchanged."""
 
     type: Literal["delivery"]
     pull_request_id: Id
@@ -157,7 +157,7 @@ class Delivery(ServerFrame):
 
 
 class PullDone(ServerFrame):
-    """The end of a pull and why it ended (WSS-07)."""
+    """Ends a pull and gives the reason."""
 
     type: Literal["pull_done"]
     request_id: Id
@@ -168,7 +168,7 @@ class PullDone(ServerFrame):
 
 
 class AckResult(ServerFrame):
-    """The answer to one `ack`, in the order of the `ack` frames (WSS-10)."""
+    """The response to an `ack`, sent in request order."""
 
     type: Literal["ack_result"]
     request_id: Id
@@ -183,7 +183,7 @@ class AckResult(ServerFrame):
 
 
 class ErrorFrame(ServerFrame):
-    """Something was refused; after a fatal error the server closes (WSS-11)."""
+    """Reports an error. The server closes the connection if it is fatal."""
 
     type: Literal["error"]
     request_id: Id | None
@@ -195,7 +195,7 @@ class ErrorFrame(ServerFrame):
 
 
 class Pong(ServerFrame):
-    """The answer to a `ping`."""
+    """The response to a `ping`."""
 
     type: Literal["pong"]
     request_id: Id

@@ -19,7 +19,7 @@ Sequence = Annotated[int, Field(ge=0, le=SEQUENCE_MAX)]
 
 
 class MemberError(BaseModel):
-    """One member that is wrong."""
+    """A validation error for one field."""
 
     model_config = ConfigDict(frozen=True, extra="ignore")
 
@@ -28,7 +28,7 @@ class MemberError(BaseModel):
 
 
 class Problem(BaseModel):
-    """Every error has this form."""
+    """Problem details (RFC 9457), the format of every error response."""
 
     model_config = ConfigDict(frozen=True, extra="ignore")
 
@@ -38,7 +38,7 @@ class Problem(BaseModel):
     detail: str
     instance: str = Field(description="path of the request")
     code: str = Field(
-        description="what a program decides on", json_schema_extra={"enum": [str(code) for code in CODES]}
+        description="machine-readable error code", json_schema_extra={"enum": [str(code) for code in CODES]}
     )
     request_id: str
     errors: list[MemberError] | None = Field(default=None, description="with VALIDATION_FAILED")

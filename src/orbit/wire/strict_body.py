@@ -75,7 +75,7 @@ def read_request(model: type[BodyT_co], data: bytes) -> Given[BodyT_co]:
     return Given(body, _sha256(json.dumps(marks, sort_keys=True, separators=(",", ":")).encode()))
 
 
-def invalid(errors: list[dict[str, str]], detail: str = "The request breaks its schema.") -> OrbitError:
+def invalid(errors: list[dict[str, str]], detail: str = "The request does not match its schema.") -> OrbitError:
     """VALIDATION_FAILED with what is wrong, member by member."""
     return OrbitError(ErrorCode.VALIDATION_FAILED, detail, errors=errors[:ERRORS_MAX])
 
@@ -87,9 +87,9 @@ def invalid_member(pointer: str, message: str) -> OrbitError:
 
 def _exact(name: str, member: str) -> str:
     if len(member.encode()) > RESULT_BYTES_MAX:
-        raise OrbitError(ErrorCode.RESULT_TOO_LARGE, f"{name} has more than {RESULT_BYTES_MAX} bytes.")
+        raise OrbitError(ErrorCode.RESULT_TOO_LARGE, f"{name} must be at most {RESULT_BYTES_MAX} bytes.")
     if depth(member) > JSON_DEPTH_MAX:
-        raise OrbitError(ErrorCode.MALFORMED_REQUEST, f"{name} is nested deeper than {JSON_DEPTH_MAX} levels.")
+        raise OrbitError(ErrorCode.MALFORMED_REQUEST, f"{name} must be nested at most {JSON_DEPTH_MAX} levels deep.")
     return member
 
 
@@ -110,7 +110,7 @@ def _sha256(data: bytes) -> str:
 
 
 def _unknown(name: str) -> dict[str, str]:
-    return {"pointer": _pointer((name,)), "message": "there is no such member"}
+    return {"pointer": _pointer((name,)), "message": "unknown field"}
 
 
 def _errors(error: ValidationError) -> list[dict[str, str]]:
@@ -126,7 +126,7 @@ def _pointer(location: tuple[int | str, ...]) -> str:
 
 def _refuse(text: str) -> Never:
     """Find out why a text is not what `raw_members` takes apart, and raise it."""
-    malformed = OrbitError(ErrorCode.MALFORMED_REQUEST, "The body is not one JSON value.")
+    malformed = OrbitError(ErrorCode.MALFORMED_REQUEST, "The body must be a single JSON value.")
     if depth(text) > JSON_DEPTH_MAX + 2:
         raise OrbitError(ErrorCode.MALFORMED_REQUEST, "The body is nested too deeply.")
     pairs: list[list[tuple[str, object]]] = []
@@ -146,7 +146,7 @@ def _refuse(text: str) -> Never:
     doubled = [name for name, times in Counter(name for name, _ in pairs[0]).items() if times > 1]
     if not doubled:
         raise malformed
-    raise invalid([{"pointer": _pointer((name,)), "message": "the member stands twice"} for name in doubled])
+    raise invalid([{"pointer": _pointer((name,)), "message": "duplicate field"} for name in doubled])
 
 
 def _no_number(token: str) -> Never:

@@ -108,7 +108,7 @@ async def test_a_refusal_names_the_rule_and_never_the_token() -> None:
         assert response.json()["detail"] == "The workload token is bound to another itemsSha256"
         assert token not in response.text
         stranger = HttpReader({OWNER: one.url}, signer=new_signer("serve.billing"))
-        with stranger, pytest.raises(ReadRefused, match="not one of this read's callers"):
+        with stranger, pytest.raises(ReadRefused, match="not allowed to call this read operation"):
             _ = await asyncio.to_thread(stranger.call, READ_SHIP, [question()])
 
 

@@ -120,10 +120,10 @@ def test_a_producer_does_not_start_when_the_active_definition_lacks_its_pair(pre
 def test_a_producer_does_not_start_when_a_mandatory_member_is_missing(prepared: TestDatabase) -> None:
     """The pair is there, one of its destinations is not; and the other way round."""
     _ = activate_release(prepared.dsn, routes())
-    with pytest.raises(ReleaseIncomplete, match="elsewhere"):
+    with pytest.raises(ReleaseIncomplete, match="does not match the declared routes"):
         check_release(prepared.connect(), routes(elsewhere=True), [ShipMoored])
     _ = activate_release(prepared.dsn, routes(elsewhere=True), version="2")
-    with pytest.raises(ReleaseIncomplete, match="elsewhere"):
+    with pytest.raises(ReleaseIncomplete, match="does not match the declared routes"):
         check_release(prepared.connect(), routes(), [ShipMoored])
 
 

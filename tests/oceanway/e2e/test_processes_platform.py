@@ -200,7 +200,7 @@ def test_a_killed_process_is_started_again_and_all_of_them_stop_in_order(
 def test_a_process_that_does_not_stay_up_ends_the_run(platform: Platform, processes: Processes) -> None:
     """A worker with a mistake in its command line is started again some times, and then told about."""
     processes.start("broken", "serve", "core", "--config", str(platform.config))
-    with pytest.raises(DemoFailed, match="exit code 2"):
+    with pytest.raises(DemoFailed, match="exited with code 2"):
         eventually(processes.tend, what="the end of the run")
     assert processes.members["broken"].starts == CRASHES_MAX + 1
     processes.members["broken"].wanted = False

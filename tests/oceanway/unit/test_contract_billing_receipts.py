@@ -62,7 +62,7 @@ def test_a_closure_always_schedules_work_and_a_resolution_may_be_superseded() ->
     superseded = valid(coordinator.OutcomeAlreadySuperseded)
     for source, outcome in ((CLOSURE, scheduled), (RESOLUTION, scheduled), (RESOLUTION, superseded)):
         assert valid(CoordinatorReceipt, source=valid(source), outcome=outcome).outcome == outcome
-    with pytest.raises(ContractError, match="never superseded"):
+    with pytest.raises(ContractError, match="cannot be superseded"):
         _ = valid(CoordinatorReceipt, source=valid(CLOSURE), outcome=superseded)
     mixed: dict[str, Any] = valid(CLOSURE).to_json() | {"reconciliationGeneration": 1}
     with pytest.raises(ContractError):
@@ -80,7 +80,7 @@ def test_a_closure_always_schedules_work_and_a_resolution_may_be_superseded() ->
 def test_a_coordinator_source_has_its_deterministic_identities(name: str) -> None:
     """An operation, case or fence that does not follow from the rest is refused."""
     source = CLOSURE if name == "closure_operation_id" else RESOLUTION
-    with pytest.raises(ContractError, match="does not follow"):
+    with pytest.raises(ContractError, match="must match the one derived"):
         _ = valid(source, **{name: "another"})
 
 
@@ -126,7 +126,7 @@ def test_only_a_strictly_older_input_was_observed_already() -> None:
 
     assert observed(3)
     for highest in (1, 2):
-        with pytest.raises(ContractError, match="Only an older input"):
+        with pytest.raises(ContractError, match="observed input must be newer"):
             _ = observed(highest)
 
 

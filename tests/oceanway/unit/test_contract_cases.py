@@ -83,7 +83,7 @@ def test_a_request_and_the_waiting_successor_are_self_contained() -> None:
         refuse(successor, (name,), None)
     for name in ("predecessorFinalizationCaseIdentityReservationDigest", "caseRequestedEnvelopeSha256"):
         refuse(successor, (name,), None)
-    with pytest.raises(ContractError, match="no predecessor"):
+    with pytest.raises(ContractError, match="must not have a predecessor"):
         _ = valid(cases.PendingFinalizationCaseSuccessor, reconciliation_generation=1)
 
 

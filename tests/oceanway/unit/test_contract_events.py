@@ -110,7 +110,7 @@ def test_a_tenant_is_given_exactly_where_the_payload_has_none() -> None:
     """A gateway payload needs one, any other must not be contradicted."""
     with pytest.raises(ContractError, match="has no tenant"):
         _ = envelope_of(valid(events.GatewayEvidenceAvailabilityCurrentChanged), correlation_id="run_id-1")
-    with pytest.raises(ContractError, match="another tenant"):
+    with pytest.raises(ContractError, match="must match the payload's tenant"):
         _ = envelope_of(
             valid(events.WalletReserved), correlation_id="run_id-1", tenant=Tenant("user", "someone", "somewhere")
         )

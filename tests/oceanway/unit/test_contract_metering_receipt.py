@@ -60,9 +60,9 @@ def test_a_source_enters_its_own_lane_only() -> None:
     assert receipt(source=usage, lane=eligibility_lane()).lane.kind == "eligibility_and_settlement_input"
     assert receipt(source=cost_source(), lane=cost_lane()).lane.kind == "provider_cost"
     for source in (valid(SourceExecutionEligibility), usage):
-        with pytest.raises(ContractError, match="does not enter this lane"):
+        with pytest.raises(ContractError, match="source kind must match the lane"):
             _ = receipt(source=source, lane=cost_lane())
-    with pytest.raises(ContractError, match="does not enter this lane"):
+    with pytest.raises(ContractError, match="source kind must match the lane"):
         _ = receipt(source=cost_source(), lane=eligibility_lane())
     for name in ("evidence_dimension_key", "gateway_deployment_id"):
         with pytest.raises(ContractError):
@@ -176,5 +176,5 @@ def test_a_waiting_lane_cannot_have_finished_a_later_generation() -> None:
     last = valid(states.LastFinishedWorkAvailable, work_generation=2)
     state = valid(states.EligibilityWaiting, last_finished_work=last)
     assert receipt(lane=eligibility_lane(coordination_state=state, latest_eligibility_work_generation=2))
-    with pytest.raises(ContractError, match="No such generation"):
+    with pytest.raises(ContractError, match="generation does not exist"):
         _ = receipt(lane=eligibility_lane(coordination_state=state))

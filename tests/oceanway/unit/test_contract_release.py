@@ -183,5 +183,5 @@ def test_a_release_that_sends_an_event_elsewhere_is_not_installed(
     astray.route(Elsewhere, Destination("elsewhere"))
     monkeypatch.setattr(installing, "release", lambda: astray)
     steps = installing.prepare(tmp_path / "oceanway.toml", server=None, prefix="astray")
-    with pytest.raises(ContractError, match="No such destination"):
+    with pytest.raises(ContractError, match="Unknown destination"):
         _ = list(steps)

@@ -188,7 +188,7 @@ def test_one_operation_for_two_purposes_lets_each_caller_ask_for_its_own_only() 
     harbour.serving.register(INSPECT_SHIP, harbour.read)
     inspector = local_reader(harbour.serving, workload="work.inspector")
     assert inspector.call(INSPECT_SHIP, [question()]) == [answer_of(question())]
-    with pytest.raises(ReadRefused, match="not one of this read's callers"):
+    with pytest.raises(ReadRefused, match="not allowed to call this read operation"):
         _ = inspector.call(READ_SHIP, [question()])
 
 
@@ -196,7 +196,7 @@ def test_one_operation_for_two_purposes_lets_each_caller_ask_for_its_own_only() 
 def test_a_workload_that_is_no_caller_of_the_read_is_refused() -> None:
     """An authentic token of another process of the installation is not enough."""
     refused = refusal_of(body_of(question(), token=minted(question(), signer=new_signer("serve.billing"))))
-    assert (refused.status, refused.reason) == (403, "The workload is not one of this read's callers")
+    assert (refused.status, refused.reason) == (403, "The workload is not allowed to call this read operation")
 
 
 @pytest.mark.req("REF-11", "NEG-11")
@@ -275,7 +275,7 @@ def test_an_answer_that_breaks_its_contract_is_unreadable() -> None:
     """Bytes of an owner are believed only in the form of the contract."""
     serving = new_serving(OWNER)
     serving.register(READ_SHIP, lambda _caller, arguments: [b'{"answer":{"result":"maybe"}}' for _ in arguments])
-    with pytest.raises(OwnerUnreadable, match="breaks the contract"):
+    with pytest.raises(OwnerUnreadable, match="violates the contract"):
         _ = local_reader(serving, workload=CALLER).call(READ_SHIP, [question()])
 
 

@@ -264,11 +264,11 @@ def test_verify_names_a_function_that_is_missing_or_another(
     """The functions are part of what the database must match."""
     with orbit_database.connect() as connection:
         connection.execute("drop function orbit.time_text(timestamptz)")
-    assert "the function time_text is missing or not that of this release" in migrations.verify(orbit_database.dsn)
+    assert "the function time_text is missing or does not match this release" in migrations.verify(orbit_database.dsn)
     history = history_up_to(NEWEST)
     file = history.root / "functions" / "id" / "new.sql"
     file.write_text(file.read_text(encoding="utf-8") + "-- changed\n", encoding="utf-8")
-    assert "the function id_new is missing or not that of this release" in migrations.verify(
+    assert "the function id_new is missing or does not match this release" in migrations.verify(
         orbit_database.dsn, tree=history.tree
     )
 

@@ -60,7 +60,7 @@ def test_serve_refuses_an_address_that_is_taken(orbit_database: TestDatabase, tm
         with Running("serve", "--port", port, "--dsn", orbit_database.dsn, folder=tmp_path, program=ORBIT) as second:
             done = second.finish()
     assert done.code == ExitCode.SETTING
-    assert done.stderr.startswith(f"orbit: port: 127.0.0.1:{port} cannot be listened on")
+    assert done.stderr.startswith(f"orbit: port: cannot listen on 127.0.0.1:{port}")
     assert orbit_database.name not in done.stderr
 
 

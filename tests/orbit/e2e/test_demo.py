@@ -36,7 +36,7 @@ def test_a_small_run_ends_with_its_evidence(database_server: DatabaseServer) -> 
     assert found is not None
     results, deliveries, acked = (int(figure) for figure in found.groups())
     assert deliveries == acked > results > FLIGHTS  # two subscribers share a queue; reviews have two results
-    assert "every promise is kept" in said.getvalue()
+    assert "no violations" in said.getvalue()
 
 
 def test_an_interrupted_run_leaves_nothing_behind(database_server: DatabaseServer) -> None:

@@ -143,7 +143,7 @@ def test_an_address_in_use_is_told_in_one_sentence() -> None:
     """No traceback for a mistake of the operator."""
     with (
         socket.create_server(("127.0.0.1", 0)) as taken,
-        pytest.raises(InvalidSetting, match="cannot be listened on"),
+        pytest.raises(InvalidSetting, match="cannot listen on"),
         serving("postgresql://nobody@127.0.0.1:1/none", port=taken.getsockname()[1]),
     ):
         pass

@@ -138,7 +138,7 @@ def test_a_member_named_twice_is_refused(frame: dict[str, Any]) -> None:
     """Readers disagree about which of two equal names counts, so such a frame is refused, even with equal values."""
     for name, value in frame.items():
         text = json.dumps(frame)[:-1] + f", {json.dumps(name)}: {json.dumps(value)}}}"
-        with pytest.raises(FrameRefused, match="twice"):
+        with pytest.raises(FrameRefused, match="duplicate field"):
             read_frame(text)
 
 

@@ -1,1 +1,1 @@
-"""How a newer settlement input reaches a reservation: the consumer, its works, and the worker that ends them."""
+"""The consumer and worker that apply newer settlement inputs to a reservation."""

@@ -91,7 +91,9 @@ def examine(event: SettlementInputCurrentChanged, received: Received) -> Conflic
         event.settlement_input_state_version,
     )
     if stated != expected:
-        return Conflict(ErrorCode.ENVELOPE_INVARIANT_BROKEN, "The aggregate is not the dimension at this state version")
+        return Conflict(
+            ErrorCode.ENVELOPE_INVARIANT_BROKEN, "The aggregate must match the dimension and its state version"
+        )
     if received.tenant != event.tenant():
         return Conflict(ErrorCode.ENVELOPE_INVARIANT_BROKEN, "Envelope and payload name different tenants")
     return None
@@ -111,9 +113,9 @@ def decide(event: SettlementInputCurrentChanged, *, fence: Json | None, watermar
     known: int = 0 if watermark is None else watermark["settlementInputStateVersion"]
     version = event.settlement_input_state_version
     if watermark is not None and version == known and not _is_same(event, watermark):
-        return Conflict(ErrorCode.DIGEST_CONFLICT, "The watermark has this state version and another digest")
+        return Conflict(ErrorCode.DIGEST_CONFLICT, "This state version was already received with a different digest")
     if watermark is not None and version == known + 1 and not _is_same(event.predecessor, watermark):
-        return Conflict(ErrorCode.DIGEST_CONFLICT, "The predecessor is not the input that was accepted")
+        return Conflict(ErrorCode.DIGEST_CONFLICT, "The predecessor does not match the accepted input")
     if fence is None:
         return Unbound(revision, is_newer=version > known)
     if watermark is not None and version < known:
@@ -137,13 +139,15 @@ def _rebound(event: SettlementInputCurrentChanged, fence: Json | None, watermark
         if any(getattr(event, python) != fence["subject"].get(wire) for wire, python in SUBJECT.items()):
             return Conflict(ErrorCode.IDENTITY_CONFLICT, "The reservation belongs to another tenant, account or run")
         if event.settlement_economic_identity.currency != fence["currency"]:
-            return Conflict(ErrorCode.IDENTITY_CONFLICT, "The reservation has another currency")
+            return Conflict(ErrorCode.IDENTITY_CONFLICT, "The currency does not match the reservation")
     if watermark is not None:
         names = {**PLACE, **{wire: SUBJECT[wire] for wire in ("billingAccountId", "billingReservationId", "runId")}}
         if any(getattr(event, python) != watermark[wire] for wire, python in names.items()):
-            return Conflict(ErrorCode.IDENTITY_CONFLICT, "The dimension belongs elsewhere")
+            return Conflict(ErrorCode.IDENTITY_CONFLICT, "The dimension's identity does not match its earlier inputs")
         if event.settlement_economic_identity.to_json() != watermark["settlementEconomicIdentity"]:
-            return Conflict(ErrorCode.IDENTITY_CONFLICT, "The dimension means something else in money")
+            return Conflict(
+                ErrorCode.IDENTITY_CONFLICT, "The dimension's monetary terms do not match its earlier inputs"
+            )
     return None
 
 

@@ -1,1 +1,1 @@
-"""The finalization of a reservation, once."""
+"""Finalization: posting the bill for a reservation exactly once."""

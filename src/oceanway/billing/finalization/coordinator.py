@@ -115,11 +115,15 @@ def _verdict(event: RunFinalizationClosed, answer: Any) -> Retry | Reject | None
                 and attempts.quad() == quad_of(event, "attempt_set_manifest")
                 and attempts.attempt_count == event.attempt_count
             )
-            return None if same else Reject("execution holds another closure", code=ErrorCode.DIGEST_CONFLICT)
+            return (
+                None
+                if same
+                else Reject("the closure does not match the execution service's record", code=ErrorCode.DIGEST_CONFLICT)
+            )
         case "conflicting":
             return None
         case _:
-            return Retry("execution does not show this closure yet", code=ErrorCode.OWNER_UNREADABLE)
+            return Retry("the closure is not yet visible in the execution service", code=ErrorCode.OWNER_UNREADABLE)
 
 
 def apply_closure(
@@ -134,11 +138,13 @@ def apply_closure(
     _require_subject(event, state)
     admitted = (state.run_admission_manifest_ref, state.run_admission_manifest_digest)
     if (event.run_admission_manifest_ref, event.run_admission_manifest_digest) != admitted:
-        raise Reject("the run was admitted with another manifest", code=ErrorCode.DIGEST_CONFLICT)
+        raise Reject("the run was admitted with a different manifest", code=ErrorCode.DIGEST_CONFLICT)
     if state.closure.state != "none":
         raise Reject("another closure event was applied to this run", code=ErrorCode.IDENTITY_CONFLICT)
     if state.state in {"reconciliation_required", "finalized"}:
-        raise Retry("a fence without a closure is in a case or finalized", code=ErrorCode.FENCE_UNBINDABLE)
+        raise Retry(
+            "the fence is finalized or under reconciliation but has no closure", code=ErrorCode.FENCE_UNBINDABLE
+        )
     scheduled = next_generation(
         state,
         created_at=context.committed_at,
@@ -175,15 +181,15 @@ def apply_resolution(
     fact = FinalizationReconciliationResolutionApplied.decode(locked.resolution)
     _require_fact(event, fact, state)
     if locked.resolution_event_id != context.received.event_id:
-        raise Reject("the resolution has another event", code=ErrorCode.IDENTITY_CONFLICT)
+        raise Reject("the resolution is linked to a different event", code=ErrorCode.IDENTITY_CONFLICT)
     source = SourceFinalizationReconciliationResolution.of(event)
     if is_superseded(state, event.reconciliation_generation):
         outcome = OutcomeAlreadySuperseded(finalization_fence_revision=state.revision)
         return _receipt(context, source, outcome)
     if (state.state, state.generation) != ("reconciliation_required", event.reconciliation_generation):
-        raise Retry("the fence is not in the case of this resolution", code=ErrorCode.FENCE_UNBINDABLE)
+        raise Retry("the resolution is not for the fence's current case", code=ErrorCode.FENCE_UNBINDABLE)
     if state.identity is None or state.identity.quad() != quad_of(event, "finalization_case_identity_reservation"):
-        raise Reject("the case has another identity", code=ErrorCode.IDENTITY_CONFLICT)
+        raise Reject("the case identity does not match", code=ErrorCode.IDENTITY_CONFLICT)
     scheduled = next_generation(
         state,
         created_at=context.committed_at,
@@ -213,7 +219,7 @@ def is_superseded(state: FenceState, generation: int) -> bool:
 def _require_subject(event: Any, state: FenceState) -> None:  # noqa: ANN401 - either event
     stated = event.to_json()
     if any(stated.get(name) != state.subject.get(name) for name in _SUBJECT):
-        raise Reject("the event is about another subject than the fence", code=ErrorCode.IDENTITY_CONFLICT)
+        raise Reject("the event's subject does not match the fence", code=ErrorCode.IDENTITY_CONFLICT)
 
 
 def _require_fact(

@@ -145,7 +145,7 @@ def fact_of(work: ClaimedWork, decision: BillingFinalizationDecision, finalized_
     """The owner fact of a finalization (FIN-05): fence revision, closure event, coordinator receipt and money."""
     closure = work.closure
     if closure is None or not isinstance(decision.outcome, DecisionFinalize):
-        raise ValueError("A finalization rests on a closure event and on amounts.")
+        raise ValueError("Finalization requires a closure event and amounts.")
     dimensions = decision.outcome.dimensions
     settled = sum((Decimal(one.amount) for one in dimensions), Decimal(0))
     return BillingFinalizationFact.assemble(
@@ -211,7 +211,7 @@ def case_requested_event(
 ) -> FinalizationReconciliationCaseRequested:
     """The event that asks operations for a case; it is complete in itself (CASE-05)."""
     if not isinstance(decision.outcome, DecisionReconciliationRequired):
-        raise TypeError("Only a decision for reconciliation requests a case.")
+        raise TypeError("Only a reconciliation decision can request a case.")
     names = ("reconciliation_case_ref", "reconciliation_generation", "expected_resolution_revision")
     return FinalizationReconciliationCaseRequested(
         **work.subject_fields(),

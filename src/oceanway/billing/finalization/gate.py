@@ -59,7 +59,7 @@ def require_chain(parts: Iterable[str]) -> None:
     """Raise `GateClosed` unless every part is there."""
     missing = missing_parts(parts)
     if missing:
-        raise GateClosed(f"{FLAG} needs the whole command chain; missing: {', '.join(missing)}")
+        raise GateClosed(f"{FLAG} requires the complete resolution workflow; missing: {', '.join(missing)}")
 
 
 def open_gate(connection: Connection[Any], chain: CommandChain, *, actor: str) -> None:

@@ -1,1 +1,1 @@
-"""Open exposures that people close: by charging them, or by waiving them."""
+"""Operator commands that charge or waive an outstanding late charge."""

@@ -1,1 +1,1 @@
-"""The end of a reconciliation case, by command."""
+"""The operator command that resolves a reconciliation case."""

@@ -1,1 +1,1 @@
-"""What a newer settlement input changes after the finalization, and the facts and events that say so."""
+"""Records and events for settlement changes after finalization."""

@@ -11,10 +11,10 @@ from seapost.contracts.events import Event
 
 
 class OwnerEvent(Event):
-    """The payload of an owner's event."""
+    """Base class of OceanWay event payloads."""
 
     model_config: ClassVar[ConfigDict] = ConfigDict(alias_generator=to_camel)
 
     def source_fact_key(self) -> str:
-        """The reference of the one fact that this event announces (AMB-41)."""
+        """The reference of the record that this event announces."""
         raise NotImplementedError

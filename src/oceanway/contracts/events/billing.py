@@ -31,7 +31,7 @@ class BillingFinalizationCommitted(
     producer="billing",
     aggregate="finalization",
 ):
-    """A run is settled; the root cause of every later transition (CASE-31)."""
+    """A run was billed. Every later settlement transition traces back to this event."""
 
     finalization_fence_revision: Revision
     billing_finalization_operation_id: Identifier
@@ -51,7 +51,7 @@ class FinalizationReconciliationCaseRequested(
     producer="billing",
     aggregate="finalization_case_request",
 ):
-    """A finalization needs a case (CASE-05)."""
+    """Conflicting records block a run's finalization and require a reconciliation case."""
 
     def source_fact_key(self) -> str:
         """The decision that requires it."""
@@ -66,7 +66,7 @@ class FinalizationReconciliationResolutionAppliedEvent(
     producer="billing",
     aggregate="finalization_case_resolution",
 ):
-    """A case was resolved; the coordinator re-evaluates, and operations ends the case (CASE-16)."""
+    """A case was resolved. Billing re-evaluates the run and operations closes the case."""
 
     actor_workforce_principal_id: Identifier
 

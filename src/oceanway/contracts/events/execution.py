@@ -29,7 +29,7 @@ class AttemptEligibilityFinalized(
     producer="execution",
     aggregate="attempt",
 ):
-    """How an attempt ended is known for good."""
+    """An attempt's final outcome was recorded."""
 
     def source_fact_key(self) -> str:
         """The eligibility fact."""
@@ -46,7 +46,7 @@ class RunFinalizationClosed(
     producer="execution",
     aggregate="run_closure",
 ):
-    """A run is closed; it names its complete attempt set (APP-20)."""
+    """A run was closed; the payload identifies its complete set of attempts."""
 
     closure_operation_id: Identifier
     run_execution_finalization_state_version: Literal[1]

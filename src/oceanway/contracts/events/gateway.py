@@ -19,7 +19,7 @@ class GatewayEvidenceAvailabilityCurrentChanged(
     producer="gateway",
     aggregate="availability_chain",
 ):
-    """An attempt-bound chain has a new current snapshot; the payload names it and holds nothing of its body."""
+    """An attempt has a new evidence availability snapshot; the payload identifies it but omits its content."""
 
     def source_fact_key(self) -> str:
         """The snapshot."""

@@ -19,7 +19,7 @@ class SettlementInputCurrentChanged(
     producer="metering",
     aggregate="settlement_dimension_input",
 ):
-    """A dimension has a new current settlement input; the payload names it and its direct predecessor (APP-25)."""
+    """A charge dimension has a new settlement input; the payload identifies it and its predecessor."""
 
     predecessor: OptionalSettlementInput
 

@@ -31,7 +31,7 @@ class SettlementTransitionCommitted(
     producer="billing",
     aggregate="settlement_dimension",
 ):
-    """A dimension moved because of a newer settlement input."""
+    """A newer settlement input changed the state of a charge dimension."""
 
     def source_fact_key(self) -> str:
         """The transition."""
@@ -47,7 +47,7 @@ class LateSettlementCaseRequested(
     producer="billing",
     aggregate="late_case_request",
 ):
-    """A transition opened an exposure, and somebody must look at it (CASE-27)."""
+    """An account could not cover a late charge, so the exposure needs operator review."""
 
     case_ref: Identifier
     exposure_amount: Quantity
@@ -60,7 +60,7 @@ class LateSettlementCaseRequested(
         return self
 
     def source_fact_key(self) -> str:
-        """The exposure as the opening left it."""
+        """The exposure record at the opening revision."""
         return self.late_settlement_exposure_ref
 
 
@@ -84,14 +84,14 @@ class CaseResolutionApplied(
     producer="billing",
     aggregate="late_case_resolution",
 ):
-    """The exposure of a case ended, with the revision that ended it."""
+    """A case's exposure was closed at the given revision."""
 
     case_ref: Identifier
     owner: Annotated[OwnerTransition | OwnerLateCommandResult, Field(discriminator="kind")]
     causation_event_id: EventId
 
     def source_fact_key(self) -> str:
-        """The exposure as its end left it."""
+        """The exposure record at the closing revision."""
         return self.late_settlement_exposure_ref
 
 
@@ -104,7 +104,7 @@ class LateSettlementCommandResultCommitted(
     producer="billing",
     aggregate="settlement_dimension",
 ):
-    """A late command moved a dimension."""
+    """An operator's charge or waiver was applied to a charge dimension."""
 
     logical_operation_id: Identifier
     case_ref: Identifier

@@ -1,1 +1,1 @@
-"""What owners record once and never change."""
+"""Immutable records stored by the services."""

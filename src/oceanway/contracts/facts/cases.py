@@ -90,7 +90,7 @@ class FinalizationReconciliationCaseIdentityReservation(
         before = self.predecessor
         generation = before.reconciliation_generation if isinstance(before, CasePredecessorDirect) else 0
         is_next = self.reconciliation_generation == generation + 1
-        require(is_next, "The predecessor is exactly one generation before", "/predecessor", "predecessor")
+        require(is_next, "The predecessor must be exactly one generation earlier", "/predecessor", "predecessor")
         if isinstance(before, CasePredecessorDirect):
             case = finalization_case_ref(self.billing_finalization_fence_id, generation)
             require_equal(
@@ -131,5 +131,5 @@ class PendingFinalizationCaseSuccessor(
     @model_validator(mode="after")
     def _not_first(self) -> Self:
         place = "/reconciliationGeneration"
-        require(self.reconciliation_generation > 1, "The first case has no predecessor", place, "predecessor")
+        require(self.reconciliation_generation > 1, "The first case must not have a predecessor", place, "predecessor")
         return self

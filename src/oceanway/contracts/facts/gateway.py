@@ -76,8 +76,8 @@ class GatewayEvidence(GatewayEvidenceQuad, ContentAddressed, prefix="gatewayEvid
     def _consistent(self) -> Self:
         is_usage = self.kind == "provider_usage"
         fits = (self.unit is not None, self.currency is not None) == (is_usage, not is_usage)
-        require(fits, "A usage has a unit, a cost a currency", "/kind", "mixed_branches")
-        require(not (is_usage and self.value.startswith("-")), "A usage is not negative", "/value", "range")
+        require(fits, "Usage must have a unit, and cost must have a currency", "/kind", "mixed_branches")
+        require(not (is_usage and self.value.startswith("-")), "Usage must not be negative", "/value", "range")
         return self
 
 
@@ -161,7 +161,7 @@ class GatewayEvidenceAvailabilitySnapshot(
         before = self.predecessor
         version = before.gateway_evidence_availability_snapshot_state_version if before.state == "present" else 0
         is_next = self.gateway_evidence_availability_snapshot_state_version == version + 1
-        require(is_next, "The predecessor is exactly one version lower", "/predecessor", "predecessor")
+        require(is_next, "The predecessor must be exactly one version lower", "/predecessor", "predecessor")
         return self
 
 

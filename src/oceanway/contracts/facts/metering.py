@@ -229,8 +229,13 @@ class CurrentValidationReceipt(
     @model_validator(mode="after")
     def _consistent(self) -> Self:
         fits = _SUBJECTS[self.purpose] == self.subject.kind
-        require(fits, "The purpose is about another kind of subject", "/subject", "mixed_branches")
+        require(fits, "The subject kind must match the purpose", "/subject", "mixed_branches")
         has_version = self.validated_quint.state_version is not None
         fits = has_version == (self.subject.kind != "gateway_route")
-        require(fits, "A route has no state version, everything else has", "/validatedQuint", "mixed_branches")
+        require(
+            fits,
+            "A state version must be absent for a route and present for other subjects",
+            "/validatedQuint",
+            "mixed_branches",
+        )
         return self

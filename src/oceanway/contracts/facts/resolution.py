@@ -163,7 +163,7 @@ class FinalizationReconciliationGrant(
 
     @model_validator(mode="after")
     def _lasting(self) -> Self:
-        require(self.iat < self.exp, "A grant ends after it begins", "/exp", "range")
+        require(self.iat < self.exp, "A grant must expire after it becomes valid", "/exp", "range")
         return self
 
 

@@ -142,7 +142,9 @@ class SettlementDimensionFields(DimensionFields):
 def require_predecessor(predecessor: OptionalSettlementInput, state_version: int) -> None:
     """The predecessor of version 1 is none, of any later one exactly one version lower (AMB-36)."""
     version = predecessor.settlement_input_state_version if predecessor.state == "present" else 0
-    require(state_version == version + 1, "The predecessor is exactly one version lower", "/predecessor", "predecessor")
+    require(
+        state_version == version + 1, "The predecessor must be exactly one version lower", "/predecessor", "predecessor"
+    )
 
 
 class SettlementInputSnapshot(

@@ -117,9 +117,14 @@ class TransitionFields(RevisionStep):
             "resolve": state == "resolved",
             "adjust": state != "resolved",
         }[self.kind]
-        require(fits, "The exposure does not fit the kind of transition", "/exposure", "mixed_branches")
+        require(fits, "The exposure must match the transition kind", "/exposure", "mixed_branches")
         if self.kind == "request_open":
-            require(self.ledger_delta == "0", "An opening books nothing", "/ledgerDelta", "mixed_branches")
+            require(
+                self.ledger_delta == "0",
+                "A transition that opens an exposure must not post an amount",
+                "/ledgerDelta",
+                "mixed_branches",
+            )
             case = late_settlement_case_ref(self.dimension_id, self.to_revision)
             require_equal(getattr(self.exposure, "case_ref", None), case, "/exposure/caseRef", "deterministic_id")
         return self
@@ -168,7 +173,7 @@ class LateSettlementExposure(
         require_equal(self.case_ref, expected, "/caseRef", "deterministic_id")
         require_equal(self.exposure.case_ref, expected, "/exposure/caseRef", "deterministic_id")
         is_later = self.state_revision >= self.opening_revision
-        require(is_later, "A case is not older than its opening", "/stateRevision", "range")
+        require(is_later, "A case must not predate its opening transition", "/stateRevision", "range")
         return self
 
 
@@ -223,7 +228,7 @@ class LateSettlementGrant(LateSettlementGrantQuad, ContentAddressed, prefix="lat
 
     @model_validator(mode="after")
     def _lasting(self) -> Self:
-        require(self.iat < self.exp, "A grant ends after it begins", "/exp", "range")
+        require(self.iat < self.exp, "A grant must expire after it becomes valid", "/exp", "range")
         return self
 
 
@@ -250,5 +255,10 @@ class LateSettlementCommandResult(
         expected = late_settlement_operation_id(self.case_ref, self.from_revision)
         require_equal(self.logical_operation_id, expected, "/logicalOperationId", "deterministic_id")
         untouched = self.waived_delta if self.action == "charge" else self.ledger_delta
-        require(untouched == "0", "A charge waives nothing, a waiver books nothing", "/action", "mixed_branches")
+        require(
+            untouched == "0",
+            "A charge must not waive an amount, and a waiver must not post one",
+            "/action",
+            "mixed_branches",
+        )
         return self

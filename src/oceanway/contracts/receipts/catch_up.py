@@ -91,7 +91,7 @@ class BillingSettlementCatchUpConsumerReceipt(
             highest = outcome.highest_observed_settlement_input.settlement_input_state_version
             is_newer = highest > self.event_settlement_input.settlement_input_state_version
             place = "/outcome/highestObservedSettlementInput/settlementInputStateVersion"
-            require(is_newer, "Only an older input was observed already", place, "range")
+            require(is_newer, "The highest observed input must be newer than the event's input", place, "range")
         elif isinstance(outcome.durability, DurabilityHeldForResolution):
             fence = finalization_fence_id(self.billing_reservation_id, self.run_id)
             case = finalization_case_ref(fence, outcome.durability.reconciliation_generation)

@@ -95,5 +95,5 @@ class BillingFinalizationCoordinatorConsumerReceipt(
     def _one_branch(self) -> Self:
         """RCP-42: a closure always schedules work."""
         is_fine = self.source.kind != "execution_closure" or self.outcome.state == "work_scheduled"
-        require(is_fine, "A closure is never superseded", "/outcome/state", "mixed_branches")
+        require(is_fine, "A closure cannot be superseded", "/outcome/state", "mixed_branches")
         return self

@@ -95,7 +95,7 @@ class MeteringInputProcessorConsumerReceipt(
         source, lane = self.source, self.lane
         is_cost = isinstance(source, SourceGatewayAvailability) and source.provider_evidence_kind == "provider_cost"
         fits = is_cost == isinstance(lane, ProviderCostLaneState)
-        require(fits, "This source does not enter this lane", "/lane/kind", "mixed_branches")
+        require(fits, "The source kind must match the lane", "/lane/kind", "mixed_branches")
         if isinstance(lane, ProviderCostLaneState) and isinstance(source, SourceGatewayAvailability):
             deployment, key = source.gateway_deployment_id, source.evidence_dimension_key
             require_equal(lane.gateway_deployment_id, deployment, "/lane/gatewayDeploymentId", "lane")
@@ -143,4 +143,4 @@ def _require_not_later(lane: EligibilityLaneState | ProviderCostLaneState, state
     if isinstance(lane, EligibilityLaneState) and isinstance(last, LastFinishedWorkAvailable):
         is_known = last.work_generation <= lane.latest_eligibility_work_generation
         place = "/lane/coordinationState/lastFinishedWork/workGeneration"
-        require(is_known, "No such generation exists yet", place, "generation")
+        require(is_known, "The generation does not exist yet", place, "generation")

@@ -1,1 +1,1 @@
-"""Works: what an owner has decided to do later, and how each attempt at it ended."""
+"""Background work items and the outcomes of their attempts."""

@@ -132,10 +132,15 @@ class BillingSettlementCatchUpWorkAttemptFinished(
         outcome = self.outcome
         if isinstance(outcome, OutcomeRebased):
             is_next = outcome.successor_work_generation == self.work_generation + 1
-            require(is_next, "The successor is the next generation", "/outcome/successorWorkGeneration", "range")
+            require(is_next, "The successor must be the next generation", "/outcome/successorWorkGeneration", "range")
         if isinstance(outcome, OutcomeSuperseded):
             is_later = outcome.superseded_by_work_generation > self.work_generation
-            require(is_later, "Only a later generation supersedes", "/outcome/supersededByWorkGeneration", "range")
+            require(
+                is_later,
+                "The superseding work item must have a later generation",
+                "/outcome/supersededByWorkGeneration",
+                "range",
+            )
         return self
 
 

@@ -159,5 +159,10 @@ class BillingFinalizationWorkAttemptFinished(
         outcome = self.outcome
         if outcome.state == "superseded":
             is_later = outcome.superseded_by_work_generation > self.work_generation
-            require(is_later, "Only a later generation supersedes", "/outcome/supersededByWorkGeneration", "range")
+            require(
+                is_later,
+                "The superseding work item must have a later generation",
+                "/outcome/supersededByWorkGeneration",
+                "range",
+            )
         return self

@@ -235,7 +235,12 @@ class MeteringInputWorkAttemptFinished(
         require(outcome.kind == self.lane.kind, "The outcome belongs to another lane", "/outcome", "mixed_branches")
         if outcome.state == "superseded":
             is_later = outcome.superseded_by_work_generation > self.work_generation
-            require(is_later, "Only a later generation supersedes", "/outcome/supersededByWorkGeneration", "range")
+            require(
+                is_later,
+                "The superseding work item must have a later generation",
+                "/outcome/supersededByWorkGeneration",
+                "range",
+            )
         return self
 
 

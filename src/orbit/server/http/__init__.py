@@ -1,1 +1,1 @@
-"""HTTP: routes, strict bodies, problems (RFC 9457)."""
+"""HTTP routes, request validation and problem details (RFC 9457)."""

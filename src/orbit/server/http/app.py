@@ -86,7 +86,7 @@ def _answering(operation: Operation, handler: Handler) -> Handler:
         except OrbitError as error:
             return problem(request.scope, error)
         except BodyCutOff:
-            return problem(request.scope, OrbitError(ErrorCode.MALFORMED_REQUEST, "The body was cut off."))
+            return problem(request.scope, OrbitError(ErrorCode.MALFORMED_REQUEST, "The request body is incomplete."))
 
     return endpoint
 

@@ -53,7 +53,7 @@ async def read_body(request: Request, *, bytes_max: int) -> bytes:
     except ClientDisconnect:
         raise BodyCutOff from None
     if too_large:
-        raise OrbitError(ErrorCode.REQUEST_TOO_LARGE, f"At most {bytes_max} bytes are taken here.")
+        raise OrbitError(ErrorCode.REQUEST_TOO_LARGE, f"The body must be at most {bytes_max} bytes.")
     return b"".join(parts)
 
 

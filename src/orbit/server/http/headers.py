@@ -42,6 +42,6 @@ def idempotency_key(request: Request) -> str:
     if not given:
         raise OrbitError(ErrorCode.IDEMPOTENCY_KEY_REQUIRED)
     if len(given) > 1 or not _KEY.fullmatch(given[0]):
-        message = f"one value of 1 to {IDEMPOTENCY_KEY_LENGTH_MAX} visible ASCII characters is expected"
+        message = f"must be a single value of 1 to {IDEMPOTENCY_KEY_LENGTH_MAX} visible ASCII characters"
         raise invalid_member(IDEMPOTENCY_KEY, message)
     return given[0]

@@ -29,15 +29,15 @@ Tasks, their confirmed results, and durable subscriptions to those results.
 
 Delivery is at least once, over the WebSocket protocol `orbit.events.v1` only: there is no claim and no acknowledgement
 over HTTP. `task.needs_review` is neither success nor final failure; an authoritative result may follow.
-`cursor_sequence` of a subscription says how far the journal was looked at, not what was acknowledged. A sequence of 0
-means the journal from its beginning, which is when it was enabled, not the first task ever.
+A subscription's `cursor_sequence` is the journal scan position, not the acknowledged position. Sequence 0 is the start
+of the journal, which does not include results from before it was enabled.
 
-Bodies are JSON objects in UTF-8. Unknown and duplicate members are refused, and a number with a fraction or an exponent
-is no integer. `null` counts as omitted where a member may be omitted, except for `result`. Errors are problem details
-(RFC 9457); programs decide on `code` only.
+Bodies are UTF-8 JSON objects. Unknown and duplicate fields are rejected, and integers must not have a fraction or an
+exponent. `null` in an optional field counts as omitted, except for `result`. Errors are problem details (RFC 9457);
+match on `code` only.
 
-A request that changes something carries an `Idempotency-Key`; repeated with the same key and body, after a lost answer
-for instance, it returns the first answer and changes nothing."""
+Write requests carry an `Idempotency-Key`. A retry with the same key and body, for example after a lost response,
+returns the original response and has no further effect."""
 
 
 @cache
@@ -70,7 +70,7 @@ def document() -> dict[str, Any]:
                     "type": "http",
                     "scheme": "bearer",
                     "bearerFormat": "orbit_ and 43 base64url characters",
-                    "description": "In the header only; a token in the address is refused.",
+                    "description": "Send the token in the Authorization header. A token in the URL is rejected.",
                 }
             },
         },
@@ -79,15 +79,15 @@ def document() -> dict[str, Any]:
 
 _HEADERS: Final[dict[str, Any]] = {
     REQUEST_ID: {
-        "description": "names the request in logs",
+        "description": "request ID in the server log",
         "required": True,
         "schema": {"type": "string", "pattern": "^req_[0-9a-f]{32}$"},
     },
     REPLAYED: {
-        "description": "present when an earlier request with the same key and body was answered before",
+        "description": "present if this is the stored response to an earlier request with the same key and body",
         "schema": {"const": "true"},
     },
-    "Location": {"description": "where what was made is read", "required": True, "schema": {"type": "string"}},
+    "Location": {"description": "URL of the created resource", "required": True, "schema": {"type": "string"}},
     "WWW-Authenticate": {"required": True, "schema": {"const": "Bearer"}},
     "Retry-After": {"description": "seconds", "required": True, "schema": {"type": "integer", "minimum": 1}},
 }
@@ -127,7 +127,7 @@ def _operation(operation: Operation) -> dict[str, Any]:
         "responses": _responses(operation),
     }
     if operation.action is not None:
-        described["description"] = f"Needs the action `{operation.action}`."
+        described["description"] = f"Requires the action `{operation.action}`."
         described["security"] = [{"token": []}]
     if operation.body is not None:
         described["requestBody"] = {

@@ -106,12 +106,12 @@ _OF_A_TASK_CHANGE: Final = (ErrorCode.TASK_NOT_FOUND, ErrorCode.TASK_STATE_CONFL
 
 _LIMIT: Final = Parameter(
     "limit",
-    "items of one page",
+    "maximum items per page",
     {"type": "integer", "minimum": 1, "maximum": PAGE_SIZE_MAX, "default": PAGE_SIZE_DEFAULT},
 )
 _CURSOR: Final = Parameter(
     "cursor",
-    "`next_cursor` of the page before; opaque, and good for this list, these filters and this credential only",
+    "opaque `next_cursor` of the previous page; valid only for the same list, filters and credential",
     {"type": "string", "maxLength": CURSOR_LENGTH_MAX},
 )
 _PAGE: Final = (_LIMIT, _CURSOR)
@@ -126,7 +126,7 @@ _STATUS: Final = Parameter(
 )
 _QUEUE: Final = Parameter(
     "queue",
-    "only subscriptions to the queue of this name",
+    "only subscriptions to this queue",
     {"type": "string", "minLength": 1, "maxLength": bodies.NAME_LENGTH_MAX, "pattern": r"^[^\u0000-\u001f\u007f]*$"},
 )
 
@@ -141,7 +141,7 @@ OPERATIONS: Final = (
         "confirmAttempt",
         "POST",
         ATTEMPT + "/result",
-        "Confirm the result of an attempt; a repetition with the same content returns the first receipt",
+        "Confirm the result of an attempt; an identical retry returns the original receipt",
         Action.TASKS_WORK,
         answers.Receipt,
         body=bodies.AttemptConfirm,
@@ -151,7 +151,7 @@ OPERATIONS: Final = (
         "claimTasks",
         "POST",
         "/v1/worker/claims",
-        "Take ready tasks of a queue",
+        "Claim ready tasks from a queue",
         Action.TASKS_WORK,
         answers.TaskClaims,
         body=bodies.WorkerClaim,
@@ -174,7 +174,7 @@ OPERATIONS: Final = (
         "heartbeatAttempt",
         "POST",
         ATTEMPT + "/heartbeat",
-        "Keep the lease of an attempt",
+        "Renew the lease of an attempt",
         Action.TASKS_WORK,
         answers.AttemptLease,
         body=bodies.AttemptHeartbeat,
@@ -193,7 +193,7 @@ OPERATIONS: Final = (
         "cancelTask",
         "POST",
         TASK + "/cancel",
-        "Cancel a task; one that runs and must not be repeated becomes `needs_review`",
+        "Cancel a task; a running task that is unsafe to repeat becomes `needs_review`",
         Action.TASKS_CANCEL,
         answers.Task,
         body=bodies.TaskCancel,
@@ -204,7 +204,7 @@ OPERATIONS: Final = (
         "resolveTask",
         "POST",
         TASK + "/resolve",
-        "Give the authoritative result of a task in `needs_review`",
+        "Set the authoritative result of a task in `needs_review`",
         Action.TASKS_RESOLVE,
         answers.Task,
         body=bodies.TaskResolve,
@@ -252,7 +252,7 @@ OPERATIONS: Final = (
         "pauseSubscription",
         "POST",
         SUBSCRIPTION + "/pause",
-        "Stop new deliveries; what was sent may still be acknowledged",
+        "Pause a subscription; deliveries already sent can still be acknowledged",
         Action.EVENTS_MANAGE,
         answers.Subscription,
         body=bodies.SubscriptionChange,
@@ -263,7 +263,7 @@ OPERATIONS: Final = (
         "resumeSubscription",
         "POST",
         SUBSCRIPTION + "/resume",
-        "Go on after a pause with the same deliveries",
+        "Resume a paused subscription with its existing deliveries",
         Action.EVENTS_MANAGE,
         answers.Subscription,
         body=bodies.SubscriptionChange,
@@ -274,7 +274,7 @@ OPERATIONS: Final = (
         "listDeliveries",
         "GET",
         SUBSCRIPTION + "/deliveries",
-        "List the deliveries of a subscription in the order of sequence",
+        "List the deliveries of a subscription in sequence order",
         Action.EVENTS_READ,
         answers.DeliveryPage,
         query=(*_PAGE, _STATES),
@@ -284,7 +284,7 @@ OPERATIONS: Final = (
         "listExhausted",
         "GET",
         SUBSCRIPTION + "/exhausted",
-        "List the deliveries whose budget is used up: those in `EXPIRED`",
+        "List deliveries that have exhausted their attempts (`EXPIRED`)",
         Action.EVENTS_READ,
         answers.DeliveryPage,
         query=_PAGE,
@@ -303,7 +303,7 @@ OPERATIONS: Final = (
         "retryDelivery",
         "POST",
         DELIVERY + "/retry",
-        "Add to the budget of a delivery in `EXPIRED`; attempts, epoch and ids stay",
+        "Allow more attempts for an `EXPIRED` delivery; its attempt count, epoch and IDs are unchanged",
         Action.EVENTS_MANAGE,
         answers.Delivery,
         body=bodies.DeliveryRetry,
@@ -316,16 +316,16 @@ OPERATIONS: Final = (
             ErrorCode.ATTEMPT_BUDGET_EXCEEDED,
         ),
     ),
-    Operation("getHealth", "GET", "/healthz", "200 while the process lives", None, answers.Health),
+    Operation("getHealth", "GET", "/healthz", "Liveness check: 200 while the process is running", None, answers.Health),
     Operation(
         "getReadiness",
         "GET",
         "/readyz",
-        "200 while requests are served; else the list of reasons",
+        "Readiness check: 200 if requests can be served, otherwise the reasons why not",
         None,
         answers.Health,
         codes=(ErrorCode.SERVICE_NOT_READY,),
     ),
-    Operation("getMetrics", "GET", "/metrics", "What the process counted, in the Prometheus text format", None, None),
+    Operation("getMetrics", "GET", "/metrics", "Process metrics in the Prometheus text format", None, None),
 )
 """In the order in which they are tried: the busiest first."""

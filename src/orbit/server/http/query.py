@@ -37,14 +37,14 @@ def read_query(request: Request, accepted: Collection[str], *, repeatable: Colle
     try:
         pairs = parse_qsl(text, keep_blank_values=True, errors="strict", max_num_fields=PARAMETERS_MAX)
     except ValueError:
-        message = f"at most {PARAMETERS_MAX} parameters in UTF-8 are expected"
-        raise invalid([{"pointer": "?", "message": message}], "The query breaks its form.") from None
+        message = f"must be valid UTF-8 with at most {PARAMETERS_MAX} parameters"
+        raise invalid([{"pointer": "?", "message": message}], "The query string is invalid.") from None
     found: dict[str, list[str]] = {}
     for name, value in pairs:
         if name not in accepted:
-            raise invalid_member("?", "there is no such query parameter here")
+            raise invalid_member("?", "unknown query parameter")
         if name in found and name not in repeatable:
-            raise invalid_member(name, "the parameter stands twice")
+            raise invalid_member(name, "must not be repeated")
         found.setdefault(name, []).append(value)
     return found
 
@@ -55,7 +55,7 @@ def read_limit(query: Query) -> int:
         return PAGE_SIZE_DEFAULT
     text = query["limit"][0]
     if not _NUMBER.fullmatch(text) or not 1 <= int(text) <= PAGE_SIZE_MAX:
-        raise invalid_member("limit", f"an integer from 1 to {PAGE_SIZE_MAX} is expected")
+        raise invalid_member("limit", f"must be an integer from 1 to {PAGE_SIZE_MAX}")
     return int(text)
 
 
@@ -64,7 +64,7 @@ def read_name(query: Query, name: str) -> str | None:
     if name not in query:
         return None
     if not _NAME.fullmatch(query[name][0]):
-        raise invalid_member(name, f"1 to {NAME_LENGTH_MAX} printable characters are expected")
+        raise invalid_member(name, f"must be 1 to {NAME_LENGTH_MAX} printable characters")
     return query[name][0]
 
 
@@ -72,7 +72,7 @@ def read_choices(query: Query, name: str, choices: Collection[str]) -> tuple[str
     """The values of a parameter that takes some of `choices`, each once and in their order."""
     given = query.get(name, [])
     if not set(given).issubset(choices):
-        raise invalid_member(name, f"one of {', '.join(choices)} is expected")
+        raise invalid_member(name, f"must be one of {', '.join(choices)}")
     return tuple(choice for choice in choices if choice in given)
 
 

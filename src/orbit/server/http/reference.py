@@ -9,29 +9,29 @@ from orbit.server.http.operations import OPERATIONS, Operation
 _HEAD = f"""\
 # Orbit over HTTP
 
-This page is generated from the operations of the server. The complete description, with every schema, is the OpenAPI
-3.1 document [`orbit.openapi.json`](../schemas/orbit.openapi.json); a running server gives it at `/openapi.json`.
+This page is generated from the server's routes. The OpenAPI 3.1 document
+[`orbit.openapi.json`](../schemas/orbit.openapi.json), also served at `/openapi.json`, has the full schemas.
 Deliveries are claimed and acknowledged over the WebSocket only.
 
 ## Conventions
 
-- `Authorization: Bearer <token>`. A token in the address is refused. The namespace and the application are those of the
-  credential.
-- Bodies are JSON objects in UTF-8 of at most {BODY_BYTES_MAX} bytes, those of tasks and results of at most
-  {TASK_BODY_BYTES_MAX}. Unknown and duplicate members are refused; `1.0` and `1e2` are no integers; `null` counts as
-  omitted, except for `result` and `input`, whose text is kept byte for byte, at most {RESULT_BYTES_MAX} bytes.
-- Every answer has `Orbit-Request-Id`. Errors are problem details (RFC 9457); decide on `code` only.
-- What changes something takes an `Idempotency-Key` of 1 to 128 visible ASCII characters. The same key with the same
-  body returns the first answer, with `Idempotency-Replayed: true`; with another body it is `IDEMPOTENCY_CONFLICT`. A
-  request that failed leaves the key unused. Workers need no key: an attempt has one receipt.
-- Lists take `limit`, 1 to {PAGE_SIZE_MAX} and {PAGE_SIZE_DEFAULT} by default, and `cursor`, the `next_cursor` of the
-  page before. A row that exists all the time appears exactly once.
-- `503` comes with `Retry-After`; the request may be repeated with the same key.
-- `cursor_sequence` of a subscription says how far the journal was looked at, not what was acknowledged.
+- Send `Authorization: Bearer <token>`. A token in the URL is rejected. The credential determines the namespace and
+  application.
+- Bodies are UTF-8 JSON objects of at most {BODY_BYTES_MAX} bytes, or {TASK_BODY_BYTES_MAX} for tasks and results.
+  Unknown and duplicate fields are rejected, and `1.0` and `1e2` are not integers. `null` counts as omitted, except in
+  `result` and `input`, which are stored byte for byte and limited to {RESULT_BYTES_MAX} bytes.
+- Every response has an `Orbit-Request-Id` header. Errors are problem details (RFC 9457); match on `code` only.
+- Write requests require an `Idempotency-Key` of 1 to 128 visible ASCII characters. Repeating the key and body returns
+  the original response with `Idempotency-Replayed: true`; a different body returns `IDEMPOTENCY_CONFLICT`. A failed
+  request leaves the key unused. Worker requests need no key, because each attempt has one receipt.
+- Lists take `limit` (1 to {PAGE_SIZE_MAX}, default {PAGE_SIZE_DEFAULT}) and `cursor`, the previous page's
+  `next_cursor`. A row that exists throughout the pagination appears exactly once.
+- A `503` includes `Retry-After`. Retry with the same key.
+- A subscription's `cursor_sequence` is the journal scan position, not the acknowledged position.
 
 ## Operations
 
-| Method and path | Action | Success | Codes of its own |
+| Method and path | Action | Success | Specific error codes |
 | --- | --- | --- | --- |
 """
 

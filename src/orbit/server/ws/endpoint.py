@@ -67,7 +67,7 @@ class EventEndpoint:
         if self._services.stopping:
             raise OrbitError(ErrorCode.SERVER_SHUTTING_DOWN)
         if self.serving >= self.connections_max:
-            raise OrbitError(ErrorCode.SERVICE_BUSY, "this process serves as many connections as it may")
+            raise OrbitError(ErrorCode.SERVICE_BUSY, "the server has reached its connection limit; try again later")
         if await self._services.readiness.reasons():
             raise OrbitError(ErrorCode.SERVICE_NOT_READY)
         token = check_request(scope, self._origin_rule)

@@ -58,7 +58,7 @@ def check_request(scope: Scope, origin_rule: OriginRule) -> TokenDigest:
     if any(isinstance(one, Awaitable | Generator | AsyncGenerator) for one in verdicts):  # these are always truthy
         raise TypeError("origin_rule must be a synchronous function that returns a bool")
     if not all(verdicts):
-        raise OrbitError(ErrorCode.ACTION_NOT_ALLOWED, "pages of this Origin may not connect")
+        raise OrbitError(ErrorCode.ACTION_NOT_ALLOWED, "this Origin is not allowed; see `orbit serve --allow-origin`")
     return bearer(request)
 
 

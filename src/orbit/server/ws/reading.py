@@ -97,9 +97,9 @@ def _read_slowly(text: str) -> ClientMessage:
     except FrameRefused:
         raise
     except (ValueError, RecursionError):
-        raise FrameRefused("the frame is not one JSON text") from None
+        raise FrameRefused("the frame must be a single JSON value") from None
     if not isinstance(members, dict):
-        raise FrameRefused("the frame is not a JSON object")
+        raise FrameRefused("the frame must be a JSON object")
     document = cast("dict[str, Any]", members)
     try:
         frame = CLIENT_FRAME.validate_python(document)
@@ -113,12 +113,12 @@ def _read_slowly(text: str) -> ClientMessage:
 def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     members = dict(pairs)
     if len(members) < len(pairs):
-        raise FrameRefused("a member is named twice", _request_id(members))
+        raise FrameRefused("the frame has a duplicate field", _request_id(members))
     return members
 
 
 def _no_number(_text: str) -> Never:
-    raise FrameRefused("NaN and Infinity are no JSON numbers")
+    raise FrameRefused("NaN and Infinity are not valid JSON numbers")
 
 
 def _request_id(members: dict[str, Any]) -> str | None:
@@ -132,5 +132,5 @@ def _first_reason(error: ValidationError) -> str:
     place = ".".join(str(step) for step in first["loc"])
     # Unknown names are the client's own text; `type` says which rule broke, the first part of `loc` which frame.
     if first["type"] == "extra_forbidden":
-        return "the frame has an unknown member"
+        return "the frame has an unknown field"
     return f"{place}: {first['type'].replace('_', ' ')}" if place else first["type"].replace("_", " ")

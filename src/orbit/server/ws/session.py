@@ -153,7 +153,7 @@ class Session:
                 case Ping():
                     await connection.channel.send([writing.pong(frame.request_id, datetime.now(UTC))])
                 case Hello():
-                    raise Ended(ending_of(_wrong_order("hello was said already"), frame.request_id))
+                    raise Ended(ending_of(_wrong_order("hello must be sent only once"), frame.request_id))
                 case _:
                     assert_never(frame)
 

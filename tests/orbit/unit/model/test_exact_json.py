@@ -96,7 +96,7 @@ def test_exactly_what_python_reads_as_an_object_has_members(text: str) -> None:
     if isinstance(plain, dict) and len(plain) == len(seen):  # pyright: ignore[reportUnknownArgumentType]
         assert {name: json.loads(value) for name, value in raw_members(text).items()} == plain
     else:
-        with pytest.raises(ValueError, match=r"at character|expected|twice"):
+        with pytest.raises(ValueError, match=r"at character|expected|duplicate object key"):
             raw_members(text)
 
 
@@ -104,8 +104,8 @@ def test_exactly_what_python_reads_as_an_object_has_members(text: str) -> None:
 @pytest.mark.parametrize(
     ("text", "sentence"),
     [
-        ('{"a":1,"a":2}', "twice"),
-        ('{"a":1,"\\u0061":2}', "twice"),
+        ('{"a":1,"a":2}', "duplicate object key"),
+        ('{"a":1,"\\u0061":2}', "duplicate object key"),
         ('{"a":NaN}', "not a JSON number"),
         ('{"a":-Infinity}', "not a JSON number"),
         ('{"a":[Infinity]}', "not a JSON number"),

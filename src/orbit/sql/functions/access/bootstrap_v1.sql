@@ -21,7 +21,7 @@ declare
     v_credential_id text;
 begin
     if p_queues is null or cardinality(p_queues) = 0 then
-        raise exception using errcode = 'OB026', message = 'at least one queue must be named';
+        raise exception using errcode = 'OB026', message = 'at least one queue is required';
     end if;
     foreach v_queue in array p_queues loop
         v_queue_id := (orbit.queue_ensure(v_namespace_id, v_queue, null, null)).queue_id;

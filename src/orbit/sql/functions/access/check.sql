@@ -31,7 +31,8 @@ begin
         raise exception using errcode = 'OB003', message = 'the application of the credential is disabled';
     end if;
     if not p_action = any(v_credential.actions) then
-        raise exception using errcode = 'OB004', message = format('the credential lacks the action %s', p_action);
+        raise exception using errcode = 'OB004',
+            message = format('the credential does not allow the action %s', p_action);
     end if;
     return v_credential;
 end $$;

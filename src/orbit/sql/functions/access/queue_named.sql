@@ -17,7 +17,7 @@ begin
         raise exception using errcode = 'OB005', message = 'the queue is outside the scope of the credential';
     end if;
     if v_queue.queue_id is null then
-        raise exception using errcode = 'OB006', message = 'there is no queue of this name';
+        raise exception using errcode = 'OB006', message = 'the queue does not exist';
     end if;
     return v_queue;
 end $$;

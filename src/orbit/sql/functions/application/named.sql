@@ -17,11 +17,11 @@ declare
     v_application orbit.applications;
 begin
     if cardinality(v_ids) = 0 then
-        raise exception using errcode = 'OB026', message = 'there is no application of this name';
+        raise exception using errcode = 'OB026', message = 'the application does not exist';
     end if;
     if cardinality(v_ids) > 1 then
         raise exception using errcode = 'OB026',
-            message = 'more than one namespace has an application of this name; name the namespace too';
+            message = 'the application name exists in more than one namespace; specify the namespace';
     end if;
     select a.* into v_application from orbit.applications as a where a.application_id = v_ids[1];
     return v_application;

@@ -30,7 +30,8 @@ declare
     v_new record;
 begin
     if p_outcome is null or p_outcome not in ('succeeded', 'failed') or v_effect not in ('none', 'unknown') then
-        raise exception using errcode = 'OB026', message = 'outcome or effect is out of range';
+        raise exception using errcode = 'OB026',
+            message = 'outcome must be succeeded or failed, and effect must be none or unknown';
     end if;
     perform orbit.task_check_json('result', coalesce(p_result_json, 'null'));
     v_fingerprint := orbit.attempt_fingerprint(p_outcome, v_effect, v_retryable, p_result_json);
@@ -38,12 +39,14 @@ begin
 
     v_task := orbit.task_lock((v_found.task).queue_id, (v_found.task).task_id, p_attempt_id);
     if not orbit.secret_equals(p_secret_sha256, (v_found.attempt).lease_secret_sha256) then
-        raise exception using errcode = 'OB010', message = format('attempt %s is not held with this secret', p_attempt_id);
+        raise exception using errcode = 'OB010',
+            message = format('the lease secret does not match attempt %s', p_attempt_id);
     end if;
     select * into v_receipt from orbit.execution_receipts as r where r.attempt_id = p_attempt_id;
     if found then
         if v_receipt.request_sha256 <> v_fingerprint then
-            raise exception using errcode = 'OB011', message = format('attempt %s was confirmed otherwise', p_attempt_id);
+            raise exception using errcode = 'OB011',
+                message = format('attempt %s was already confirmed with a different result', p_attempt_id);
         end if;
         return query select v_receipt.response_json, true, null::text;
         return;

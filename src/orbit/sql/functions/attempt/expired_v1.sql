@@ -16,7 +16,7 @@ declare
     v_queue orbit.queues;
 begin
     if p_limit is null or p_limit < 1 then
-        raise exception using errcode = 'OB026', message = 'limit is out of range';
+        raise exception using errcode = 'OB026', message = 'limit must be at least 1';
     end if;
     if p_token_sha256 is null and p_queue is null then
         return query

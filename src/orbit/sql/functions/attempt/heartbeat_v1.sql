@@ -20,7 +20,8 @@ begin
     if v_attempt.state <> 'RUNNING' or not orbit.secret_equals(p_secret_sha256, v_attempt.lease_secret_sha256)
         or p_attempt_id is distinct from (
             select t.current_attempt_id from orbit.tasks as t where t.task_id = v_attempt.task_id) then
-        raise exception using errcode = 'OB010', message = format('attempt %s has ended or the secret is not its own', p_attempt_id);
+        raise exception using errcode = 'OB010',
+            message = format('attempt %s has ended or the lease secret does not match', p_attempt_id);
     end if;
     select q.lease_seconds into v_seconds from orbit.queues as q where q.queue_id = (v_found.task).queue_id;
     update orbit.task_attempts as a set lease_expires_at = clock_timestamp() + make_interval(secs => v_seconds)

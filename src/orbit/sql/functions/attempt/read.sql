@@ -12,6 +12,6 @@ begin
     select * into attempt from orbit.task_attempts as a where a.attempt_id = p_attempt_id;
     select * into task from orbit.tasks as t where t.task_id = attempt.task_id;
     if not orbit.task_visible(p_credential, task, true) then
-        raise exception using errcode = 'OB009', message = format('there is no attempt %s', left(p_attempt_id, 64));
+        raise exception using errcode = 'OB009', message = format('attempt %s was not found', left(p_attempt_id, 64));
     end if;
 end $$;

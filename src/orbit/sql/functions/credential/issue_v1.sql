@@ -18,10 +18,11 @@ declare
     v_id text;
 begin
     if p_all_queues is null or p_all_queues = (cardinality(v_queues) > 0) then
-        raise exception using errcode = 'OB026', message = 'a credential is for all queues or for one or more named ones';
+        raise exception using errcode = 'OB026',
+            message = 'a credential must specify either all queues or at least one queue name';
     end if;
     if p_expires_in_seconds not between 1 and 315360000 then
-        raise exception using errcode = 'OB026', message = 'a credential ends within 1 second to 10 years';
+        raise exception using errcode = 'OB026', message = 'the credential lifetime must be 1 second to 10 years';
     end if;
     v_queue_ids := array(
         select q.queue_id from unnest(v_queues) with ordinality as s (name, position)

@@ -14,7 +14,7 @@ declare
 begin
     select c.* into v_old from orbit.credentials as c where c.credential_id = p_credential_id for update;
     if not found then
-        raise exception using errcode = 'OB026', message = 'there is no credential of this id';
+        raise exception using errcode = 'OB026', message = 'the credential does not exist';
     end if;
     v_revoked_at := coalesce(v_old.revoked_at, clock_timestamp());
     if v_old.revoked_at is null then

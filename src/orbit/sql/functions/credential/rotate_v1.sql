@@ -17,17 +17,17 @@ declare
     v_id text;
 begin
     if p_grace_seconds is null or p_grace_seconds not between 0 and 31536000 then
-        raise exception using errcode = 'OB026', message = 'the grace is 0 seconds to 365 days';
+        raise exception using errcode = 'OB026', message = 'grace must be 0 seconds to 365 days';
     end if;
     select c.* into v_old from orbit.credentials as c where c.credential_id = p_credential_id for update;
     if not found then
-        raise exception using errcode = 'OB026', message = 'there is no credential of this id';
+        raise exception using errcode = 'OB026', message = 'the credential does not exist';
     end if;
     v_now := clock_timestamp();
     if v_old.revoked_at is not null or v_old.expires_at <= v_now
         or exists (select from orbit.credentials as c where c.rotated_from = p_credential_id) then
         raise exception using errcode = 'OB026',
-            message = 'the credential is revoked, has ended or was rotated already; issue a new one';
+            message = 'the credential is revoked, expired or already rotated; issue a new one';
     end if;
     v_id := orbit.credential_insert(v_old.namespace_id, v_old.application_id, v_old.name, p_token_sha256, v_old.actions,
         v_old.all_queues, v_old.queue_ids, v_now + (v_old.expires_at - v_old.created_at), p_credential_id);

@@ -34,7 +34,8 @@ declare
     v_audit text[];
 begin
     if coalesce(cardinality(p_secret_sha256), 0) < least(p_requested, p_capacity) then
-        raise exception using errcode = 'OB026', message = 'a claim needs a digest for each delivery that it asks for';
+        raise exception using errcode = 'OB026',
+            message = 'a claim must supply one secret digest per requested delivery';
     end if;
     select * into v_subscription from orbit.event_subscriptions as s
     where s.subscription_id = p_subscription_id for update;

@@ -24,8 +24,10 @@ declare
 begin
     if p_expected_revision is null or coalesce(char_length(v_reason), 0) not between 1 and 1000
         or coalesce(p_additional_attempts, 0) not between 1 and 100 then
-        raise exception using errcode = 'OB026',
-            message = 'expected_revision, a reason and additional_attempts from 1 to 100 are required';
+        raise exception using errcode = 'OB026', message = case
+            when p_expected_revision is null then 'expected_revision is required'
+            when coalesce(p_additional_attempts, 0) not between 1 and 100 then 'additional_attempts must be 1 to 100'
+            else 'reason must be 1 to 1000 characters' end;
     end if;
     v_stored := orbit.idempotency_begin(v_credential, 'event_delivery.retry', p_subscription_id || '/' || p_delivery_id,
         p_idempotency_key, p_request_sha256);

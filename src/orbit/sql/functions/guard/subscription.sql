@@ -14,7 +14,7 @@ begin
             old.queue_id, old.types, old.from_sequence, old.max_pending, old.max_attempts)
         or new.cursor_sequence < old.cursor_sequence
         or new.revision <> old.revision + (new.status is distinct from old.status)::int then
-        raise exception using errcode = '23001', message = 'orbit: a frozen field of a subscription changed';
+        raise exception using errcode = '23001', message = 'orbit: cannot change an immutable subscription field';
     end if;
     return new;
 end $$;

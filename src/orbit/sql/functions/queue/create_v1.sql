@@ -14,11 +14,11 @@ declare
     v_made record;
 begin
     if v_namespace_id is null then
-        raise exception using errcode = 'OB026', message = 'there is no namespace of this name';
+        raise exception using errcode = 'OB026', message = 'the namespace does not exist';
     end if;
     v_made := orbit.queue_ensure(v_namespace_id, p_name, p_max_running, p_lease_seconds);
     if not v_made.made then
-        raise exception using errcode = 'OB026', message = 'the namespace has a queue of this name already';
+        raise exception using errcode = 'OB026', message = 'a queue with this name already exists in the namespace';
     end if;
     return (
         select row_to_json(b)::text

@@ -18,7 +18,8 @@ declare
 begin
     perform orbit.access_check_name('queue', p_name);
     if v_max_running < 1 or v_lease_seconds not between 5 and 3600 then
-        raise exception using errcode = 'OB026', message = 'max_running must be above 0, lease_seconds 5 to 3600';
+        raise exception using errcode = 'OB026',
+            message = 'max_running must be at least 1, and lease_seconds must be 5 to 3600';
     end if;
     insert into orbit.queues (queue_id, namespace_id, name, max_running, lease_seconds)
     values (orbit.id_new('q'), p_namespace_id, p_name, v_max_running, v_lease_seconds)

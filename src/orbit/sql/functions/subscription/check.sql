@@ -13,7 +13,8 @@ as $$
 begin
     if p_subscription.owner_credential_id is distinct from p_credential.credential_id
         or p_subscription.namespace_id is distinct from p_credential.namespace_id then
-        raise exception using errcode = 'OB016', message = format('there is no subscription %s', left(p_subscription_id, 64));
+        raise exception using errcode = 'OB016',
+            message = format('subscription %s was not found', left(p_subscription_id, 64));
     end if;
     if not orbit.access_queue_in_scope(p_credential, p_subscription.queue_id) then
         raise exception using errcode = 'OB005',

@@ -10,7 +10,7 @@ as $$
 begin
     if p_position + 1 < p_retained_from_sequence then
         raise exception using errcode = 'OB022',
-            message = format('position %s lies before the oldest retained result %s', p_position, p_retained_from_sequence),
+            message = format('position %s is before the oldest retained result %s', p_position, p_retained_from_sequence),
             detail = format('{"cursor_sequence":%s,"retained_from_sequence":%s}', p_position, p_retained_from_sequence);
     end if;
 end $$;

@@ -23,7 +23,12 @@ declare
 begin
     if p_name is null or p_name !~ '^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$' collate "C" or p_queue is null
         or p_from_sequence < 0 or p_max_pending not between 0 and 1000 or p_max_attempts not between 0 and 100 then
-        raise exception using errcode = 'OB026', message = 'name, queue, from_sequence, max_pending or max_attempts is out of range';
+        raise exception using errcode = 'OB026', message = case
+            when p_queue is null then 'queue is required'
+            when p_from_sequence < 0 then 'from_sequence must be at least 0'
+            when p_max_pending not between 0 and 1000 then 'max_pending must be 0 to 1000'
+            when p_max_attempts not between 0 and 100 then 'max_attempts must be 0 to 100'
+            else 'name must be 1 to 128 letters, digits, ".", "_" or "-", beginning with a letter or digit' end;
     end if;
     v_new.types := orbit.subscription_types_ordered(p_types);
     v_stored := orbit.idempotency_begin(
@@ -42,10 +47,11 @@ begin
     end if;
     if exists (select from orbit.event_subscriptions as s
                where s.namespace_id = v_credential.namespace_id and s.name = p_name) then
-        raise exception using errcode = 'OB018', message = format('the name %s is taken in the namespace', p_name);
+        raise exception using errcode = 'OB018',
+            message = format('the name %s is already in use in the namespace', p_name);
     end if;
     if (select count(*) from orbit.event_subscriptions as s where s.namespace_id = v_credential.namespace_id) >= 64 then
-        raise exception using errcode = 'OB019', message = 'the namespace has 64 subscriptions';
+        raise exception using errcode = 'OB019', message = 'the namespace has reached its limit of 64 subscriptions';
     end if;
     select s.last_sequence, s.retained_from_sequence into v_stream
     from orbit.event_streams as s where s.namespace_id = v_credential.namespace_id;

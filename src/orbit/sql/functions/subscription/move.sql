@@ -18,7 +18,7 @@ declare
 begin
     if p_expected_revision is null or char_length(p_reason) > 1000 then
         raise exception using errcode = 'OB026',
-            message = 'expected_revision is required and reason has at most 1000 characters';
+            message = 'expected_revision is required, and reason must be at most 1000 characters';
     end if;
     v_stored := orbit.idempotency_begin(
         v_credential, 'event_subscription.' || p_verb, p_subscription_id, p_idempotency_key, p_request_sha256);
@@ -30,7 +30,7 @@ begin
     where s.subscription_id = p_subscription_id for update;
     if v_subscription.status = p_status then
         raise exception using errcode = 'OB020',
-            message = format('subscription %s is %s already', p_subscription_id, p_status);
+            message = format('subscription %s is already %s', p_subscription_id, p_status);
     end if;
     if v_subscription.revision <> p_expected_revision then
         raise exception using errcode = 'OB014',

@@ -14,7 +14,7 @@ begin
     end if;
     if not p_types <@ c_types
         or cardinality(p_types) <> (select count(distinct given) from unnest(p_types) as given) then
-        raise exception using errcode = 'OB026', message = 'types must be different result types';
+        raise exception using errcode = 'OB026', message = 'types must be result event types, without duplicates';
     end if;
     return array(select known from unnest(c_types) with ordinality as k (known, i) where known = any (p_types) order by k.i);
 end $$;

@@ -27,7 +27,7 @@ declare
 begin
     if p_expected_revision is null or char_length(p_reason) > 1000 then
         raise exception using errcode = 'OB026',
-            message = 'expected_revision is required and reason has at most 1000 characters';
+            message = 'expected_revision is required, and reason must be at most 1000 characters';
     end if;
     perform orbit.task_relax_commit();
     v_stored := orbit.idempotency_begin(v_credential, 'task.cancel', p_task_id, p_idempotency_key, p_request_sha256);

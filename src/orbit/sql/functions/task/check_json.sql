@@ -10,7 +10,8 @@ immutable
 as $$
 begin
     if p_text is null or octet_length(p_text) > 1048576 then
-        raise exception using errcode = 'OB026', message = format('%s is required and has at most 1048576 bytes', p_member);
+        raise exception using errcode = 'OB026',
+            message = format('%s is required and must be at most 1048576 bytes', p_member);
     end if;
     perform p_text::json;
 end $$;

@@ -19,6 +19,7 @@ begin
             select from orbit.tasks as t
             where t.application_id = p_application_id and t.state in ('queued', 'running')
             limit v_limit) as o) >= v_limit then
-        raise exception using errcode = 'OB013', message = format('the application has %s open tasks, its limit', v_limit);
+        raise exception using errcode = 'OB013',
+            message = format('the application has reached its quota of %s open tasks', v_limit);
     end if;
 end $$;

@@ -29,7 +29,10 @@ declare
 begin
     if p_max is null or p_max not between 1 and 16 or coalesce(cardinality(p_secret_sha256), 0) < p_max
         or p_worker_id is null or char_length(p_worker_id) not between 1 and 128 then
-        raise exception using errcode = 'OB026', message = 'worker_id, max or the number of secrets is out of range';
+        raise exception using errcode = 'OB026', message = case
+            when p_max is null or p_max not between 1 and 16 then 'max must be 1 to 16'
+            when coalesce(cardinality(p_secret_sha256), 0) < p_max then 'secret_sha256 must have at least max elements'
+            else 'worker_id must be 1 to 128 characters' end;
     end if;
     select * into v_queue from orbit.queues as q where q.queue_id = v_queue.queue_id for update;
     if not v_queue.enabled then

@@ -12,7 +12,7 @@ declare
 begin
     select * into v_task from orbit.tasks as t where t.task_id = p_task_id;
     if not orbit.task_visible(p_credential, v_task, false) then
-        raise exception using errcode = 'OB008', message = format('there is no task %s', left(p_task_id, 64));
+        raise exception using errcode = 'OB008', message = format('task %s was not found', left(p_task_id, 64));
     end if;
     return v_task;
 end $$;

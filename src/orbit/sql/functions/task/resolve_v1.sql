@@ -26,8 +26,12 @@ declare
 begin
     if p_expected_revision is null or p_outcome is null or p_outcome not in ('succeeded', 'failed', 'cancelled')
         or p_result_given is null or p_reason is null or p_reason !~ '\S' or char_length(p_reason) > 1000 then
-        raise exception using errcode = 'OB026',
-            message = 'expected_revision, outcome and a reason of 1 to 1000 characters are required';
+        raise exception using errcode = 'OB026', message = case
+            when p_expected_revision is null then 'expected_revision is required'
+            when p_outcome is null or p_outcome not in ('succeeded', 'failed', 'cancelled')
+                then 'outcome must be succeeded, failed or cancelled'
+            when p_result_given is null then 'result_given is required'
+            else 'reason must be 1 to 1000 characters and not blank' end;
     end if;
     perform orbit.task_check_json('result', v_result);
     perform orbit.task_relax_commit();

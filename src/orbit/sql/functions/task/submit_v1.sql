@@ -25,7 +25,10 @@ declare
     v_body text;
 begin
     if p_queue is null or v_policy not in ('safe', 'unsafe') or v_attempts not between 1 and 100 then
-        raise exception using errcode = 'OB026', message = 'queue, effect_policy or max_attempts is out of range';
+        raise exception using errcode = 'OB026', message = case
+            when p_queue is null then 'queue is required'
+            when v_policy not in ('safe', 'unsafe') then 'effect_policy must be safe or unsafe'
+            else 'max_attempts must be 1 to 100' end;
     end if;
     perform orbit.task_check_json('input', p_input_json);
     v_stored := orbit.idempotency_begin(v_credential, 'task.submit', 'tasks', p_idempotency_key, p_request_sha256);

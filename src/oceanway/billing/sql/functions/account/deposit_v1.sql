@@ -11,7 +11,7 @@ as $$
 begin
     perform from billing.account as a where a.billing_account_id = p_account for no key update;
     if not found then
-        raise exception using errcode = 'OW004', message = 'there is no such account';
+        raise exception using errcode = 'OW004', message = 'the account does not exist';
     end if;
     insert into billing.deposit (deposit_ref, billing_account_id, amount) values (p_deposit_ref, p_account, p_amount)
     on conflict (deposit_ref) do nothing;

@@ -20,7 +20,8 @@ begin
             v_trigger #>> '{closureWatermark,state}', v_trigger #>> '{resolutionWatermark,state}',
             v_trigger -> 'settlementWatermarks')
         is distinct from (1, 1, 'none', 'none', '[]'::jsonb) then
-        raise exception using errcode = 'OW003', message = 'the first trigger has revision 1, generation 1 and no watermark';
+        raise exception using errcode = 'OW003',
+            message = 'the first trigger must have revision 1, generation 1 and no watermark';
     end if;
     insert into billing.reservation (billing_reservation_id, billing_account_id, run_id, tenant_kind, tenant_id,
         workspace_id, project_id, currency, reserved_amount, run_admission_manifest_ref, run_admission_manifest_digest,
@@ -36,7 +37,8 @@ begin
           and r.run_admission_manifest_digest = v_admitted ->> 'runAdmissionManifestDigest'
           and (r.reserved_amount, r.currency) = (p_amount, p_currency);
         if not found then
-            raise exception using errcode = 'OW001', message = 'the reservation or the run has another admission';
+            raise exception using errcode = 'OW001',
+                message = 'the reservation or run was already admitted with different content';
         end if;
         return false;
     end if;

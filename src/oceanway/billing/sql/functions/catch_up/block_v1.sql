@@ -29,7 +29,7 @@ begin
         return v_first;
     end if;
     if not billing.catch_up_is_held(v_work_ref, p_fencing_token, p_expected_revision) then
-        raise exception using errcode = 'OW002', message = 'the lease or the work has moved on';
+        raise exception using errcode = 'OW002', message = 'the lease or work item is no longer current';
     end if;
     select * into v_work from billing.catch_up_work as w where w.billing_settlement_catch_up_work_ref = v_work_ref;
     if (v_blocked #>> '{blockingCause,kind}', v_blocked #>> '{blockingCause,settlementInputConflictFactRef}',
@@ -38,7 +38,7 @@ begin
         is distinct from ('settlement_input_owner_conflict', v_conflict_ref,
             v_conflict ->> 'settlementInputConflictFactDigest', p_fencing_token::text,
             v_work.billing_catch_up_validation_operation_id, v_work.settlement_dimension_id) then
-        raise exception using errcode = 'OW003', message = 'conflict, Blocked and work do not belong together';
+        raise exception using errcode = 'OW003', message = 'the conflict and blocked record must match the work item';
     end if;
     insert into billing.settlement_input_conflict (settlement_input_conflict_fact_ref, settlement_dimension_id, digest,
         document)
@@ -49,7 +49,7 @@ begin
         where x.settlement_input_conflict_fact_ref = v_conflict_ref
           and x.digest = v_conflict ->> 'settlementInputConflictFactDigest';
         if not found then
-            raise exception using errcode = 'OW001', message = 'the conflict exists with other content';
+            raise exception using errcode = 'OW001', message = 'the conflict already exists with different content';
         end if;
     end if;
     insert into billing.catch_up_work_blocked (billing_settlement_catch_up_work_attempt_blocked_ref,

@@ -20,7 +20,7 @@ declare
 begin
     if array[cardinality(p_receipts), cardinality(p_fencing_tokens), cardinality(p_expected_revisions)]
         <> array_fill(cardinality(p_finishes), array[3]) then
-        raise exception using errcode = 'OW003', message = 'every Finish has a receipt, a token and a revision';
+        raise exception using errcode = 'OW003', message = 'each finish record must have a receipt, token and revision';
     end if;
     perform billing.catch_up_lock(p_finishes);
     for v_item in
@@ -46,14 +46,15 @@ begin
             is distinct from ('caught_up', 'billing_catch_up_fence',
                 v_item.validation ->> 'currentValidationReceiptRef', v_item.validation ->> 'currentValidationReceiptDigest',
                 v_item.work ->> 'billingCatchUpValidationOperationId') then
-            raise exception using errcode = 'OW003', message = 'only the receipt of this work catches it up';
+            raise exception using errcode = 'OW003', message = 'the receipt must belong to this work item';
         end if;
         continue when not billing.catch_up_is_held(v_item.work_ref, v_item.token, v_item.revision);
         perform from billing.dimension_state as d
         where d.settlement_dimension_id = v_item.dimension
           and d.last_evaluated = v_item.work #> '{basis,targetInput}' || '{"state": "present"}';
         if not found then
-            raise exception using errcode = 'OW003', message = 'what was not evaluated is not caught up';
+            raise exception using errcode = 'OW003',
+                message = 'the input must be evaluated before it is marked caught up';
         end if;
         perform billing.catch_up_receipt_keep(v_item.receipt, v_item.dimension, v_item.work #> '{basis,targetInput}');
         perform billing.catch_up_finish_write(v_item.finish);

@@ -29,10 +29,12 @@ begin
         order by d.item ->> 'settlementDimensionId'
     loop
         if v_item.dimension is null or v_item.document is null then
-            raise exception using errcode = 'OW009', message = 'a dimension of the reservation has no catch-up';
+            raise exception using errcode = 'OW009',
+                message = 'each dimension of the reservation must have a state and a catch-up work item';
         end if;
         if v_item.watermark is null or v_item.target is distinct from v_item.watermark then
-            raise exception using errcode = 'OW002', message = 'the work does not aim at the watermark of its dimension';
+            raise exception using errcode = 'OW002',
+                message = 'the work item must target the watermark of its dimension';
         end if;
         perform billing.dimension_open(v_item.dimension, p_reservation, v_item.item,
             (v_item.item ->> 'settledAmount')::numeric, v_item.item -> 'lastEvaluatedInput');

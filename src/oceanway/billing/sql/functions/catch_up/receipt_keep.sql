@@ -15,7 +15,7 @@ begin
         is distinct from (p_input ->> 'settlementInputSnapshotRef', p_input ->> 'settlementInputSnapshotSchemaVersion',
             p_input ->> 'settlementInputSnapshotDigestAlgorithmVersion', p_input ->> 'settlementInputSnapshotDigest',
             p_input -> 'settlementInputStateVersion') then
-        raise exception using errcode = 'OW003', message = 'the receipt says that another input is current';
+        raise exception using errcode = 'OW003', message = 'the receipt validates a different input';
     end if;
     insert into billing.validation_receipt (current_validation_receipt_ref, purpose, validation_operation_id,
         settlement_dimension_id, digest, document)
@@ -29,7 +29,7 @@ begin
           and r.validation_operation_id = v_receipt ->> 'validationOperationId'
           and r.digest = v_receipt ->> 'currentValidationReceiptDigest';
         if not found then
-            raise exception using errcode = 'OW001', message = 'the operation has another receipt';
+            raise exception using errcode = 'OW001', message = 'the operation already has a different receipt';
         end if;
     end if;
 end $$;

@@ -19,7 +19,7 @@ begin
     values (v_dimension, v_work ->> 'billingReservationId')
     on conflict (settlement_dimension_id) do nothing;
     if found and p_expected_revision <> 0 then
-        raise exception using errcode = 'OW002', message = 'the catch-up fence has moved on';
+        raise exception using errcode = 'OW002', message = 'the catch-up fence revision is stale';
     end if;
     select * into v_fence from billing.catch_up_fence as c
     where c.settlement_dimension_id = v_dimension for no key update;
@@ -28,16 +28,16 @@ begin
         where w.billing_settlement_catch_up_work_ref = v_ref
           and w.digest = v_work ->> 'billingSettlementCatchUpWorkDigest';
         if not found then
-            raise exception using errcode = 'OW001', message = 'this generation has another work';
+            raise exception using errcode = 'OW001', message = 'this generation already has a different work item';
         end if;
         return;
     end if;
     if v_fence.fence_revision <> greatest(p_expected_revision, 1) then
-        raise exception using errcode = 'OW002', message = 'the catch-up fence has moved on';
+        raise exception using errcode = 'OW002', message = 'the catch-up fence revision is stale';
     end if;
     if v_generation is distinct from v_fence.latest_work_generation + 1
         or v_work ->> 'billingReservationId' is distinct from v_fence.billing_reservation_id then
-        raise exception using errcode = 'OW003', message = 'the work is not the next one of this fence';
+        raise exception using errcode = 'OW003', message = 'the work item must be the next generation of this fence';
     end if;
     perform billing.catch_up_supersede(v_fence.active_work_ref, v_generation, p_superseded);
     insert into billing.catch_up_work (billing_settlement_catch_up_work_ref, billing_catch_up_validation_operation_id,

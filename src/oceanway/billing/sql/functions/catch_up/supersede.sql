@@ -21,7 +21,7 @@ begin
     if (v_finish ->> 'billingSettlementCatchUpWorkRef', v_finish #>> '{outcome,state}',
             (v_finish #>> '{outcome,supersededByWorkGeneration}')::bigint)
         is distinct from (p_work_ref, 'superseded', p_generation) then
-        raise exception using errcode = 'OW009', message = 'the Finish of the superseded work is missing';
+        raise exception using errcode = 'OW009', message = 'the superseded work item must have a finish record';
     end if;
     perform billing.catch_up_finish_write(p_superseded);
 end $$;

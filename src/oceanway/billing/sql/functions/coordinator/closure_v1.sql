@@ -13,7 +13,8 @@ as $$
 begin
     if cardinality(p_triggers) <> any (array[cardinality(p_expected_revisions), cardinality(p_works),
         cardinality(p_superseded), jsonb_array_length(p_receipts)]) then
-        raise exception using errcode = 'OW003', message = 'every closure has a revision, a trigger, a work and a receipt';
+        raise exception using errcode = 'OW003',
+            message = 'each closure must have a revision, trigger, work item and receipt';
     end if;
     for i in 1..cardinality(p_triggers) loop
         perform billing.coordinator_closure(p_expected_revisions[i], p_triggers[i], p_works[i], nullif(p_superseded[i], ''),

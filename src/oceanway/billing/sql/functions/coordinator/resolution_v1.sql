@@ -19,14 +19,14 @@ begin
       and r.digest = v_mark ->> (v_fact || 'Digest') and r.reconciliation_case_ref = v_mark ->> 'reconciliationCaseRef'
       and r.reconciliation_generation = (v_mark ->> 'reconciliationGeneration')::bigint;
     if not found then
-        raise exception using errcode = 'OW004', message = 'no such resolution was applied';
+        raise exception using errcode = 'OW004', message = 'the resolution has not been applied';
     end if;
     update billing.finalization_fence as f set resolution_watermark = v_mark
     where f.billing_finalization_fence_id = v_trigger ->> 'billingFinalizationFenceId'
       and f.state = 'reconciliation_required'
       and f.reconciliation_generation = (v_mark ->> 'reconciliationGeneration')::bigint;
     if not found then
-        raise exception using errcode = 'OW002', message = 'the fence is not in this case';
+        raise exception using errcode = 'OW002', message = 'this is not the current case of the fence';
     end if;
     perform billing.finalization_fence_schedule_v1(p_expected_revision, p_trigger, p_work, null);
 end $$;

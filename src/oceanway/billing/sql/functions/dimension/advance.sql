@@ -21,7 +21,7 @@ begin
     select * into v_state from billing.dimension_state as d
     where d.settlement_dimension_id = p_dimension for no key update;
     if (v_state.state_revision, v_state.last_event_id) is distinct from (p_from_revision, p_cause) then
-        raise exception using errcode = 'OW002', message = 'the dimension has moved on';
+        raise exception using errcode = 'OW002', message = 'the dimension revision is stale';
     end if;
     v_opened := p_exposure - v_state.exposure_amount;
     update billing.reservation as r
@@ -32,7 +32,7 @@ begin
     select a.available into v_available from billing.account as a
     where a.billing_account_id = v_account for no key update;
     if p_covers is not null and p_covers is distinct from v_available >= p_claim then
-        raise exception using errcode = 'OW008', message = 'what the account covers has changed';
+        raise exception using errcode = 'OW008', message = 'the account coverage has changed; evaluate again';
     end if;
     update billing.account as a set available = a.available - p_booked
     where a.billing_account_id = v_account and p_booked <> 0;

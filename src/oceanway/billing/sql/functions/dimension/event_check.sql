@@ -25,6 +25,6 @@ begin
     end loop;
     if p_prefix is not null
         and v_event #> '{correlation,causationId}' is distinct from p_fact -> 'causationEventId' then
-        raise exception using errcode = 'OW003', message = 'the event names another cause than its fact';
+        raise exception using errcode = 'OW003', message = 'the event and its fact must have the same cause';
     end if;
 end $$;

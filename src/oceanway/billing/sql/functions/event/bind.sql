@@ -19,7 +19,8 @@ begin
     values (p_event_type, p_source_fact_key, v_event_id)
     on conflict (event_type, source_fact_key) do nothing;
     if not found then
-        raise exception using errcode = 'OW001', message = format('the fact has an event of type %s', p_event_type);
+        raise exception using errcode = 'OW001',
+            message = format('the fact already has an event of type %s', p_event_type);
     end if;
     return v_event_id;
 end $$;

@@ -14,6 +14,6 @@ begin
                 (v_exposure ->> 'stateRevision')::bigint)
             is distinct from (coalesce(p_fact -> 'exposure',
                     jsonb_build_object('state', 'resolved', 'caseRef', p_fact -> 'caseRef')), p_dimension, p_revision) then
-        raise exception using errcode = 'OW003', message = 'the exposure is not what its step says';
+        raise exception using errcode = 'OW003', message = 'the exposure does not match its settlement step';
     end if;
 end $$;

@@ -32,7 +32,7 @@ begin
     v_fence := billing.finalization_hold(v_decision ->> 'billingFinalizationWorkRef', p_fencing_token,
         (v_fact ->> 'finalizationFenceRevision')::bigint);
     if v_fence.closure_watermark ->> 'state' = 'none' then
-        raise exception using errcode = 'OW009', message = 'nothing is finalized before the closure event is applied';
+        raise exception using errcode = 'OW009', message = 'the closure event must be applied before finalization';
     end if;
     if not v_fact @> (v_fence.coordinator_receipt || jsonb_build_object(
             'closureEventId', v_fence.closure_watermark -> 'closureEventId',
@@ -47,7 +47,8 @@ begin
         or (v_decision #>> '{outcome,state}', v_finish #>> '{outcome,state}', v_finish -> 'billingFinalizationWorkRef',
             v_finish #>> '{outcome,billingFinalizationDecisionRef}')
            is distinct from ('finalize', 'finalized', v_decision -> 'billingFinalizationWorkRef', v_decision_ref) then
-        raise exception using errcode = 'OW003', message = 'decision, fact, Finish and event do not belong to this fence';
+        raise exception using errcode = 'OW003',
+            message = 'the decision, fact, finish record and event must match this fence';
     end if;
     perform billing.finalization_compare_inputs(v_fence.billing_reservation_id, v_dimensions);
     insert into billing.finalization_decision (billing_finalization_decision_ref, billing_finalization_work_ref,

@@ -23,13 +23,13 @@ begin
     if not found or v_fence.fence_revision <> p_expected_revision or v_fence.state = 'finalized'
         or (v_fence.state = 'reconciliation_required' and v_fence.reconciliation_generation
             is distinct from (v_fence.resolution_watermark ->> 'reconciliationGeneration')::bigint) then
-        raise exception using errcode = 'OW002', message = 'the finalization fence has moved on';
+        raise exception using errcode = 'OW002', message = 'the finalization fence state or revision has changed';
     end if;
     if ((v_trigger ->> 'finalizationFenceRevision')::bigint, (v_trigger ->> 'workGeneration')::bigint,
             v_trigger -> 'closureWatermark', v_trigger -> 'resolutionWatermark')
         is distinct from (v_fence.fence_revision + 1, v_fence.latest_work_generation + 1,
             v_fence.closure_watermark, v_fence.resolution_watermark) then
-        raise exception using errcode = 'OW003', message = 'the trigger is not the next one of this fence';
+        raise exception using errcode = 'OW003', message = 'the trigger must be the next generation of this fence';
     end if;
     if v_fence.active_work_ref is not null then
         select exists (select from billing.finalization_work_start as s
@@ -38,7 +38,7 @@ begin
             if (v_finish ->> 'billingFinalizationWorkRef', v_finish #>> '{outcome,state}',
                     v_finish #> '{outcome,supersededByWorkGeneration}')
                 is distinct from (v_fence.active_work_ref, 'superseded', v_trigger -> 'workGeneration') then
-                raise exception using errcode = 'OW009', message = 'the Finish of the superseded work is missing';
+                raise exception using errcode = 'OW009', message = 'the superseded work item must have a finish record';
             end if;
             perform billing.finalization_finish_write(p_superseded);
         end if;

@@ -14,7 +14,7 @@ begin
     where w.billing_finalization_work_ref = p_work_ref for no key update of f;
     if not found or (v_fence.active_work_ref, v_fence.fencing_token, v_fence.fence_revision)
         is distinct from (p_work_ref, p_fencing_token, p_expected_revision) then
-        raise exception using errcode = 'OW002', message = 'the finalization work is no longer the current one';
+        raise exception using errcode = 'OW002', message = 'the finalization work item is no longer current';
     end if;
     return v_fence;
 end $$;

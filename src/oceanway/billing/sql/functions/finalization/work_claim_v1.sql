@@ -14,7 +14,8 @@ as $$
 #variable_conflict use_column
 begin
     if not coalesce(p_limit between 1 and 1000 and p_lease > interval '0', false) then
-        raise exception using errcode = 'OW003', message = 'a claim needs a limit of 1 to 1000 and a lease above zero';
+        raise exception using errcode = 'OW003',
+            message = 'limit must be 1 to 1000, and the lease duration must be positive';
     end if;
     return query
     with due as materialized (

@@ -28,7 +28,7 @@ begin
     v_fence := billing.finalization_hold(v_work_ref, p_fencing_token, p_expected_revision);
     if not coalesce(v_outcome = case v_fence.closure_watermark ->> 'state' when 'none' then 'closure_event_not_applied'
                                      else 'settlement_input_not_applied' end, false) then
-        raise exception using errcode = 'OW003', message = 'the outcome does not fit the closure watermark';
+        raise exception using errcode = 'OW003', message = 'the outcome must match the closure watermark';
     end if;
     perform billing.finalization_finish_write(p_finish);
     update billing.finalization_fence as f

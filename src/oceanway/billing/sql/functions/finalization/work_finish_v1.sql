@@ -14,7 +14,7 @@ declare
     v_stored bytea[] := '{}';
 begin
     if cardinality(p_finishes) <> any (array[cardinality(p_fencing_tokens), cardinality(p_expected_revisions)]) then
-        raise exception using errcode = 'OW003', message = 'every Finish has a token and a revision';
+        raise exception using errcode = 'OW003', message = 'each finish record must have a token and revision';
     end if;
     for i in 1..cardinality(p_finishes) loop
         v_stored := v_stored

@@ -16,7 +16,7 @@ begin
         is distinct from (v_trigger ->> 'billingFinalizationFenceId', v_trigger -> 'workGeneration',
             v_trigger ->> 'billingFinalizationTriggerSnapshotRef',
             v_trigger ->> 'billingFinalizationTriggerSnapshotDigest') then
-        raise exception using errcode = 'OW003', message = 'the work does not belong to the trigger';
+        raise exception using errcode = 'OW003', message = 'the work item must match the trigger';
     end if;
     insert into billing.finalization_trigger (billing_finalization_trigger_snapshot_ref, billing_finalization_fence_id,
         work_generation, digest, document)

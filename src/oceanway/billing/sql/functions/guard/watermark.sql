@@ -13,7 +13,7 @@ begin
                 new.execution_attempt_id, new.charge_dimension_key)
            <> (old.settlement_dimension_id, old.billing_reservation_id, old.billing_account_id, old.run_id,
                 old.run_step_id, old.execution_attempt_id, old.charge_dimension_key) then
-        raise exception using errcode = '23001', message = 'billing: a settlement watermark only moves forward';
+        raise exception using errcode = '23001', message = 'billing: a settlement watermark can only advance';
     end if;
     return new;
 end $$;

@@ -19,13 +19,13 @@ begin
     where r.billing_reservation_id = v_reservation and r.state = 'open'
     returning r.* into v_row;
     if not found then
-        raise exception using errcode = 'OW002', message = 'the reservation is finalized already';
+        raise exception using errcode = 'OW002', message = 'the reservation is already finalized';
     end if;
     if (v_row.currency, v_row.reserved_amount, v_row.settled, v_row.released, v_row.billing_account_id)
         is distinct from (p_fact ->> 'currency', (p_fact ->> 'reservedAmount')::numeric,
             (p_fact ->> 'settledAmount')::numeric, (p_fact ->> 'releasedAmount')::numeric,
             p_fact ->> 'billingAccountId') then
-        raise exception using errcode = 'OW003', message = 'the amounts of the fact are not those of the reservation';
+        raise exception using errcode = 'OW003', message = 'the amounts in the fact must match the reservation';
     end if;
     insert into billing.ledger_entry (billing_reservation_id, billing_account_id, settlement_dimension_id, kind, amount,
         source_ref)

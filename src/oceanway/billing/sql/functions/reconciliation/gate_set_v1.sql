@@ -11,7 +11,8 @@ as $$
 begin
     if p_enabled and not coalesce(p_command_chain @> array['request', 'preview', 'approval', 'jit', 'candidate',
             'decision', 'grant', 'decision_store', 'command_handler'], false) then
-        raise exception using errcode = 'OW006', message = 'the producer is enabled only with the whole command chain';
+        raise exception using errcode = 'OW006',
+            message = 'enabling case creation requires the complete resolution workflow';
     end if;
     update billing.reconciliation_gate as g
     set finalization_reconciliation_producer_enabled = p_enabled, changed_at = clock_timestamp(),

@@ -23,9 +23,10 @@ begin
                 when f.state = 'reconciliation_required' then 'held' else 'finalization' end
     into v_phase from billing.finalization_fence as f where f.billing_reservation_id = v_reservation for no key update;
     if p_mode is null or p_mode not in ('unbound', 'held', 'finalization', 'catch_up') then
-        raise exception using errcode = 'OW003', message = 'a settlement input is unbound, held, or of a known phase';
+        raise exception using errcode = 'OW003',
+            message = 'the settlement input mode must be unbound, held or a known phase';
     elsif p_mode <> coalesce(v_phase, 'unbound') then
-        raise exception using errcode = 'OW002', message = 'the finalization is in another phase';
+        raise exception using errcode = 'OW002', message = 'the finalization phase has changed';
     end if;
     perform billing.settlement_move(v_dimension, p_input, p_expected_inbox_revision);
     if p_mode = 'finalization' then

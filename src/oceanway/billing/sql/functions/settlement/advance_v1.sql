@@ -14,7 +14,8 @@ as $$
 begin
     if jsonb_array_length(p_inputs) <> any (array[cardinality(p_expected_inbox_revisions), cardinality(p_modes),
         cardinality(p_expected_revisions), cardinality(p_triggers), cardinality(p_works), cardinality(p_superseded)]) then
-        raise exception using errcode = 'OW003', message = 'every input has revisions, a mode and documents or none';
+        raise exception using errcode = 'OW003',
+            message = 'the input, revision, mode and document arrays must have equal lengths';
     end if;
     for i in 1..cardinality(p_modes) loop
         perform billing.settlement_advance(p_inputs -> (i - 1), p_expected_inbox_revisions[i], p_modes[i],

@@ -10,7 +10,7 @@ set search_path = pg_catalog, pg_temp
 as $$
 begin
     if cardinality(p_reservations) <> cardinality(p_dimensions) then
-        raise exception using errcode = 'OW003', message = 'every event has a reservation and a dimension';
+        raise exception using errcode = 'OW003', message = 'each event must have a reservation and dimension';
     end if;
     if cardinality(p_reservations) > 1 then
         perform billing.settlement_hold(p_reservations, p_dimensions);

@@ -36,7 +36,7 @@ begin
             'billingAccountId', v_row.billing_account_id, 'runId', v_row.run_id, 'runStepId', v_row.run_step_id,
             'executionAttemptId', v_row.execution_attempt_id, 'chargeDimensionKey', v_row.charge_dimension_key)
         or (v_row.settlement_input_state_version = v_version and not p_input @> billing.settlement_quint(v_row)) then
-        raise exception using errcode = 'OW001', message = 'the watermark of this dimension says otherwise';
+        raise exception using errcode = 'OW001', message = 'the input conflicts with the watermark of this dimension';
     end if;
     if v_row.settlement_input_state_version = v_version then
         return v_row.inbox_revision;

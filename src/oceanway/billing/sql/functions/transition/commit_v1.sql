@@ -33,7 +33,8 @@ begin
         return v_first;
     end if;
     if not billing.catch_up_is_held(v_work_ref, p_fencing_token, p_expected_revision) then
-        raise exception using errcode = 'OW002', message = 'the lease, the work, the revision or the watermark has moved on';
+        raise exception using errcode = 'OW002',
+            message = 'the lease, work item, revision or watermark is no longer current';
     end if;
     select convert_from(w.document, 'UTF8')::jsonb into v_work from billing.catch_up_work as w
     where w.billing_settlement_catch_up_work_ref = v_work_ref;
@@ -48,7 +49,8 @@ begin
             v_successor -> 'workGeneration', v_successor -> 'billingCatchUpValidationOperationId',
             v_successor -> 'billingSettlementCatchUpWorkRef', v_successor -> 'billingSettlementCatchUpWorkDigest')
         or not v_outcome -> 'resultPointer' @> v_target then
-        raise exception using errcode = 'OW003', message = 'Finish, receipt, work and successor do not belong together';
+        raise exception using errcode = 'OW003',
+            message = 'the finish record, receipt and successor must match the work item';
     end if;
     perform billing.catch_up_receipt_keep(p_receipt, v_work ->> 'settlementDimensionId', v_target);
     if p_transition is not null then
@@ -60,7 +62,7 @@ begin
       and d.state_revision = (v_successor #>> '{basis,dimensionStateRevision}')::bigint
       and d.state_revision = p_expected_state_revision + case when p_transition is null then 0 else 1 end;
     if not found then
-        raise exception using errcode = 'OW002', message = 'the dimension has moved on';
+        raise exception using errcode = 'OW002', message = 'the dimension revision is stale';
     end if;
     perform billing.catch_up_finish_write(p_finish);
     perform billing.catch_up_schedule(p_successor, p_expected_revision, null);

@@ -20,13 +20,14 @@ begin
     if exists (
         select from unnest(p_fields) as f (field)
         where v_event -> 'payload' -> f.field is distinct from p_fact -> f.field) then
-        raise exception using errcode = 'OW003', message = 'the event does not announce its fact';
+        raise exception using errcode = 'OW003', message = 'the event must refer to its fact';
     end if;
     insert into core.event_source (event_type, source_fact_key, event_id, event_envelope_sha256)
     values (p_event_type, p_source_fact_key, v_event_id, encode(sha256(p_envelope), 'hex'))
     on conflict do nothing;
     if not found then
-        raise exception using errcode = 'OW001', message = format('the fact has an event of type %s', p_event_type);
+        raise exception using errcode = 'OW001',
+            message = format('the fact already has an event of type %s', p_event_type);
     end if;
     return v_event_id;
 end $$;

@@ -19,11 +19,12 @@ begin
         or (p_wallet #>> '{aggregate,id}', p_wallet #>> '{aggregate,revision}')
             is distinct from (p_manifest ->> 'billingReservationId', '1')
         or p_wallet #>> '{correlation,causationId}' is distinct from p_run ->> 'eventId' then
-        raise exception using errcode = 'OW003', message = 'tenant, aggregate or cause of an event is not that of the admission';
+        raise exception using errcode = 'OW003',
+            message = 'the tenant, aggregate and cause of each event must match the admission';
     end if;
     select jsonb_agg(s.step -> 'runStepId' order by s.position) into v_steps
     from jsonb_array_elements(p_manifest -> 'steps') with ordinality as s (step, position);
     if p_run #> '{payload,runStepIds}' is distinct from v_steps then
-        raise exception using errcode = 'OW003', message = 'the event names other steps than the manifest';
+        raise exception using errcode = 'OW003', message = 'the steps in the event must match the manifest';
     end if;
 end $$;

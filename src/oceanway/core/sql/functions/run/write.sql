@@ -31,7 +31,8 @@ begin
           and r.digest = v_manifest ->> 'runAdmissionManifestDigest'
           and (w.reserved_amount, w.currency) = (v_amount, v_wallet #>> '{payload,currency}');
         if not found then
-            raise exception using errcode = 'OW001', message = 'the run or the reservation has another admission';
+            raise exception using errcode = 'OW001',
+                message = 'the run or reservation was already admitted with different content';
         end if;
         return false;
     end if;

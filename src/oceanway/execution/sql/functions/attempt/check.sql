@@ -24,6 +24,6 @@ begin
     select jsonb_agg(d.dimension -> 'chargeDimensionKey' order by d.position) into v_charged
     from jsonb_array_elements(p_manifest -> 'chargeDimensions') with ordinality as d (dimension, position);
     if v_charged is distinct from v_admitted then
-        raise exception using errcode = 'OW003', message = 'the attempt is charged for other dimensions than its step';
+        raise exception using errcode = 'OW003', message = 'the charge dimensions of the attempt must match its step';
     end if;
 end $$;

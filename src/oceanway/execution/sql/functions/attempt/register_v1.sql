@@ -26,7 +26,7 @@ begin
         if v_run.run_id is distinct from v_item.run_id then
             select r.* into v_run from execution.run_execution as r where r.run_id = v_item.run_id for share;
             if not found then
-                raise exception using errcode = 'OW004', message = 'there is no such run';
+                raise exception using errcode = 'OW004', message = 'the run does not exist';
             end if;
         end if;
         if exists (
@@ -37,7 +37,7 @@ begin
             continue;
         end if;
         if v_run.attempt_set_state = 'closed' then
-            raise exception using errcode = 'OW005', message = 'the run is closed: it gets no further attempt';
+            raise exception using errcode = 'OW005', message = 'cannot add an attempt: the run is closed';
         end if;
         perform execution.attempt_check(v_item.value, convert_from(v_run.admission_document, 'UTF8')::jsonb);
         insert into execution.attempt (execution_attempt_id, run_id, run_step_id, gateway_bound,
@@ -51,7 +51,7 @@ begin
             where a.execution_attempt_id = v_item.attempt_id
               and a.attempt_execution_manifest_ref = v_item.value ->> 'attemptExecutionManifestRef'
               and a.digest = v_item.value ->> 'attemptExecutionManifestDigest') then
-            raise exception using errcode = 'OW001', message = 'the attempt has another manifest';
+            raise exception using errcode = 'OW001', message = 'the attempt already has a different manifest';
         end if;
         v_new := v_new + 1;
     end loop;

@@ -17,9 +17,9 @@ begin
         select a.gateway_bound into v_bound
         from execution.attempt as a where a.execution_attempt_id = v_attempt_id for no key update;
         if not found then
-            raise exception using errcode = 'OW004', message = 'there is no such attempt';
+            raise exception using errcode = 'OW004', message = 'the attempt does not exist';
         elsif not v_bound then
-            raise exception using errcode = 'OW003', message = 'an attempt without a gateway is never started';
+            raise exception using errcode = 'OW003', message = 'cannot start an attempt without a gateway';
         end if;
         insert into execution.attempt_start (execution_attempt_id) values (v_attempt_id) on conflict do nothing;
         if found then

@@ -14,7 +14,7 @@ declare
 begin
     perform from execution.run_execution as p where p.run_id = v_subject for no key update;
     if not found then
-        raise exception using errcode = 'OW004', message = 'there is no such run';
+        raise exception using errcode = 'OW004', message = 'the run does not exist';
     end if;
     insert into execution.finalization_conflict (run_execution_finalization_conflict_fact_ref, run_id, digest, document)
     values (v_fact ->> 'runExecutionFinalizationConflictFactRef', v_subject, v_fact ->> 'runExecutionFinalizationConflictFactDigest', p_document)
@@ -22,6 +22,7 @@ begin
     if not found and not exists (
         select from execution.finalization_conflict as c
         where c.run_id = v_subject and c.repaired_at is null and c.digest = v_fact ->> 'runExecutionFinalizationConflictFactDigest') then
-        raise exception using errcode = 'OW001', message = 'another conflict of the run is open, or this one was repaired';
+        raise exception using errcode = 'OW001',
+            message = 'another conflict of the run is open, or this one was repaired';
     end if;
 end $$;

@@ -14,7 +14,7 @@ declare
 begin
     perform from execution.attempt as p where p.execution_attempt_id = v_subject for no key update;
     if not found then
-        raise exception using errcode = 'OW004', message = 'there is no such attempt';
+        raise exception using errcode = 'OW004', message = 'the attempt does not exist';
     end if;
     insert into execution.eligibility_conflict (execution_eligibility_conflict_fact_ref, execution_attempt_id, digest, document)
     values (v_fact ->> 'executionEligibilityConflictFactRef', v_subject, v_fact ->> 'executionEligibilityConflictFactDigest', p_document)
@@ -22,6 +22,7 @@ begin
     if not found and not exists (
         select from execution.eligibility_conflict as c
         where c.execution_attempt_id = v_subject and c.repaired_at is null and c.digest = v_fact ->> 'executionEligibilityConflictFactDigest') then
-        raise exception using errcode = 'OW001', message = 'another conflict of the attempt is open, or this one was repaired';
+        raise exception using errcode = 'OW001',
+            message = 'another conflict of the attempt is open, or this one was repaired';
     end if;
 end $$;

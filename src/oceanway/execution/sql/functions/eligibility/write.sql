@@ -22,7 +22,7 @@ begin
     select convert_from(a.document, 'UTF8')::jsonb into v_manifest
     from execution.attempt as a where a.execution_attempt_id = v_attempt for no key update;
     if not found then
-        raise exception using errcode = 'OW004', message = 'there is no such attempt';
+        raise exception using errcode = 'OW004', message = 'the attempt does not exist';
     end if;
     if exists (select from unnest(v_subject) as f (field) where v_fact -> f.field is distinct from v_manifest -> f.field)
         or v_bound is distinct from exists (select from execution.attempt_start as s where s.execution_attempt_id = v_attempt)
@@ -30,7 +30,8 @@ begin
             select from unnest(array['gatewayDeploymentId', 'attemptRouteBindingRef', 'attemptRouteBindingSchemaVersion',
                 'attemptRouteBindingDigestAlgorithmVersion', 'attemptRouteBindingDigest']) as f (field)
             where v_fact -> 'disposition' -> f.field is distinct from v_manifest -> 'gatewayBinding' -> f.field)) then
-        raise exception using errcode = 'OW003', message = 'the fact contradicts the manifest or the start of its attempt';
+        raise exception using errcode = 'OW003',
+            message = 'the fact contradicts the manifest or the start of its attempt';
     end if;
     insert into execution.eligibility_fact (execution_eligibility_fact_ref, execution_attempt_id, disposition_kind,
         result_state, failure_reason_code, not_dispatched_reason_code, digest, document, finalized_event_id)
@@ -45,7 +46,7 @@ begin
           and e.execution_eligibility_fact_ref = v_fact ->> 'executionEligibilityFactRef'
           and e.digest = v_fact ->> 'executionEligibilityFactDigest';
         if not found then
-            raise exception using errcode = 'OW001', message = 'the attempt has another eligibility fact';
+            raise exception using errcode = 'OW001', message = 'the attempt already has a different eligibility fact';
         end if;
         return false;
     end if;

@@ -9,7 +9,8 @@ as $$
 begin
     if old.repaired_at is not null or new.repaired_at is null
         or (to_jsonb(new) - 'repaired_at') is distinct from (to_jsonb(old) - 'repaired_at') then
-        raise exception using errcode = '23001', message = 'execution: of a conflict only the repair is added, once';
+        raise exception using errcode = '23001',
+            message = 'execution: a conflict can be updated only once, to record its repair';
     end if;
     return new;
 end $$;

@@ -10,7 +10,8 @@ begin
     if old.attempt_set_state <> 'open' or new.attempt_set_state <> 'closed'
         or (to_jsonb(new) - array['attempt_set_state', 'closed_at'])
             is distinct from (to_jsonb(old) - array['attempt_set_state', 'closed_at']) then
-        raise exception using errcode = '23001', message = 'execution: of a run only the closure is added, once';
+        raise exception using errcode = '23001',
+            message = 'execution: a run can be updated only once, to record its closure';
     end if;
     return new;
 end $$;

@@ -18,9 +18,9 @@ begin
             select from unnest(array['runId', 'attemptSetManifestRef', 'attemptSetManifestSchemaVersion',
                 'attemptSetManifestDigestAlgorithmVersion', 'attemptSetManifestDigest', 'attemptCount']) as f (field)
             where p_fact -> f.field is distinct from p_set -> f.field) then
-        raise exception using errcode = 'OW003', message = 'closure, attempt set and admission do not belong together';
+        raise exception using errcode = 'OW003', message = 'the closure, attempt set and admission must match';
     end if;
     if p_set -> 'attempts' is distinct from execution.run_attempts(p_fact ->> 'runId') then
-        raise exception using errcode = 'OW002', message = 'the attempt set is not that of the run any more';
+        raise exception using errcode = 'OW002', message = 'the attempt set no longer matches the run';
     end if;
 end $$;

@@ -20,7 +20,7 @@ begin
     if not found then
         perform from execution.run_execution as r where r.run_id = v_run_id;
         raise exception using errcode = case when found then 'OW005' else 'OW004' end,
-            message = case when found then 'the run is closed' else 'there is no such run' end;
+            message = case when found then 'the run is closed' else 'the run does not exist' end;
     end if;
     perform execution.run_check_closure(v_set, v_fact, convert_from(v_admission, 'UTF8')::jsonb);
     insert into execution.attempt_set_manifest (run_id, attempt_set_manifest_ref, attempt_count, digest, document)

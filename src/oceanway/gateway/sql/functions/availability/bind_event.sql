@@ -14,7 +14,7 @@ begin
             select from unnest(array['Ref', 'SchemaVersion', 'DigestAlgorithmVersion', 'Digest', 'StateVersion']) as f (field)
             where v_event -> 'payload' -> ('currentAvailability' || f.field)
                 is distinct from p_snapshot -> ('gatewayEvidenceAvailabilitySnapshot' || f.field)) then
-        raise exception using errcode = 'OW003', message = 'the event announces another statement';
+        raise exception using errcode = 'OW003', message = 'the event refers to a different snapshot';
     end if;
     perform gateway.event_bind(p_event, 'gateway.evidence-availability.current-changed@1',
         p_snapshot ->> 'gatewayEvidenceAvailabilitySnapshotRef', p_snapshot,

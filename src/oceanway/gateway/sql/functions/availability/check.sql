@@ -28,14 +28,14 @@ begin
             'gatewayRouteSnapshotSchemaVersion', 'gatewayRouteSnapshotDigestAlgorithmVersion',
             'gatewayRouteSnapshotDigest']) as f (field)
         where p_snapshot -> f.field is distinct from v_binding -> f.field) then
-        raise exception using errcode = 'OW003', message = 'the statement names another binding or route';
+        raise exception using errcode = 'OW003', message = 'the snapshot refers to a different binding or route';
     end if;
     if (p_evidence is not null, p_conflict is not null) is distinct from (v_state = 'available', v_state = 'conflicting')
         or exists (
             select from jsonb_object_keys(p_snapshot -> 'availability') as f (field)
             where f.field not in ('state', 'stateReasonCode')
               and p_snapshot -> 'availability' -> f.field is distinct from v_named -> f.field) then
-        raise exception using errcode = 'OW003', message = 'the statement names other evidence';
+        raise exception using errcode = 'OW003', message = 'the snapshot refers to different evidence';
     end if;
     select convert_from(s.document, 'UTF8')::jsonb into v_before
     from gateway.availability_pointer as p
@@ -55,6 +55,6 @@ begin
         end if;
     end if;
     if v_predecessor is distinct from p_snapshot -> 'predecessor' then
-        raise exception using errcode = 'OW002', message = 'the current statement of the chain is another one';
+        raise exception using errcode = 'OW002', message = 'the predecessor is not the current snapshot of the chain';
     end if;
 end $$;

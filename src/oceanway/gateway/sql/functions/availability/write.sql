@@ -27,7 +27,7 @@ begin
     from gateway.availability_snapshot as s where s.gateway_evidence_availability_snapshot_ref = v_ref;
     if found then
         if v_digest is distinct from v_snapshot ->> 'gatewayEvidenceAvailabilitySnapshotDigest' then
-            raise exception using errcode = 'OW002', message = 'this version of the chain is another statement';
+            raise exception using errcode = 'OW002', message = 'this chain version already has a different snapshot';
         end if;
         return false;
     end if;
@@ -50,7 +50,7 @@ begin
         v_snapshot ->> 'gatewayEvidenceAvailabilitySnapshotDigest', p_snapshot, (v_event ->> 'eventId')::uuid)
     on conflict do nothing;
     if not found then
-        raise exception using errcode = 'OW002', message = 'the chain was begun by another statement';
+        raise exception using errcode = 'OW002', message = 'the chain already starts with a different snapshot';
     end if;
     insert into gateway.availability_pointer as p (execution_attempt_id, gateway_deployment_id, provider_evidence_kind,
         evidence_dimension_key, state_version, gateway_evidence_availability_snapshot_ref)
@@ -61,7 +61,7 @@ begin
         gateway_evidence_availability_snapshot_ref = excluded.gateway_evidence_availability_snapshot_ref
     where p.state_version = excluded.state_version - 1;
     if not found then
-        raise exception using errcode = 'OW002', message = 'the current statement of the chain is another one';
+        raise exception using errcode = 'OW002', message = 'the predecessor is not the current snapshot of the chain';
     end if;
     perform gateway.availability_bind_event(v_snapshot, p_event);
     return true;

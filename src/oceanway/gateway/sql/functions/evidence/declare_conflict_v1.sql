@@ -17,7 +17,7 @@ begin
             v_fact ->> 'evidenceDimensionKey')
     for no key update;
     if not found then
-        raise exception using errcode = 'OW004', message = 'the chain has no statement';
+        raise exception using errcode = 'OW004', message = 'the chain has no snapshot';
     end if;
     perform gateway.evidence_keep_conflict(p_document);
     insert into gateway.evidence_conflict (gateway_evidence_conflict_fact_ref, execution_attempt_id, gateway_deployment_id,
@@ -29,6 +29,7 @@ begin
         select from gateway.evidence_conflict as c
         where c.gateway_evidence_conflict_fact_ref = v_fact ->> 'gatewayEvidenceConflictFactRef'
           and c.repaired_at is null) then
-        raise exception using errcode = 'OW001', message = 'another conflict of the chain is open, or this one was repaired';
+        raise exception using errcode = 'OW001',
+            message = 'another conflict of the chain is open, or this one was repaired';
     end if;
 end $$;

@@ -13,7 +13,7 @@ declare
 begin
     if (v_evidence ->> 'kind', v_evidence ->> 'dimension')
         is distinct from (p_snapshot ->> 'providerEvidenceKind', p_snapshot ->> 'evidenceDimensionKey') then
-        raise exception using errcode = 'OW003', message = 'the evidence is of another kind or dimension';
+        raise exception using errcode = 'OW003', message = 'the evidence has a different kind or dimension';
     end if;
     insert into gateway.evidence (gateway_evidence_ref, execution_attempt_id, gateway_deployment_id,
         provider_evidence_kind, evidence_dimension_key, value, digest, document)
@@ -27,6 +27,6 @@ begin
           and e.digest = v_evidence ->> 'gatewayEvidenceDigest'
           and (e.execution_attempt_id, e.gateway_deployment_id)
             = (p_snapshot ->> 'executionAttemptId', p_snapshot ->> 'gatewayDeploymentId')) then
-        raise exception using errcode = 'OW001', message = 'the evidence is known with other content';
+        raise exception using errcode = 'OW001', message = 'the evidence already exists with different content';
     end if;
 end $$;

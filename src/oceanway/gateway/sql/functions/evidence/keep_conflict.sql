@@ -19,6 +19,6 @@ begin
         select from gateway.evidence_conflict_fact as c
         where c.gateway_evidence_conflict_fact_ref = v_fact ->> 'gatewayEvidenceConflictFactRef'
           and c.digest = v_fact ->> 'gatewayEvidenceConflictFactDigest') then
-        raise exception using errcode = 'OW001', message = 'the conflict fact is known with other content';
+        raise exception using errcode = 'OW001', message = 'the conflict fact already exists with different content';
     end if;
 end $$;

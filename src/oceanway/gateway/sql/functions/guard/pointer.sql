@@ -11,7 +11,8 @@ begin
         is distinct from (old.execution_attempt_id, old.gateway_deployment_id, old.provider_evidence_kind,
             old.evidence_dimension_key)
         or new.state_version <> old.state_version + 1 then
-        raise exception using errcode = '23001', message = 'gateway: a pointer moves by one state version';
+        raise exception using errcode = '23001',
+            message = 'gateway: a pointer must advance by exactly one state version';
     end if;
     return new;
 end $$;

@@ -21,6 +21,6 @@ begin
         select from gateway.route_snapshot as r
         where r.gateway_route_snapshot_ref = p_snapshot ->> 'gatewayRouteSnapshotRef'
           and r.digest = p_snapshot ->> 'gatewayRouteSnapshotDigest') then
-        raise exception using errcode = 'OW001', message = 'the route snapshot is known with other content';
+        raise exception using errcode = 'OW001', message = 'the route snapshot already exists with different content';
     end if;
 end $$;

@@ -29,7 +29,7 @@ begin
         order by i.position
     loop
         if not v_item.is_same then
-            raise exception using errcode = 'OW001', message = 'another receipt of this validation is there';
+            raise exception using errcode = 'OW001', message = 'this validation already has a different receipt';
         end if;
         return next v_item.document;
     end loop;

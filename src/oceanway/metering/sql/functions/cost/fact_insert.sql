@@ -13,7 +13,7 @@ begin
         or v_fact ->> 'executionAttemptId' is distinct from p_processing ->> 'executionAttemptId'
         or v_fact ->> 'gatewayDeploymentId' is distinct from p_processing ->> 'gatewayDeploymentId'
         or v_fact ->> 'sourceEvidenceDimensionKey' is distinct from p_processing ->> 'sourceEvidenceDimensionKey' then
-        raise exception using errcode = 'OW003', message = 'the processing names another fact';
+        raise exception using errcode = 'OW003', message = 'the processing record refers to a different fact';
     end if;
     insert into metering.provider_cost_fact (provider_cost_fact_ref, first_processing_ref, first_processing_outcome,
         execution_attempt_id, gateway_deployment_id, source_evidence_dimension_key, amount, currency,
@@ -27,7 +27,7 @@ begin
         select from metering.provider_cost_fact as f
         where f.provider_cost_fact_ref = v_fact ->> 'providerCostFactRef'
           and f.digest = v_fact ->> 'providerCostFactDigest') then
-        raise exception using errcode = 'OW001', message = 'another cost fact of this evidence is there',
+        raise exception using errcode = 'OW001', message = 'this evidence already has a different cost fact',
             detail = 'provider_cost_repository';
     end if;
 end $$;

@@ -26,7 +26,7 @@ begin
             is distinct from v_processing ->> 'providerCostAvailabilityProcessingDigest'
         or v_state ->> 'processingOutcome' is distinct from v_outcome ->> 'state'
         or (p_fact is null) <> (v_outcome ->> 'state' <> 'available_applied') then
-        raise exception using errcode = 'OW003', message = 'processing, finish and lane do not belong together';
+        raise exception using errcode = 'OW003', message = 'the processing record, finish record and lane must match';
     end if;
     perform metering.validation_insert(p_receipts);
     insert into metering.cost_processing (provider_cost_availability_processing_ref, metering_input_work_ref, lane_kind,

@@ -18,7 +18,7 @@ declare
 begin
     v_lane := metering.lane_hold(v_finish ->> 'meteringInputWorkRef', p_fencing_token);
     if v_finish #>> '{outcome,state}' <> 'applied' then
-        raise exception using errcode = 'OW003', message = 'the finish is not applied';
+        raise exception using errcode = 'OW003', message = 'the finish record must have the outcome applied';
     end if;
     perform metering.validation_insert(p_receipts);
     perform metering.eligibility_decide(v_lane.active_work_ref, v_lane.execution_attempt_id, p_decision, p_meter_events);
@@ -38,7 +38,7 @@ begin
             where (s.current_of, s.charge_dimension_key, s.digest, s.settlement_input_state_version)
                 is distinct from (v_lane.execution_attempt_id, i."chargeDimensionKey", i.digest, i."stateVersion"))
         or jsonb_array_length(v_listed) <> (v_finish #>> '{outcome,settlementInputSnapshotCount}')::bigint then
-        raise exception using errcode = 'OW009', message = 'the finish does not list the current snapshots';
+        raise exception using errcode = 'OW009', message = 'the finish record must list the current snapshots';
     end if;
     perform metering.lane_close(p_fencing_token, p_finish, p_state);
 end $$;

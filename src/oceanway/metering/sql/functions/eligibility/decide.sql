@@ -20,13 +20,14 @@ begin
         v_decision ->> 'eligibilityDecisionDigest', p_decision)
     on conflict do nothing;
     if not found then
-        raise exception using errcode = 'OW001', message = 'another decision is there', detail = 'eligibility_decision';
+        raise exception using errcode = 'OW001',
+            message = 'a different decision already exists', detail = 'eligibility_decision';
     end if;
     foreach v_document in array p_meter_events loop
         v_event := convert_from(v_document, 'UTF8')::jsonb;
         if v_event ->> 'eligibilityDecisionDigest' <> v_decision ->> 'eligibilityDecisionDigest'
             or v_event ->> 'executionAttemptId' <> p_attempt or v_decision #>> '{decision,state}' <> 'billable' then
-            raise exception using errcode = 'OW003', message = 'the meter event does not follow from the decision';
+            raise exception using errcode = 'OW003', message = 'the meter event must match the decision';
         end if;
         insert into metering.meter_event (meter_event_ref, eligibility_decision_ref, execution_attempt_id,
             charge_dimension_key, quantity, unit, digest, document)
@@ -35,7 +36,8 @@ begin
             v_event ->> 'meterEventDigest', v_document)
         on conflict do nothing;
         if not found then
-            raise exception using errcode = 'OW001', message = 'another meter event is there', detail = 'meter_event';
+            raise exception using errcode = 'OW001',
+                message = 'a different meter event already exists', detail = 'meter_event';
         end if;
     end loop;
 end $$;

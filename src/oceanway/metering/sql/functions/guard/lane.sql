@@ -14,17 +14,19 @@ begin
         or new.fence_revision - old.fence_revision <> new.latest_work_generation - old.latest_work_generation
         or new.latest_work_generation not in (old.latest_work_generation, old.latest_work_generation + 1)
         or new.fencing_token < old.fencing_token then
-        raise exception using errcode = '23001', message = 'metering: a lane only moves forward';
+        raise exception using errcode = '23001', message = 'metering: a lane can only advance';
     end if;
     if new.latest_work_generation > old.latest_work_generation then
         if new.state <> 'pending' or new.active_work_ref is not distinct from old.active_work_ref
             or new.lease_owner is not null then
-            raise exception using errcode = '23001', message = 'metering: a new generation is pending and not leased';
+            raise exception using errcode = '23001',
+                message = 'metering: a new generation must be pending and not leased';
         end if;
     elsif new.trigger_digest <> old.trigger_digest
         or (old.active_work_ref is null and new.coordination_state <> old.coordination_state)
         or (new.active_work_ref is not null and new.active_work_ref is distinct from old.active_work_ref) then
-        raise exception using errcode = '23001', message = 'metering: a finished lane waits for the next generation';
+        raise exception using errcode = '23001',
+            message = 'metering: a finished lane can only reopen with a new generation';
     end if;
     return new;
 end $$;

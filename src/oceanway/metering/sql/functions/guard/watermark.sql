@@ -10,7 +10,7 @@ begin
     if (new.execution_attempt_id, new.source_kind, new.gateway_deployment_id, new.dimension_key)
         is distinct from (old.execution_attempt_id, old.source_kind, old.gateway_deployment_id, old.dimension_key)
         or new.state_version <= old.state_version then
-        raise exception using errcode = '23001', message = 'metering: a watermark only rises';
+        raise exception using errcode = '23001', message = 'metering: a watermark can only advance';
     end if;
     return new;
 end $$;

@@ -23,7 +23,7 @@ begin
         or coalesce(v_work #>> '{lane,gatewayDeploymentId}', '') <> v_source.lane_deployment_id
         or coalesce(v_work #>> '{lane,sourceEvidenceDimensionKey}', '') <> v_source.lane_dimension_key
         or (v_work ->> 'workGeneration')::bigint <> p_expected_revision + 1 then
-        raise exception using errcode = 'OW003', message = 'the work does not belong to the lane of the event';
+        raise exception using errcode = 'OW003', message = 'the work item must belong to the lane of the event';
     end if;
     insert into metering.watermark (execution_attempt_id, source_kind, gateway_deployment_id, dimension_key, state_version,
         source_ref, source_schema_version, source_digest_algorithm_version, source_digest, source_event_id, envelope)
@@ -41,12 +41,13 @@ begin
         = (v_source.execution_attempt_id, v_source.lane_kind, v_source.lane_deployment_id, v_source.lane_dimension_key)
     for no key update;
     if coalesce(v_lane.fence_revision, 0) <> p_expected_revision then
-        raise exception using errcode = 'OW002', message = 'the lane has moved';
+        raise exception using errcode = 'OW002', message = 'the lane revision is stale';
     end if;
     if v_lane.active_work_ref is not null and v_lane.attempt_number > 0 then
         perform metering.work_supersede(v_lane, p_superseded);
     elsif p_superseded is not null then
-        raise exception using errcode = 'OW003', message = 'a work that is finished or was never started is not superseded';
+        raise exception using errcode = 'OW003',
+            message = 'cannot supersede a work item that is finished or was never started';
     end if;
     insert into metering.lane as l (execution_attempt_id, lane_kind, gateway_deployment_id,
         source_evidence_dimension_key, fence_revision, latest_work_generation, trigger_algorithm, trigger_digest, state,

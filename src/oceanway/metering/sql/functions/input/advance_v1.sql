@@ -13,7 +13,8 @@ as $$
 begin
     if cardinality(p_envelopes) <> any (array[cardinality(p_works), cardinality(p_states), cardinality(p_superseded),
         cardinality(p_expected_revisions)]) then
-        raise exception using errcode = 'OW003', message = 'every event has a work, a state, a finish or none, and a revision';
+        raise exception using errcode = 'OW003',
+            message = 'each event must have a work item, state, finish record (or null) and revision';
     end if;
     for i in 1..cardinality(p_envelopes) loop
         perform metering.input_advance(p_envelopes[i], p_works[i], p_states[i], nullif(p_superseded[i], ''),

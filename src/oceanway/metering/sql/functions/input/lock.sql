@@ -24,7 +24,7 @@ begin
     if not found then
         v_manifest := convert_from(p_manifest, 'UTF8')::jsonb;
         if v_manifest ->> 'executionAttemptId' is distinct from v_source.execution_attempt_id then
-            raise exception using errcode = 'OW003', message = 'the manifest is of another attempt';
+            raise exception using errcode = 'OW003', message = 'the manifest belongs to a different attempt';
         end if;
         insert into metering.attempt_input_fence (execution_attempt_id, attempt_execution_manifest_ref,
             attempt_execution_manifest_digest, manifest)
@@ -37,7 +37,7 @@ begin
     if (v_fence.attempt_execution_manifest_ref, v_fence.attempt_execution_manifest_digest) is distinct from (
         v_envelope #>> '{payload,attemptExecutionManifestRef}', v_envelope #>> '{payload,attemptExecutionManifestDigest}')
         or v_fence.manifest <> p_manifest then
-        raise exception using errcode = 'OW001', message = 'the attempt is known with another manifest';
+        raise exception using errcode = 'OW001', message = 'the attempt already has a different manifest';
     end if;
     select l.* into v_lane from metering.lane as l
     where (l.execution_attempt_id, l.lane_kind, l.gateway_deployment_id, l.source_evidence_dimension_key)

@@ -11,7 +11,7 @@ set search_path = pg_catalog, pg_temp
 as $$
 begin
     if cardinality(p_envelopes) <> cardinality(p_manifests) then
-        raise exception using errcode = 'OW003', message = 'every event has the manifest of its attempt';
+        raise exception using errcode = 'OW003', message = 'each event must have the manifest of its attempt';
     end if;
     for i in 1..cardinality(p_envelopes) loop
         return query select * from metering.input_lock(p_envelopes[i], p_manifests[i]);

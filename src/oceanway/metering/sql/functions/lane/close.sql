@@ -16,7 +16,7 @@ begin
         or (v_finish ->> 'attemptNumber')::integer <> v_lane.attempt_number
         or v_finish #>> '{outcome,state}' = 'superseded'
         or v_state #>> '{activeWork,state}' is distinct from 'none' then
-        raise exception using errcode = 'OW003', message = 'finish and lane state do not belong to this lease';
+        raise exception using errcode = 'OW003', message = 'the finish record and lane state must match this lease';
     end if;
     perform metering.work_finish_insert(p_finish);
     update metering.lane as l

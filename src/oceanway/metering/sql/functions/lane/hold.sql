@@ -19,7 +19,7 @@ begin
     for no key update;
     if v_lane.active_work_ref is distinct from p_work_ref or v_lane.fencing_token is distinct from p_fencing_token
         or v_lane.lease_owner is null then
-        raise exception using errcode = 'OW002', message = 'the lease of this work is not held';
+        raise exception using errcode = 'OW002', message = 'the caller does not hold the lease of this work item';
     end if;
     return v_lane;
 end $$;

@@ -15,7 +15,7 @@ declare
     v_version bigint;
 begin
     if cardinality(p_snapshots) <> cardinality(p_envelopes) then
-        raise exception using errcode = 'OW003', message = 'each snapshot has one event';
+        raise exception using errcode = 'OW003', message = 'each snapshot must have one event';
     end if;
     for v_position in 1..cardinality(p_snapshots) loop
         v_snapshot := convert_from(p_snapshots[v_position], 'UTF8')::jsonb;
@@ -33,7 +33,7 @@ begin
             p_snapshots[v_position], (v_envelope ->> 'eventId')::uuid)
         on conflict do nothing;
         if not found then
-            raise exception using errcode = 'OW001', message = 'this version of the dimension is there',
+            raise exception using errcode = 'OW001', message = 'this version of the dimension already exists',
                 detail = 'settlement_input';
         end if;
         insert into metering.event_source (event_type, source_fact_key, event_id)
@@ -41,7 +41,7 @@ begin
             (v_envelope ->> 'eventId')::uuid)
         on conflict do nothing;
         if not found then
-            raise exception using errcode = 'OW001', message = 'the snapshot or the event is published already';
+            raise exception using errcode = 'OW001', message = 'the snapshot or event is already published';
         end if;
         insert into metering.settlement_pointer as p (settlement_dimension_id, execution_attempt_id,
             charge_dimension_key, settlement_input_state_version, settlement_input_snapshot_ref)
@@ -52,7 +52,8 @@ begin
             settlement_input_snapshot_ref = excluded.settlement_input_snapshot_ref
         where p.settlement_input_state_version = excluded.settlement_input_state_version - 1;
         if not found then
-            raise exception using errcode = 'OW002', message = 'the current snapshot of the dimension is another one';
+            raise exception using errcode = 'OW002',
+                message = 'the predecessor is not the current snapshot of the dimension';
         end if;
     end loop;
 end $$;

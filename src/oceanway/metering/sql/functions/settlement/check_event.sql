@@ -18,6 +18,6 @@ begin
                 'settlementInputStateVersion', 'predecessor', 'executionAttemptId', 'chargeDimensionKey',
                 'billingReservationId', 'runStepId', 'settlementEconomicIdentity']) as f (field)
             where p_envelope -> 'payload' -> f.field is distinct from p_snapshot -> f.field) then
-        raise exception using errcode = 'OW003', message = 'the event does not announce its snapshot';
+        raise exception using errcode = 'OW003', message = 'the event must refer to its snapshot';
     end if;
 end $$;

@@ -24,7 +24,7 @@ begin
             where r.current_validation_receipt_ref = v_receipt ->> 'currentValidationReceiptRef'
               and r.purpose = v_receipt ->> 'purpose'
               and r.digest = v_receipt ->> 'currentValidationReceiptDigest') then
-            raise exception using errcode = 'OW001', message = 'another receipt of this validation is there',
+            raise exception using errcode = 'OW001', message = 'this validation already has a different receipt',
                 detail = v_receipt ->> 'purpose';
         end if;
     end loop;

@@ -24,7 +24,7 @@ begin
             is distinct from v_blocked ->> 'meteringInputWorkAttemptBlockedRef'
         or v_state ->> 'meteringInputWorkAttemptBlockedDigest'
             is distinct from v_blocked ->> 'meteringInputWorkAttemptBlockedDigest' then
-        raise exception using errcode = 'OW003', message = 'record and lane state do not belong to this lease';
+        raise exception using errcode = 'OW003', message = 'the blocked record and lane state must match this lease';
     end if;
     perform metering.work_evidence_insert(p_evidence, v_cause);
     insert into metering.work_blocked (metering_input_work_attempt_blocked_ref, metering_input_work_ref, attempt_number,

@@ -19,7 +19,7 @@ begin
             v_evidence ->> 'providerCostProcessingConflictEvidenceRef')
         or v_digest is distinct from coalesce(v_evidence ->> 'eligibilityProcessingConflictEvidenceDigest',
             v_evidence ->> 'providerCostProcessingConflictEvidenceDigest') then
-        raise exception using errcode = 'OW003', message = 'the cause names other evidence';
+        raise exception using errcode = 'OW003', message = 'the cause refers to different evidence';
     end if;
     if v_ref is null then
         return;
@@ -48,6 +48,6 @@ begin
         union all
         select from metering.cost_conflict_evidence as e
         where e.provider_cost_processing_conflict_evidence_ref = v_ref and e.digest = v_digest) then
-        raise exception using errcode = 'OW001', message = 'other evidence has this identity';
+        raise exception using errcode = 'OW001', message = 'the evidence already exists with different content';
     end if;
 end $$;

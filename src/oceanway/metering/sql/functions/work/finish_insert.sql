@@ -22,7 +22,7 @@ begin
     select f.digest, f.document into v_first from metering.work_finish as f
     where f.metering_input_work_ref = v_finish ->> 'meteringInputWorkRef';
     if v_first.digest <> v_finish ->> 'meteringInputWorkAttemptFinishedDigest' then
-        raise exception using errcode = 'OW001', message = 'the work has finished otherwise';
+        raise exception using errcode = 'OW001', message = 'the work item already has a different finish record';
     end if;
     return v_first.document;
 end $$;

@@ -18,6 +18,7 @@ begin
     if not found and not exists (select from metering.work as w
         where w.metering_input_work_ref = p_work ->> 'meteringInputWorkRef'
           and w.digest = p_work ->> 'meteringInputWorkDigest') then
-        raise exception using errcode = 'OW001', message = 'another work has this lane and generation';
+        raise exception using errcode = 'OW001',
+            message = 'this lane and generation already have a different work item';
     end if;
 end $$;

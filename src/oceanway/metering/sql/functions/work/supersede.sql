@@ -11,7 +11,7 @@ declare
     v_finish constant jsonb := convert_from(p_finish, 'UTF8')::jsonb;
 begin
     if p_finish is null then
-        raise exception using errcode = 'OW009', message = 'the finish of the started work is missing';
+        raise exception using errcode = 'OW009', message = 'the started work item must have a finish record';
     end if;
     if v_finish ->> 'meteringInputWorkRef' is distinct from p_lane.active_work_ref
         or v_finish #>> '{outcome,state}' is distinct from 'superseded'
@@ -19,7 +19,8 @@ begin
         or (v_finish ->> 'fencingToken')::bigint is distinct from p_lane.fencing_token
         or (v_finish #>> '{outcome,supersededByWorkGeneration}')::bigint
             is distinct from p_lane.latest_work_generation + 1 then
-        raise exception using errcode = 'OW003', message = 'the finish is not that of the latest started attempt';
+        raise exception using errcode = 'OW003',
+            message = 'the finish record must belong to the latest started attempt';
     end if;
     return metering.work_finish_insert(p_finish);
 end $$;

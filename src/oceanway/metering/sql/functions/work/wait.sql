@@ -13,7 +13,8 @@ begin
     if (v_outcome ->> 'state', v_outcome ->> 'waitingFor', v_state) not in (
         ('waiting_for_counterpart', 'execution_eligibility', 'waiting_for_execution'),
         ('waiting_for_counterpart', 'gateway_usage', 'waiting_for_gateway_usage')) then
-        raise exception using errcode = 'OW003', message = 'finish and lane wait for different things';
+        raise exception using errcode = 'OW003',
+            message = 'the finish record and lane state must wait for the same dependency';
     end if;
     perform metering.lane_close(p_fencing_token, p_finish, p_state);
 end $$;

@@ -23,7 +23,8 @@ begin
       and r.identity_digest = v_payload ->> 'finalizationCaseIdentityReservationDigest'
       and r.subject = operations.identity_subject(v_payload);
     if not found then
-        raise exception using errcode = 'OW001', message = 'the case identity of this event was never reserved so';
+        raise exception using errcode = 'OW001',
+            message = 'the case identity of this event does not match a reserved identity';
     end if;
     return query
     select r.reconciliation_generation, r.document, coalesce(q.case_ref, s.case_ref), q.event_id, s.event_id, s.fact_ref,

@@ -17,7 +17,8 @@ begin
         where r.operation = p_read ->> 'operation' and r.purpose = p_read ->> 'purpose'
           and r.arguments_sha256 = sha256(p_arguments) and r.answer = p_answer;
         if not found then
-            raise exception using errcode = 'OW001', message = 'the owner answered the same question otherwise before';
+            raise exception using errcode = 'OW001',
+                message = 'the service previously returned a different response to this read';
         end if;
     end if;
 end $$;

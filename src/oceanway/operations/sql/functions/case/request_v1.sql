@@ -25,7 +25,7 @@ begin
         v_payload ->> 'finalizationCaseIdentityReservationDigest')
     on conflict do nothing;
     if not found then
-        raise exception using errcode = 'OW001', message = 'this generation has a request already';
+        raise exception using errcode = 'OW001', message = 'this generation already has a request';
     end if;
     perform operations.event_keep(p_version, v_event, p_envelope,
         jsonb_build_object('caseRef', v_payload ->> 'reconciliationCaseRef', 'generation', v_generation,

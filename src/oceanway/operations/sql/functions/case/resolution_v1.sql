@@ -27,7 +27,7 @@ begin
         v_payload ->> 'actorWorkforcePrincipalId')
     on conflict do nothing;
     if not found then
-        raise exception using errcode = 'OW001', message = 'this generation has a resolution already';
+        raise exception using errcode = 'OW001', message = 'this generation already has a resolution';
     end if;
     perform operations.event_keep(p_version, v_event, p_envelope,
         jsonb_build_object('caseRef', v_payload ->> 'reconciliationCaseRef',

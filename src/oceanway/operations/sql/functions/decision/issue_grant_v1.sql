@@ -17,7 +17,7 @@ begin
         perform from operations.grant_issued as g
         where g.grant_jti = p_grant_jti and g.chain_id = p_chain_id and g.grant_digest = p_grant_digest;
         if not found then
-            raise exception using errcode = 'OW001', message = 'the chain has another grant';
+            raise exception using errcode = 'OW001', message = 'the approval chain already has a different grant';
         end if;
     end if;
 end $$;

@@ -24,7 +24,7 @@ begin
         p_payload ->> 'tenantKind', p_payload ->> 'tenantId', p_payload ->> 'workspaceId', p_payload ->> 'projectId')
     on conflict do nothing;
     if not found then
-        raise exception using errcode = 'OW001', message = 'another identity than an earlier event of this run';
+        raise exception using errcode = 'OW001', message = 'the identity does not match an earlier event of this run';
     end if;
     return v_operation_id;
 end $$;

@@ -28,7 +28,8 @@ begin
         if not found then
             perform from operations.accepted_events as a where a.event_id = v_event_id and a.envelope_sha256 = v_digest;
             if not found then
-                raise exception using errcode = 'OW001', message = 'other bytes were accepted under this event identifier';
+                raise exception using errcode = 'OW001',
+                    message = 'this event ID was already accepted with different content';
             end if;
         end if;
     end if;

@@ -19,7 +19,7 @@ begin
     perform from operations.settlement_dimension as d
     where d.operation_id = v_operation_id and d.projection_version = p_version and d.first_causation_id <> v_event_id;
     if found then
-        raise exception using errcode = 'OW001', message = 'a first transition of this run names another cause';
+        raise exception using errcode = 'OW001', message = 'a first transition of this run refers to a different cause';
     end if;
     insert into operations.finalization (projection_version, operation_id, event_id, billing_finalization_fence_id,
         finalization_fence_revision, settled_amount, released_amount, currency)

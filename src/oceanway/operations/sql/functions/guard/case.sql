@@ -10,7 +10,8 @@ begin
     if old.state <> 'open' or new.state <> 'ended'
         or (new.projection_version, new.fence_id, new.generation, new.case_ref, new.request_event_id)
             is distinct from (old.projection_version, old.fence_id, old.generation, old.case_ref, old.request_event_id) then
-        raise exception using errcode = '23001', message = 'operations: a case ends once and is never opened again';
+        raise exception using errcode = '23001',
+            message = 'operations: a case can be closed only once and cannot be reopened';
     end if;
     return new;
 end $$;

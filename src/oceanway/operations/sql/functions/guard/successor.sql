@@ -10,7 +10,8 @@ begin
     if old.state <> 'pending' or new.state <> 'consumed'
         or (new.projection_version, new.fence_id, new.generation, new.document)
             is distinct from (old.projection_version, old.fence_id, old.generation, old.document) then
-        raise exception using errcode = '23001', message = 'operations: a successor is consumed once and kept';
+        raise exception using errcode = '23001',
+            message = 'operations: a successor can be consumed only once and cannot be deleted';
     end if;
     return new;
 end $$;

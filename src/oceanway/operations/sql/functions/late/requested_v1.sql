@@ -25,7 +25,8 @@ begin
       and (c.operation_id, c.settlement_dimension_id) = (excluded.operation_id, excluded.settlement_dimension_id)
       and c.resolved_revision > excluded.opened_revision;
     if not found then
-        raise exception using errcode = 'OW001', message = 'this late case was requested otherwise';
+        raise exception using errcode = 'OW001',
+            message = 'this late case was already requested with different content';
     end if;
     perform from operations.dimension_revision as r
     where r.projection_version = p_version and r.settlement_dimension_id = p_case ->> 'dimensionId'
@@ -33,7 +34,7 @@ begin
       and (r.kind, r.fact_ref, r.fact_digest, r.case_ref)
           is distinct from ('request_open', p_case ->> 'factRef', p_case ->> 'factDigest', p_case ->> 'caseRef');
     if found then
-        raise exception using errcode = 'OW001', message = 'the opening transition says otherwise';
+        raise exception using errcode = 'OW001', message = 'the request does not match the opening transition';
     end if;
     perform operations.late_meet(p_version, p_case ->> 'dimensionId', (p_case ->> 'revision')::bigint);
     perform operations.event_keep(p_version, v_event, p_envelope, p_case - 'dimensionId',

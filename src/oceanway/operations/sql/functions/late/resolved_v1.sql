@@ -30,7 +30,7 @@ begin
       and (c.operation_id, c.settlement_dimension_id) = (excluded.operation_id, excluded.settlement_dimension_id)
       and excluded.resolved_revision > c.opened_revision;
     if not found then
-        raise exception using errcode = 'OW001', message = 'this late case was resolved otherwise';
+        raise exception using errcode = 'OW001', message = 'this late case was already resolved with different content';
     end if;
     perform operations.late_meet(p_version, p_case ->> 'dimensionId', v_revision);
     perform operations.case_remember(p_read, p_read_arguments, p_read_answer);

@@ -12,7 +12,7 @@ as $$
 #variable_conflict use_column
 begin
     if p_limit is null or p_limit not between 1 and 1000 then
-        raise exception using errcode = 'OW003', message = 'a query returns 1 to 1000 operations';
+        raise exception using errcode = 'OW003', message = 'limit must be 1 to 1000';
     end if;
     if p_kind = 'event' then
         return query
@@ -23,7 +23,7 @@ begin
         return;
     end if;
     if p_kind not in ('run', 'reservation', 'account', 'step', 'attempt', 'dimension', 'fence', 'case') then
-        raise exception using errcode = 'OW003', message = 'there is no such kind of identifier';
+        raise exception using errcode = 'OW003', message = 'unknown identifier kind';
     end if;
     return query
     select i.operation_id from operations.exact_identifier_index as i

@@ -24,12 +24,12 @@ begin
       and (i.operation_id = v_operation_id or i.billing_reservation_id = v_payload ->> 'billingReservationId')
       and not operations.event_same_identity(i, v_payload);
     if found then
-        raise exception using errcode = 'OW001', message = 'another identity than an earlier event of this run';
+        raise exception using errcode = 'OW001', message = 'the identity does not match an earlier event of this run';
     end if;
     insert into operations.pending_unlinked_reservations (projection_version, billing_reservation_id, run_id, event_id, envelope)
     values (p_version, v_payload ->> 'billingReservationId', v_operation_id, (v_event ->> 'eventId')::uuid, p_envelope)
     on conflict do nothing;
     if not found then
-        raise exception using errcode = 'OW001', message = 'another reservation waits for this run';
+        raise exception using errcode = 'OW001', message = 'a different reservation is already pending for this run';
     end if;
 end $$;
