@@ -1,1 +1,1 @@
-"""Programs that show Seapost at work; each folder is one, with its own README."""
+"""Runnable Seapost examples, one per directory, each with a README."""

@@ -38,7 +38,7 @@ def main() -> int:
 
 
 def trade(database: TestDatabase) -> int:
-    """Make the tables, be the customers, then the auditor; return how many invoices are wrong."""
+    """Create the tables, place and deliver orders, and return the number of wrong invoices."""
     from examples.django_shop.billing import create_inbox  # noqa: PLC0415 - models need a Django that is set up
     from examples.django_shop.events import application  # noqa: PLC0415 - as above
     from examples.django_shop.models import Invoice, Order  # noqa: PLC0415 - as above

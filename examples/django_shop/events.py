@@ -1,4 +1,4 @@
-"""What an order tells, and to whom."""
+"""The order event and its route."""
 
 from __future__ import annotations
 

@@ -15,7 +15,7 @@ class Order(models.Model):
     revision = models.PositiveIntegerField(default=1)
 
     class Meta:
-        """Nothing else of Django's is asked for."""
+        """Model options."""
 
         app_label = "django_shop"
 
@@ -30,7 +30,7 @@ class Invoice(models.Model):
     cents = models.PositiveIntegerField()
 
     class Meta:
-        """Nothing else of Django's is asked for."""
+        """Model options."""
 
         app_label = "django_shop"
 

@@ -1,1 +1,1 @@
-"""The flights that left New York in 2013, delivered to two consumers while processes die under them."""
+"""Delivers the 2013 New York flights to two consumers under fault injection."""

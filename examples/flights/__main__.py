@@ -22,7 +22,7 @@ WIDTH_WITHOUT_TERMINAL: Final = 110
 
 
 def main() -> int:
-    """Return 0 when every promise was kept, 1 when not, 2 when something was asked for that cannot be."""
+    """Return 0 if every guarantee held, 1 if not, and 2 for invalid settings."""
     console = Console(highlight=False)
     if not console.is_terminal:
         console = Console(highlight=False, width=WIDTH_WITHOUT_TERMINAL)
@@ -36,7 +36,7 @@ def main() -> int:
         print(f"demo: {error}", file=sys.stderr)
         return EXIT_BROKEN
     except KeyboardInterrupt:
-        print("demo: interrupted; everything it started has been ended", file=sys.stderr)
+        print("demo: interrupted; all child processes were stopped", file=sys.stderr)
         return EXIT_INTERRUPTED
     print(outcome.evidence.line(), flush=True)
     if outcome.drilled is not None:

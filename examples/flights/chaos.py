@@ -1,8 +1,8 @@
-"""The chaos: a plan made from a seed, and the hand that carries it out while flights are being delivered.
+"""Fault injection from a seeded schedule.
 
-The plan is fixed before anything runs: what happens, to whom, and when. What a blow hits depends on the moment: it
-waits a little until its victim has deliveries in flight, because a process that dies idle proves nothing. A dispatcher
-that is halted is caught between its consumer's commit and the answer: what it believes when it wakes up is stale.
+The kind, target and time of each fault are fixed before the run. A fault waits briefly until its target has deliveries
+in flight, because killing an idle process tests nothing. A dispatcher is paused between its consumer's commit and the
+response, so it resumes with stale fencing tokens.
 """
 
 from __future__ import annotations
@@ -201,7 +201,7 @@ class Chaos:
         given_up = self._given_up(name, since)
         self._supervisor.wake(name)
         slept = time.monotonic() - asleep_since
-        self._note("SIGCONT", name, f"slept {slept:.1f} s; {given_up} taken away meanwhile")
+        self._note("SIGCONT", name, f"paused {slept:.1f} s; {given_up} leases lost")
 
     def _catch(self, name: str) -> Waiting:
         """Stop a process with deliveries in flight; a dispatcher so that its consumer commits while it sleeps."""

@@ -1,7 +1,7 @@
-"""The two consumers: each keeps counters, because a counter gives away whoever counts twice.
+"""Two consumers that keep counters, so that any event applied twice shows up.
 
-The handlers do nothing about repeated events. They add one to a row and return; that addition and receipt of the
-event commit together is the inbox's business. Run one with `seapost serve examples.flights.consumers:punctuality`.
+The handlers do not deduplicate. They increment a row, and the inbox commits that change with the event's receipt. Run
+one with `seapost serve examples.flights.consumers:punctuality`.
 """
 
 from __future__ import annotations

@@ -53,7 +53,7 @@ class Selection:
             return cls(month=None)
         if text.isascii() and text.isdecimal() and 1 <= int(text) <= FLIGHTS_MAX:
             return cls(month=None, count_max=int(text))
-        message = f"FLIGHTS is january, all, or a number from 1 to {FLIGHTS_MAX}, not {text!r}"
+        message = f"FLIGHTS must be january, all, or a number from 1 to {FLIGHTS_MAX}, not {text!r}"
         raise ValueError(message)
 
     def __str__(self) -> str:
@@ -76,7 +76,7 @@ def open_file() -> Generator[io.TextIOWrapper, None, None]:
         raise DataMissing(f"The package {PACKAGE} is not installed; `make demo` installs it.") from None
     found = next((file for file in files if file.name == ARCHIVE), None)
     if found is None:
-        raise DataMissing(f"The installed package {PACKAGE} holds no {ARCHIVE}; install it again.")
+        raise DataMissing(f"The installed package {PACKAGE} does not contain {ARCHIVE}; reinstall it.")
     with (
         zipfile.ZipFile(str(found.locate())) as archive,
         archive.open(MEMBER) as member,

@@ -1,4 +1,4 @@
-"""What the producer tells the world, and who must hear it: two event types and their routes."""
+"""Two event types and their routes."""
 
 from __future__ import annotations
 

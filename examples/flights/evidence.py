@@ -1,7 +1,7 @@
-"""The judgement: facts of the databases held against what the file foretells. Pure: no database, no process.
+"""Compares the databases' contents with the results expected from the input file. Does no I/O.
 
-Lost is every effect that should be there and is not, doubled every effect that is there once too often. A counter
-that is right in number and wrong in sum belongs to neither, so both tables must also be equal cell by cell.
+A missing effect counts as lost and an extra one as doubled. A row with the right count but a wrong sum is neither, so
+the tables are also compared cell by cell.
 """
 
 from __future__ import annotations
@@ -90,7 +90,7 @@ def differing_cells(facts: Facts, expected: Expected) -> Iterator[str]:
             for column in columns:
                 is_now, must_be = _cell(mine, key, column), _cell(theirs, key, column)
                 if is_now != must_be:
-                    yield f"{name} of {key}: {column} is {is_now}, the file says {must_be}"
+                    yield f"{name} of {key}: {column} is {is_now}, expected {must_be}"
 
 
 def _effects(facts: Facts, expected: Expected) -> tuple[dict[str, int], dict[str, int]]:
@@ -112,14 +112,14 @@ def _effects(facts: Facts, expected: Expected) -> tuple[dict[str, int], dict[str
 
 def _losses(facts: Facts, expected: Expected) -> dict[str, int]:
     return {
-        "flights of the file without a row of the producer": max(0, expected.events - facts.flights),
+        "input flights missing from the producer's table": max(0, expected.events - facts.flights),
         "flights without their event": facts.flights_untold,
         "events of completed flights": max(0, expected.completed - facts.completed),
         "events of cancelled flights": max(0, expected.cancelled - facts.cancelled),
         "deliveries": max(0, expected.deliveries - facts.deliveries),
         "deliveries neither acknowledged nor quarantined": facts.unfinished,
         **{
-            f"acknowledged deliveries to {name} without the very receipt": receipts.without_receipt
+            f"acknowledged deliveries to {name} without a matching receipt": receipts.without_receipt
             for name, receipts in facts.receipts.items()
         },
     }
@@ -132,7 +132,7 @@ def _surpluses(facts: Facts, expected: Expected) -> dict[str, int]:
         "deliveries": max(0, facts.deliveries - expected.deliveries),
         "events of transactions that were rolled back": facts.taken_back_seen,
         **{f"events with several receipts at {name}": found.several for name, found in facts.receipts.items()},
-        **{f"receipts at {name} that no delivery asked for": found.unasked for name, found in facts.receipts.items()},
+        **{f"receipts at {name} without a matching delivery": found.unasked for name, found in facts.receipts.items()},
     }
 
 

@@ -36,7 +36,7 @@ select (select count(*) from seapost.event where event_type = 'flight.completed@
                           where q.event_id = d.event_id and q.destination = d.destination))"""
 
 STALE_RULES: Final[dict[str, LiteralString]] = {
-    "an acknowledgement belongs to an attempt that finished otherwise": """
+    "an acknowledgement belongs to an attempt with a different outcome": """
         select count(*) from seapost.delivery_acknowledgement as a
         left join seapost.delivery_attempt_finish as f on f.event_id = a.event_id and f.attempt_id = a.attempt_id
         where f.outcome is distinct from 1""",

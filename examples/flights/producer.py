@@ -1,8 +1,7 @@
-"""The producer: each flight goes into its own table, and its event into the outbox, in one transaction.
+"""The producer process, which writes each flight and its event in one transaction.
 
-It runs as a process of its own. Now and then it changes its mind and rolls a transaction back after the append; the
-flights of that transaction must be heard of by nobody until they are written again. When its session is terminated it
-looks into its own table, which knows what was committed, and goes on from there: no event is ever appended twice.
+It occasionally rolls back after appending; those events must never be delivered. If its session is terminated, it
+resumes from the flights committed in its own table, so no event is appended twice.
 """
 
 from __future__ import annotations

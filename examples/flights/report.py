@@ -62,7 +62,7 @@ def show(console: Console, run: Run) -> None:
 
 
 def _incidents(incidents: Sequence[Incident]) -> Table:
-    table = _table("What was done to it", "second", "what", "to whom", "effect", right=("second",))
+    table = _table("Injected faults", "second", "fault", "target", "effect", right=("second",))
     shown = incidents[:INCIDENTS_SHOWN_MAX]
     for incident in shown:
         table.add_row(f"{incident.at_seconds:.1f}", incident.what, incident.target, incident.effect)
@@ -73,12 +73,12 @@ def _incidents(incidents: Sequence[Incident]) -> Table:
 
 def _processes(processes: Sequence[ProcessRecord]) -> Table:
     table = _table(
-        "The processes",
+        "Processes",
         "process",
         "started",
         "killed",
-        "ended by itself",
-        right=("started", "killed", "ended by itself"),
+        "crashed",
+        right=("started", "killed", "crashed"),
     )
     for process in processes:
         table.add_row(process.name, f"{process.starts}", f"{process.kills}", f"{process.crashes}")
@@ -86,7 +86,7 @@ def _processes(processes: Sequence[ProcessRecord]) -> Table:
 
 
 def _attempts(facts: Facts) -> Table:
-    table = _table("How the attempts ended", "ending", "attempts", right=("attempts",))
+    table = _table("Attempt outcomes", "outcome", "attempts", right=("attempts",))
     for ending, count in facts.endings.items():
         table.add_row(ending, f"{count:,}")
     return table
@@ -102,22 +102,21 @@ def _pace(run: Run) -> Group:
         ),
         f"{met:,} of these found the receipt of an earlier attempt: not applied again",
         (
-            f"{facts.taken_back:,} events were rolled back on purpose after their append: "
-            f"{facts.taken_back_seen or 'none'} was ever seen"
+            f"{facts.taken_back:,} events were rolled back deliberately after append: "
+            f"{facts.taken_back_seen or 'none'} became visible"
         ),
     ]
     if pace.first and pace.last and pace.per_second:
         seconds = max((pace.last - pace.first).total_seconds(), 0.001)
         lines.append(
-            f"{facts.acknowledged / seconds:,.0f} acknowledged per second, "
-            f"{max(pace.per_second.values()):,} in the best second"
+            f"{facts.acknowledged / seconds:,.0f} acknowledged per second, {max(pace.per_second.values()):,} at peak"
         )
     if pace.latencies:
         half, most, worst = (latency.total_seconds() for latency in pace.latencies)
-        lines.append(f"append to acknowledgement: half in {half:.2f} s, 99 % in {most:.2f} s, all in {worst:.2f} s")
+        lines.append(f"append to acknowledgement: p50 {half:.2f} s, p99 {most:.2f} s, max {worst:.2f} s")
     if pace.per_second:
-        lines.append(f"second by second  {_spark(pace.per_second)}")
-    return Group(Text("What came of it", style="bold"), *(Text(f"  {line}") for line in lines))
+        lines.append(f"throughput  {_spark(pace.per_second)}")
+    return Group(Text("Results", style="bold"), *(Text(f"  {line}") for line in lines))
 
 
 def _spark(counts: dict[int, int]) -> str:
@@ -131,7 +130,7 @@ def _spark(counts: dict[int, int]) -> str:
 
 def _punctuality(run: Run) -> Table:
     columns = ("flights", "on time", "delay minutes", "cancelled")
-    table = _table("Punctuality by carrier", "carrier", *columns, "file says", right=columns)
+    table = _table("Punctuality by carrier", "carrier", *columns, "vs. input", right=columns)
     mine, theirs = run.facts.tables.punctuality, run.expected.tables.punctuality
     for carrier in sorted({*mine, *theirs}):
         is_now, must_be = mine.get(carrier, Punctuality()), theirs.get(carrier, Punctuality())
@@ -153,7 +152,7 @@ def _mileage(run: Run) -> Table:
         "aircraft",
         "flights",
         "miles",
-        "file says",
+        "vs. input",
         right=("flights", "miles"),
     )
     wrong = [tailnum for tailnum in sorted({*mine, *theirs}) if mine.get(tailnum) != theirs.get(tailnum)]
@@ -184,7 +183,7 @@ def _verdict(run: Run) -> Group:
     shown = evidence.findings[:FINDINGS_SHOWN_MAX]
     more = len(evidence.findings) - len(shown)
     return Group(
-        Text("This must not be:", style="bold red"),
+        Text("Failed checks:", style="bold red"),
         *(Text(f"  {finding}", style="red") for finding in shown),
         *([Text(f"  … and {more} more", style="red")] if more else []),
     )
@@ -204,4 +203,4 @@ def _cell(is_now: int, must_be: int) -> Text:
 
 
 def _same(*, same: bool, otherwise: str = "otherwise") -> Text:
-    return Text("the same", style="green") if same else Text(otherwise, style="bold red")
+    return Text("matches", style="green") if same else Text(otherwise, style="bold red")

@@ -142,7 +142,7 @@ def _is_done(standing: Standing, expected: Expected) -> bool:
 
 
 class _Standstill:
-    """Gives up when nothing has moved for long: the evidence then says what is missing."""
+    """Gives up when no progress for long: the evidence then says what is missing."""
 
     def __init__(self) -> None:
         self._standing = Standing()
@@ -155,8 +155,8 @@ class _Standstill:
             self._patience = Patience(STANDSTILL_SECONDS_MAX)
         elif self._patience.is_over:
             message = (
-                f"nothing has moved for {STANDSTILL_SECONDS_MAX:.0f} s: {standing.events:,} events appended, "
-                f"{standing.acknowledged:,} deliveries acknowledged, {standing.under_way:,} still under way"
+                f"no progress for {STANDSTILL_SECONDS_MAX:.0f} s: {standing.events:,} events appended, "
+                f"{standing.acknowledged:,} deliveries acknowledged, {standing.under_way:,} outstanding"
             )
             raise DemoFailed(message)
 

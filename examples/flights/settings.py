@@ -52,10 +52,10 @@ class DemoSettings:
             raise InvalidChoice(str(error)) from None
         seed = environment.get("SEED") or "1"
         if not (seed.isascii() and seed.isdecimal() and int(seed) <= SEED_MAX):
-            raise InvalidChoice(f"SEED is a whole number from 0 to {SEED_MAX}, not {seed!r}")
+            raise InvalidChoice(f"SEED must be an integer from 0 to {SEED_MAX}, not {seed!r}")
         drills = environment.get("DRILL") or "0"
         if drills not in {"0", "1"}:
-            raise InvalidChoice(f"DRILL is 1 or 0, not {drills!r}")
+            raise InvalidChoice(f"DRILL must be 1 or 0, not {drills!r}")
         return cls(selection, int(seed), environment.get("SEAPOST_DEMO_DSN") or None, drills == "1")
 
 

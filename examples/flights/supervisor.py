@@ -121,7 +121,7 @@ class Supervisor:
             worker.crashes += 1
             if worker.crashes > CRASHES_MAX or not worker.restarts:
                 code = worker.process.returncode
-                message = f"{worker.name} ended with exit code {code}; the end of its log:\n{_last_lines(worker.log)}"
+                message = f"{worker.name} exited with code {code}; last log lines:\n{_last_lines(worker.log)}"
                 raise DemoFailed(message)
             self._launch(worker)
 

@@ -124,7 +124,7 @@ class Workers:
             supervisor.tend()
             if patience.is_over:
                 waiting = ", ".join(name for name in self.ports if not self.is_up(name))
-                raise DemoFailed(f"after {START_SECONDS_MAX:.0f} s these do not answer: {waiting}")
+                raise DemoFailed(f"not ready after {START_SECONDS_MAX:.0f} s: {waiting}")
             patience.pause()
 
     def start_producer(self, supervisor: Supervisor, settings: ProducerSettings) -> None:

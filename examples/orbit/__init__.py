@@ -1,1 +1,1 @@
-"""Receiving task results from Orbit: an inbox, a worker, and the management of subscriptions."""
+"""Orbit SDK examples: a result inbox, a worker and subscription management."""

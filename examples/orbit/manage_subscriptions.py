@@ -4,8 +4,8 @@ r"""Manage subscriptions from the command line: one JSON object per line, made w
         --name billing-results --queue billing --from-sequence 0
     … list | show SUB | pause SUB | resume SUB | deliveries SUB | exhausted SUB | retry SUB DELIVERY --reason … --add 5
 
-Changes name the revision that they were decided on. Without `--revision` this looks it up just before, which is what a
-person at a terminal means; a program should pass the revision that it has seen.
+Changes use optimistic locking. Without `--revision`, the current revision is fetched first, which suits interactive
+use; a program should pass the revision that it last read.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ def main() -> int:
     options = parse()
     token = os.environ.get("ORBIT_TOKEN")
     if not token:
-        print("manage_subscriptions: ORBIT_TOKEN holds no token", file=sys.stderr)
+        print("manage_subscriptions: ORBIT_TOKEN must be set", file=sys.stderr)
         return 2
     try:
         with ManagementClient(options.base_url, token) as client:
@@ -86,17 +86,17 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--base-url", required=True)
     commands = parser.add_subparsers(dest="command", required=True)
     change = argparse.ArgumentParser(add_help=False)
-    change.add_argument("--key", help="idempotency key: the same key gives the same answer and one effect")
+    change.add_argument("--key", help="idempotency key; a repeated request returns the original response")
     named = argparse.ArgumentParser(add_help=False)
     named.add_argument("subscription")
     revised = argparse.ArgumentParser(add_help=False)
-    revised.add_argument("--revision", type=int, help="the revision that this was decided on")
+    revised.add_argument("--revision", type=int, help="expected revision; default: the current one")
 
     create = commands.add_parser("create", parents=[change])
     create.add_argument("--name", required=True)
     create.add_argument("--queue", required=True)
     create.add_argument("--type", action="append", help="a result type; may be repeated; default all four")
-    create.add_argument("--from-sequence", type=int, help="results after this one; default: from now on")
+    create.add_argument("--from-sequence", type=int, help="start after this sequence number; default: new results only")
     create.add_argument("--max-pending", type=int)
     create.add_argument("--max-attempts", type=int)
     listing = commands.add_parser("list")
@@ -111,7 +111,7 @@ def parse() -> argparse.Namespace:
     retry = commands.add_parser("retry", parents=[named, change, revised])
     retry.add_argument("delivery")
     retry.add_argument("--reason", required=True)
-    retry.add_argument("--add", type=int, required=True, metavar="N", help="further attempts, 1 to 100")
+    retry.add_argument("--add", type=int, required=True, metavar="N", help="additional attempts, 1 to 100")
     return parser.parse_args()
 
 

@@ -28,13 +28,15 @@ def main() -> int:
     parser = argparse.ArgumentParser(description="Receive task results into an inbox.")
     parser.add_argument("--base-url", required=True)
     parser.add_argument("--subscription", required=True)
-    parser.add_argument("--db", required=True, help="an SQLite file or a postgresql:// address")
-    parser.add_argument("--capacity", type=int, default=8, help="results handled at once, 1 to 32")
-    parser.add_argument("--until-idle", type=float, metavar="SECONDS", help="stop after so long without a result")
+    parser.add_argument("--db", required=True, help="an SQLite file or a postgresql:// URL")
+    parser.add_argument("--capacity", type=int, default=8, help="concurrent handlers, 1 to 32")
+    parser.add_argument(
+        "--until-idle", type=float, metavar="SECONDS", help="stop after this many seconds without a result"
+    )
     options = parser.parse_args()
     token = os.environ.get("ORBIT_TOKEN")
     if not token:
-        parser.error("ORBIT_TOKEN holds no token")
+        parser.error("ORBIT_TOKEN must be set")
     with contextlib.closing(open_store(options.db)) as store:
         try:
             asyncio.run(Receiver(store, options.until_idle).run(options, token))
@@ -61,7 +63,7 @@ class Receiver:
         self._last_at = time.monotonic()
 
     async def run(self, options: argparse.Namespace, token: str) -> None:
-        """Consume until somebody says stop."""
+        """Consume until stopped."""
         consumer = AsyncEventConsumer(
             options.base_url, token, options.subscription, self.handle, capacity=options.capacity
         )

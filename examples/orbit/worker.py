@@ -33,9 +33,11 @@ def main() -> int:
     parser.add_argument("--queue", required=True)
     parser.add_argument("--worker-id", default=f"example-{os.getpid()}")
     parser.add_argument("--submit", type=int, default=0, metavar="N", help="first submit N tasks")
-    parser.add_argument("--effect-policy", choices=("safe", "unsafe"), default="unsafe", help="of submitted tasks")
-    parser.add_argument("--max-attempts", type=int, default=3, help="of submitted tasks")
-    parser.add_argument("--count", type=int, metavar="N", help="end after N results; 0 submits only")
+    parser.add_argument(
+        "--effect-policy", choices=("safe", "unsafe"), default="unsafe", help="effect policy of submitted tasks"
+    )
+    parser.add_argument("--max-attempts", type=int, default=3, help="attempt limit of submitted tasks")
+    parser.add_argument("--count", type=int, metavar="N", help="exit after N results; 0 submits only")
     parser.add_argument("--outcome", choices=("succeeded", "failed"), default="succeeded")
     parser.add_argument("--effect", choices=("none", "unknown"), default="none")
     parser.add_argument("--retryable", action="store_true")
@@ -43,7 +45,7 @@ def main() -> int:
     options = parser.parse_args()
     token = os.environ.get("ORBIT_TOKEN")
     if not token:
-        parser.error("ORBIT_TOKEN holds no token")
+        parser.error("ORBIT_TOKEN must be set")
     try:
         asyncio.run(work(options, token))
     except OrbitSdkError as error:
@@ -76,7 +78,7 @@ async def work(options: argparse.Namespace, token: str) -> None:
 
 
 async def confirm(worker: AsyncWorker, claim: TaskClaim, options: argparse.Namespace) -> None:
-    """Say how one task ended; the SDK repeats the same words until the receipt is there."""
+    """Report a task's outcome; the SDK retries the same request until it gets a receipt."""
     receipt = await worker.confirm(
         claim,
         outcome=options.outcome,

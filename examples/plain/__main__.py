@@ -1,7 +1,7 @@
 """`python -m examples.plain`: place orders, deliver them to billing, look at the invoices.
 
 An embedded server holds two databases, one for orders and one for billing. The order and its event commit together; the
-invoice and its receipt commit together; the dispatcher in between believes nothing but the receipt.
+invoice and its receipt commit together; the dispatcher acknowledges only after verifying the receipt.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ SECONDS_MAX: Final = 30.0
 
 
 class OrderPlaced(seapost.Event, type="order.placed@1", producer="orders", aggregate="order"):
-    """What billing must learn."""
+    """The event that billing consumes."""
 
     order_id: str
     cents: int
@@ -56,7 +56,7 @@ def place_order(connection: psycopg.Connection[Any], order_id: str, cents: int) 
 
 
 async def deliver(orders_dsn: str, billing_dsn: str, number: int) -> None:
-    """Run a dispatcher until so many invoices are written, then stop it in order."""
+    """Run a dispatcher until the expected invoices exist, then shut it down gracefully."""
     async with (
         open_pool(orders_dsn, part="dispatcher", role="seapost_dispatcher", size_max=8) as pool,
         open_pool(billing_dsn, part="inbox", role="seapost_consumer") as inbox_pool,
@@ -81,7 +81,7 @@ async def count(connection: psycopg.AsyncConnection[Any]) -> int:
 
 
 async def declare(orders_dsn: str, billing_dsn: str) -> None:
-    """Tell both databases the routes: billing's copy first, then the one that new events freeze."""
+    """Register the routes in billing's database first, then activate them in the producer's."""
     definition = application.definition("1")
     async with await psycopg.AsyncConnection.connect(billing_dsn) as connection:
         await routes.register(connection, definition, source_release="example", actor="example")
@@ -118,7 +118,7 @@ def main() -> None:
 
 @contextmanager
 def databases() -> Generator[tuple[str, str]]:
-    """A throw-away server with the database of the orders and the one of billing."""
+    """A temporary server with the orders and billing databases."""
     with tempfile.TemporaryDirectory(prefix="seapost-plain-") as directory:
         Path(directory).chmod(0o755)  # as root, the server runs as a user of its own and must get in
         with EmbeddedServer(Path(directory) / "data", durable=False) as server:

@@ -1,7 +1,7 @@
 """`python -m examples.shop`: both services, the dispatcher between them, some orders, and their invoices.
 
 Everything runs as it would in production, each in a process of its own: two services under uvicorn, `seapost dispatch`,
-and a PostgreSQL, which `seapost init` takes out of the wheel.
+and the embedded PostgreSQL server that `seapost init` sets up.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ def main() -> int:
 
 
 def trade(orders_url: str, billing_url: str) -> int:
-    """Be the customers, then the auditor; return how many invoices are wrong."""
+    """Place and cancel orders, and return the number of wrong invoices."""
     wanted = {f"order-{number}": 100 + number for number in range(ORDERS)}
     with httpx.Client(base_url=orders_url) as shop, httpx.Client(base_url=billing_url) as office:
         until("the services", lambda: answers(shop) and answers(office))
@@ -80,7 +80,7 @@ def trade(orders_url: str, billing_url: str) -> int:
 
 
 def owed(office: httpx.Client, order_id: str) -> int | None:
-    """What billing wants for an order; None while it has not heard of it."""
+    """The invoiced amount of an order, or None if it has no invoice yet."""
     answer = office.get(f"/invoices/{order_id}")
     return answer.json()["cents"] if answer.is_success else None
 
@@ -98,7 +98,7 @@ def until(what: str, condition: Callable[[], bool]) -> None:
     deadline = time.monotonic() + SECONDS_MAX
     while not condition():
         if time.monotonic() > deadline:
-            message = f"{what} did not come within {SECONDS_MAX:g} s"
+            message = f"timed out after {SECONDS_MAX:g} s waiting for {what}"
             raise TimeoutError(message)
         time.sleep(POLL_SECONDS)
 
@@ -117,7 +117,7 @@ def service(module: str, port: int, environment: dict[str, str]) -> AbstractCont
 
 @contextmanager
 def running(folder: Path, command: list[str], environment: dict[str, str]) -> Generator[None]:
-    """A process that is ended in order at the end of the block."""
+    """Run a process and shut it down gracefully at the end of the block."""
     process = subprocess.Popen(command, cwd=folder, env=with_path(environment), stdout=subprocess.DEVNULL)
     try:
         yield
@@ -132,7 +132,7 @@ def with_path(environment: dict[str, str]) -> dict[str, str]:
 
 
 def free_port() -> int:
-    """A port that nobody listens on."""
+    """An unused port."""
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         return int(probe.getsockname()[1])

@@ -1,7 +1,7 @@
-"""The service that writes invoices. It is told by events, which may come twice, and in any order.
+"""The billing service, which writes invoices from events that may arrive twice and in any order.
 
-Each handler writes through a SQLAlchemy Session whose transaction holds the receipt as well, so an invoice without a
-receipt, or a receipt without its invoice, cannot be.
+Each handler writes through a SQLAlchemy Session whose transaction also holds the receipt, so the invoice and the
+receipt commit atomically.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ def create_inbox(sessions: sessionmaker[Session]) -> seapost.Inbox:
 
     @inbox.consumer(OrderCancelled)
     def take_back(session: Session, event: OrderCancelled, received: seapost.Received) -> None:
-        """Nothing is owed any more, whether or not the order has been heard of."""
+        """Set the invoice to zero, even if the cancellation arrives before the order."""
         keep_newest(session, event.order_id, 0, received.aggregate.revision)
 
     return inbox

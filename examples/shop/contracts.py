@@ -1,4 +1,4 @@
-"""What the two services agree on: the events, and who must learn them."""
+"""The events and routes that both services share."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ class OrderPlaced(seapost.Event, type="order.placed@1", producer="orders", aggre
 
 
 class OrderCancelled(seapost.Event, type="order.cancelled@1", producer="orders", aggregate="order"):
-    """The customer wants it no more."""
+    """A customer has cancelled an order."""
 
     order_id: str
 

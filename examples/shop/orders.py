@@ -68,7 +68,7 @@ def create_app(dsn: str) -> FastAPI:
                 session.add(Order(**order.model_dump()))
                 event_id = await append_async(session, event, key=order.id, revision=1)
         except IntegrityError:
-            raise HTTPException(HTTPStatus.CONFLICT, "This order exists already.") from None
+            raise HTTPException(HTTPStatus.CONFLICT, "This order already exists.") from None
         return {"event_id": str(event_id)}
 
     @app.delete("/orders/{order_id}", status_code=HTTPStatus.NO_CONTENT)

@@ -77,10 +77,10 @@ def test_from_the_plan_to_the_evidence(owner: _Owner) -> None:
 @pytest.mark.parametrize(
     ("arguments", "code", "words"),
     [
-        (("run", "declared:Event"), ExitCode.SETTING, "is the class Event, not a LegacyOutbox"),
+        (("run", "declared:Event"), ExitCode.SETTING, "must be a LegacyOutbox, not the class Event"),
         (("run", DECLARED, "--rate", "0"), ExitCode.SETTING, "rate: above 0"),
         (("run", DECLARED, "--set-aside-max", "1"), ExitCode.SETTING, "2 rows would be set aside for good"),
-        (("evidence", "old-outbox"), ExitCode.NOT_FOUND, "there is no evidence of old-outbox"),
+        (("evidence", "old-outbox"), ExitCode.NOT_FOUND, "old-outbox has no verification report"),
     ],
 )
 def test_a_refusal_says_why(owner: _Owner, arguments: tuple[str, ...], code: ExitCode, words: str) -> None:

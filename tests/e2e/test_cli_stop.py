@@ -85,7 +85,7 @@ def test_looking_gives_up_before_it_hurts(shop: Shop) -> None:
     holder.execute("lock table seapost.delivery_ready in access exclusive mode")
     finished = shop.run("status", SEAPOST_DATABASE_READ_TIMEOUT_SECONDS="0.2")
     assert finished.code == ExitCode.UNREACHABLE
-    assert "did not answer in time" in finished.stderr
+    assert "The database timed out" in finished.stderr
 
 
 @pytest.mark.req("F85", "REF-13")

@@ -128,7 +128,7 @@ def test_a_doubled_effect_fails_the_run(database_server: DatabaseServer) -> None
     assert process.returncode == 1, output
     assert (drill["different"], drill["projections"]) == (0, 1)
     assert (figures["doubled"], figures["lost"], figures["stale"]) == (1, 0, 0)
-    assert "This must not be" in output
+    assert "Failed checks" in output
     with psycopg.connect(database_server.dsn(), autocommit=True) as server:
         left = server.execute("select datname from pg_database where datname like 'flights\\_%'").fetchall()
     assert left == []
@@ -153,4 +153,4 @@ def test_a_wrong_choice_is_one_line(temporary: Path) -> None:
     with demo(FLIGHTS="february", TMPDIR=str(temporary)) as process:
         output, _ = process.communicate(timeout=SECONDS_MAX)
     assert process.returncode == 2
-    assert output == "demo: FLIGHTS is january, all, or a number from 1 to 336776, not 'february'\n"
+    assert output == "demo: FLIGHTS must be january, all, or a number from 1 to 336776, not 'february'\n"

@@ -1,1 +1,1 @@
-"""The command line: the only room that knows every other one and puts them together."""
+"""The `seapost` command-line interface."""

@@ -39,9 +39,7 @@ def dsn_of(database: DatabaseSettings, section: str = "database") -> str:
     if database.dsn is None:
         variable = f"SEAPOST_{section.upper()}_DSN"
         flag = "--dsn, " if section == "database" else ""
-        raise InvalidSetting(
-            f"{section}.dsn: no database is named; give {flag}{variable}, or write it into seapost.toml."
-        )
+        raise InvalidSetting(f"{section}.dsn: must be set; use {flag}{variable} or seapost.toml.")
     return check_dsn(database.dsn.get_secret_value())
 
 

@@ -7,7 +7,7 @@ from typing import Final
 
 
 class ExitCode(IntEnum):
-    """What a command ended with; a released number keeps its meaning."""
+    """Exit codes of `seapost`. Their meanings are stable across releases."""
 
     DONE = 0
     FAILED = 1
@@ -24,16 +24,16 @@ class ExitCode(IntEnum):
 
 
 MEANINGS: Final[dict[ExitCode, str]] = {
-    ExitCode.DONE: "Everything that was asked is done. A reader that closes the pipe early is no failure.",
-    ExitCode.FAILED: "The command was refused or failed; nothing is half done. From `doctor`: the schema has drifted.",
-    ExitCode.USAGE: "The command line cannot be read: unknown option, missing or malformed argument.",
-    ExitCode.SETTING: "A setting is missing or breaks its rule, or the application cannot be loaded.",
-    ExitCode.UNREACHABLE: "The database cannot be reached or did not answer in time. Trying again may help.",
-    ExitCode.SCHEMA: "The database has no schema, another schema or another history than this release needs.",
-    ExitCode.NOT_FOUND: "What was named does not exist in this database.",
-    ExitCode.CHECK_FAILED: "The command ran, and what it checked is wrong: defects, differences, an invalid receipt.",
-    ExitCode.PARTIAL: "Some of what was asked is done, some is not; the output says which.",
-    ExitCode.NOT_DRAINED: "The worker was stopped before it could give everything back; leases lapse by themselves.",
-    ExitCode.OUTPUT_LOST: "The work may be done, but its result could not be written to standard output.",
-    ExitCode.INTERRUPTED: "Interrupted from the keyboard. The command can be run again.",
+    ExitCode.DONE: "Success, including when the reader closes the output pipe early.",
+    ExitCode.FAILED: "The command failed and left no partial change. From `doctor`: the schema has drifted.",
+    ExitCode.USAGE: "Usage error: an unknown option, or a missing or malformed argument.",
+    ExitCode.SETTING: "A setting is missing or invalid, or the application cannot be loaded.",
+    ExitCode.UNREACHABLE: "The database is unreachable or timed out. A retry may succeed.",
+    ExitCode.SCHEMA: "The schema is missing, or its version or migration history does not match this release.",
+    ExitCode.NOT_FOUND: "The requested object does not exist in this database.",
+    ExitCode.CHECK_FAILED: "A check found a problem, such as inconsistent data, a difference or an invalid receipt.",
+    ExitCode.PARTIAL: "Partial success; the output lists what remains.",
+    ExitCode.NOT_DRAINED: "The worker stopped before releasing all its leases; the rest will expire.",
+    ExitCode.OUTPUT_LOST: "The command may have succeeded, but writing to standard output failed.",
+    ExitCode.INTERRUPTED: "Interrupted by Ctrl-C. The command is safe to run again.",
 }

@@ -79,25 +79,25 @@ def _database_failure(error: psycopg.Error) -> Failure:
     text = _one_line(error.diag.message_primary or str(error)).removesuffix(".")
     match error:
         case psycopg.errors.InsufficientPrivilege():
-            message = (
-                f"The database refuses: {text}. Grant the login role what the command needs, or set database.role."
-            )
+            message = f"Database error: {text}. Grant the missing privilege to the login role, or set database.role."
             return Failure(ExitCode.FAILED, kind, message)
         case psycopg.errors.QueryCanceled() | psycopg.errors.LockNotAvailable():
-            return Failure(ExitCode.UNREACHABLE, kind, f"The database did not answer in time: {text}.")
+            return Failure(ExitCode.UNREACHABLE, kind, f"The database timed out: {text}.")
         case psycopg.errors.UndefinedTable() | psycopg.errors.UndefinedFunction() | psycopg.errors.InvalidSchemaName():
-            return Failure(ExitCode.SCHEMA, kind, f"The schema is not this release's: {text}; run `seapost migrate`.")
+            return Failure(
+                ExitCode.SCHEMA, kind, f"The schema does not match this release: {text}; run `seapost migrate`."
+            )
         case psycopg.OperationalError():
             return Failure(ExitCode.UNREACHABLE, kind, f"The database cannot be reached: {text}.")
         case _:
-            return Failure(ExitCode.FAILED, kind, f"The database refuses: {text} (SQLSTATE {error.sqlstate}).")
+            return Failure(ExitCode.FAILED, kind, f"Database error: {text} (SQLSTATE {error.sqlstate}).")
 
 
 def _place(error: BaseException) -> str:
     frames = traceback.extract_tb(error.__traceback__)
     if not frames:
         return ""
-    return f" (in {frames[-1].name}; set {DEBUG_VARIABLE}=1 to see where, and report it)"
+    return f" (in {frames[-1].name}; set {DEBUG_VARIABLE}=1 for a traceback to report)"
 
 
 def debugging() -> bool:

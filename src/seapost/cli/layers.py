@@ -144,7 +144,7 @@ def file_layer(path: Path, known: Sequence[SettingField]) -> Layer:
     except OSError as error:
         raise InvalidSetting(f"{path} cannot be read: {error.strerror}.") from None
     except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
-        raise InvalidSetting(f"{path} is no TOML file: {error}.") from None
+        raise InvalidSetting(f"{path} is not valid TOML: {error}.") from None
     shapes = {field.place: field.shape for field in known}
     folder = path.absolute().parent
     layer: Layer = {}
@@ -211,9 +211,7 @@ def environment_layer(environment: Mapping[str, str], known: Sequence[SettingFie
             layer[place] = Given(_read(text, shape), variable)
         elif variable.startswith(sections):
             close = difflib.get_close_matches(variable, expected, n=1)
-            raise InvalidSetting(
-                f"{variable}: no setting has this name{f'; did you mean {close[0]}?' if close else '.'}"
-            )
+            raise InvalidSetting(f"{variable}: unknown setting{f'; did you mean {close[0]}?' if close else '.'}")
     return layer
 
 
@@ -233,9 +231,7 @@ def _unknown(place: Place, known: Sequence[SettingField], source: str) -> Invali
     dotted = ".".join(place)
     candidates = [".".join(_named(field.place, place)) for field in known]
     close = difflib.get_close_matches(dotted, candidates, n=1)
-    return InvalidSetting(
-        f"{dotted}: no setting has this name{f'; did you mean {close[0]}?' if close else ''} ({source})"
-    )
+    return InvalidSetting(f"{dotted}: unknown setting{f'; did you mean {close[0]}?' if close else ''} ({source})")
 
 
 def _named(pattern: Place, place: Place) -> Place:

@@ -45,14 +45,16 @@ def load(name: str) -> Loaded:
         return Loaded(name, inboxes=(found,))
     if isinstance(found, list | tuple):
         return Loaded(name, inboxes=_inboxes(name, cast("list[object]", found)))
-    raise InvalidSetting(f"{name} is {_kind(found)}, not an Application, an Inbox or a list of inboxes.")
+    raise InvalidSetting(f"{name} must be an Application, an Inbox or a list of inboxes, not {_kind(found)}.")
 
 
 def load_application(name: str) -> Application:
     """The application behind `module:attribute`; anything else is refused."""
     loaded = load(name)
     if loaded.application is None:
-        raise InvalidSetting(f"{name} holds inboxes, not an Application; routes are declared by an Application.")
+        raise InvalidSetting(
+            f"{name} must be an Application, which declares routes, not an Inbox or a list of inboxes."
+        )
     return loaded.application
 
 
@@ -60,7 +62,7 @@ def load_inboxes(name: str) -> tuple[Inbox, ...]:
     """The inboxes behind `module:attribute`; anything else is refused."""
     loaded = load(name)
     if not loaded.inboxes:
-        raise InvalidSetting(f"{name} is an Application, not an Inbox; events are received by an Inbox.")
+        raise InvalidSetting(f"{name} must be an Inbox, which receives events, not an Application.")
     return loaded.inboxes
 
 
@@ -68,7 +70,7 @@ def load_projection(name: str) -> Projection:
     """The projection behind `module:attribute`; anything else is refused."""
     found = _attribute(name)
     if not isinstance(found, Projection):
-        raise InvalidSetting(f"{name} is {_kind(found)}, not a Projection.")
+        raise InvalidSetting(f"{name} must be a Projection, not {_kind(found)}.")
     return found
 
 
@@ -79,17 +81,17 @@ def load_legacy_outbox(name: str) -> LegacyOutbox:
         return found
     if isinstance(found, type) and issubclass(cast("type[object]", found), LegacyOutbox):
         return found()
-    raise InvalidSetting(f"{name} is {_kind(cast('object', found))}, not a LegacyOutbox.")
+    raise InvalidSetting(f"{name} must be a LegacyOutbox, not {_kind(cast('object', found))}.")
 
 
 def _inboxes(name: str, items: Iterable[object]) -> tuple[Inbox, ...]:
     inboxes: list[Inbox] = []
     for position, item in enumerate(items):
         if not isinstance(item, Inbox):
-            raise InvalidSetting(f"{name}[{position}] is {_kind(item)}, not an Inbox.")
+            raise InvalidSetting(f"{name}[{position}] must be an Inbox, not {_kind(item)}.")
         inboxes.append(item)
     if not inboxes:
-        raise InvalidSetting(f"{name} is an empty list; it needs at least one Inbox.")
+        raise InvalidSetting(f"{name} is an empty list; it must contain at least one Inbox.")
     return tuple(inboxes)
 
 
@@ -97,7 +99,7 @@ def _attribute(name: str) -> Any:  # noqa: ANN401 - whatever the user's module h
     """What stands behind `module:attribute`."""
     module_name, colon, attribute = name.partition(":")
     if not (colon and module_name and attribute):
-        raise InvalidSetting(f"{name!r} is no module:attribute; write for instance shop.events:application.")
+        raise InvalidSetting(f"{name!r} must have the form module:attribute, such as shop.events:application.")
     found: Any = _import(module_name)
     for part in attribute.split("."):
         if not hasattr(found, part):

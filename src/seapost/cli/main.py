@@ -49,7 +49,7 @@ def _version(asked: bool) -> None:
 
 def _root(
     version: Annotated[
-        bool, typer.Option("--version", callback=_version, is_eager=True, help="Show the version and end.")
+        bool, typer.Option("--version", callback=_version, is_eager=True, help="Show the version and exit.")
     ] = False,
 ) -> None:
     pass
@@ -59,9 +59,9 @@ def program(commands: Sequence[str] = COMMANDS) -> typer.Typer:
     """The program with these commands."""
     app = typer.Typer(
         name="seapost",
-        help="Moves committed facts out of PostgreSQL to everyone who must have them, and believes only a durable "
-        "receipt.",
-        epilog="Settings come from flags, then SEAPOST_… variables, then a TOML file. Exit codes: see the reference.",
+        help="A transactional outbox and inbox for PostgreSQL.",
+        epilog="Flags override SEAPOST_* environment variables, which override the settings file. "
+        "The CLI reference lists the exit codes.",
         no_args_is_help=True,
         add_completion=False,
         pretty_exceptions_enable=False,

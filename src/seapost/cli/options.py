@@ -25,39 +25,36 @@ LogLevelOption = Annotated[
     LogLevel | None,
     typer.Option(
         "--log-level",
-        help="Lowest level that is logged; info by default. debug adds exception messages, which may contain "
-        "application data.",
+        help="Minimum log level; by default info. debug adds exception messages, which may contain application data.",
     ),
 ]
-JsonOption = Annotated[
-    bool, typer.Option("--json", help="Write one JSON document to standard output, and nothing else.")
-]
+JsonOption = Annotated[bool, typer.Option("--json", help="Write only JSON to standard output.")]
 ConfigOption = Annotated[
     Path | None,
-    typer.Option("--config", metavar="FILE", help="TOML file with settings; by default seapost.toml, if there is one."),
+    typer.Option("--config", metavar="FILE", help="TOML settings file; by default seapost.toml, if it exists."),
 ]
 DsnOption = Annotated[
     str | None,
     typer.Option(
         "--dsn",
         metavar="DSN",
-        help="Database to work on. A password belongs into SEAPOST_DATABASE_DSN or PGPASSWORD, where no list of "
-        "processes shows it.",
+        help="Database connection string. Put passwords in SEAPOST_DATABASE_DSN or PGPASSWORD to keep them out of "
+        "the process list.",
     ),
 ]
 ConsumerOption = Annotated[
-    bool, typer.Option("--consumer", help="Work on the consumer's own database, section \\[consumer], instead.")
+    bool, typer.Option("--consumer", help="Use the \\[consumer] database instead of the outbox database.")
 ]
 ActorOption = Annotated[
     str | None,
-    typer.Option("--actor", metavar="NAME", help="Who does this, for the audit; by default the system user."),
+    typer.Option("--actor", metavar="NAME", help="Name to record in the audit log; by default the OS user."),
 ]
 AppArgument = Annotated[
     str, typer.Argument(metavar="APP", help="module:attribute of an Application, for instance shop.events:application.")
 ]
-EventArgument = Annotated[UUID, typer.Argument(metavar="EVENT_ID", help="Id of the event.")]
+EventArgument = Annotated[UUID, typer.Argument(metavar="EVENT_ID", help="Event ID.")]
 DestinationArgument = Annotated[str, typer.Argument(metavar="DESTINATION", help="Name of the destination.")]
-LimitOption = Annotated[int, typer.Option("--limit", min=1, max=1_000, help="Most rows to show.")]
+LimitOption = Annotated[int, typer.Option("--limit", min=1, max=1_000, help="Maximum rows to show.")]
 
 
 def actor_name(given: str | None) -> str:

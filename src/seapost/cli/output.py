@@ -202,7 +202,7 @@ def write_stdout(text: str) -> None:
     except BrokenPipeError:
         raise StdoutClosed from None
     except UnicodeEncodeError as error:
-        raise OutputLost(detail=f"this terminal's encoding {error.encoding} cannot show it; use --json") from None
+        raise OutputLost(detail=f"the output cannot be encoded as {error.encoding}; use --json") from None
     except OSError as error:
         raise OutputLost(detail=error.strerror or type(error).__name__) from None
 

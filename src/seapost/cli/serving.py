@@ -37,7 +37,7 @@ def _verifier(receiver: ReceiverSettings) -> TokenVerifier | None:
     if receiver.unauthenticated:
         return None
     raise InvalidSetting(
-        "receiver.public_key_files: it is missing; name the dispatcher's public key, which `seapost init` makes."
+        "receiver.public_key_files: must list the dispatcher's public key; `seapost init` creates one."
     )
 
 
@@ -107,7 +107,7 @@ def _listening(settings: ReceiverSettings) -> Generator[socket.socket]:
         listening = socket.create_server((settings.host, settings.port), family=family, backlog=2048)
     except OSError as error:
         raise InvalidSetting(
-            f"receiver.port: {settings.host}:{settings.port} cannot be listened on: {error.strerror}"
+            f"receiver.port: cannot listen on {settings.host}:{settings.port}: {error.strerror}"
         ) from None
     # asyncio does this itself only where a socket names its protocol; else a small answer may wait 40 ms
     listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -33,47 +33,47 @@ class _Section(BaseModel):
 
 
 class DatabaseSettings(_Section):
-    """One database and how to talk to it."""
+    """Connection settings for one database."""
 
     dsn: SecretStr | None = Field(
         default=None,
-        description="Connection string: a `postgresql://` URL or `name=value` pairs; it may hold a password.",
+        description="Connection string: a `postgresql://` URL or `name=value` pairs. May contain a password.",
     )
     direct_dsn: SecretStr | None = Field(
         default=None,
-        description="Connection string of the server itself where `dsn` leads through a pooler: to listen, to migrate.",
+        description="Connection string that bypasses the pooler, for `LISTEN`, migrations, imports and retention.",
     )
     embedded: Path | None = Field(
         default=None,
-        description="Data directory of an embedded server that is started when needed; takes the place of `dsn`.",
+        description="Data directory of an embedded server, started on demand. Replaces `dsn`.",
     )
     name: str = Field(
-        default="seapost", min_length=1, max_length=63, description="Database inside the embedded server."
+        default="seapost", min_length=1, max_length=63, description="Database name on the embedded server."
     )
     role: str | None = Field(
         default=None,
         min_length=1,
         max_length=63,
-        description="Role that every session takes on, such as `seapost_operator`.",
+        description="Role that every session assumes with `SET ROLE`, such as `seapost_operator`.",
     )
     pool_size: int | None = Field(
         default=None,
         ge=1,
         le=1_000,
-        description="In `consumer`, the most concurrent handler transactions (16 if absent), one connection each. "
-        "In `database`, the most connections of the dispatcher's pool (if absent, as many as it can use).",
+        description="In `consumer`, the maximum concurrent handler transactions (16 if unset), one connection each. "
+        "In `database`, the maximum size of the dispatcher's pool (if unset, as many as it can use).",
     )
     behind_pooler: bool = Field(
         default=False,
-        description="A transaction-mode pooler stands between: nothing is prepared, no session state is kept.",
+        description="Set if `dsn` points to a transaction pooler. Disables prepared statements and session state.",
     )
-    statement_timeout_seconds: Seconds = Field(default=30.0, description="Longest statement; 0 switches the limit off.")
-    lock_timeout_seconds: Seconds = Field(default=5.0, description="Longest wait for a lock; 0 switches the limit off.")
+    statement_timeout_seconds: Seconds = Field(default=30.0, description="Statement timeout; 0 disables it.")
+    lock_timeout_seconds: Seconds = Field(default=5.0, description="Lock timeout; 0 disables it.")
     idle_in_transaction_timeout_seconds: Seconds = Field(
-        default=30.0, description="Longest idle transaction; 0 switches the limit off."
+        default=30.0, description="Idle-in-transaction timeout; 0 disables it."
     )
     read_timeout_seconds: Seconds = Field(
-        default=10.0, description="Longest statement of the commands that only look, such as `status`."
+        default=10.0, description="Statement timeout for read-only commands such as `status`."
     )
 
     @property
@@ -90,60 +90,54 @@ class DatabaseSettings(_Section):
 
 
 class AddressSettings(_Section):
-    """Where a destination is, and how it may be reached."""
+    """A destination's URL and network access rules."""
 
-    url: str | None = Field(
-        default=None, description="Address of the consumer's endpoint; absent for in-process delivery."
-    )
+    url: str | None = Field(default=None, description="URL of the consumer's endpoint; omit for in-process delivery.")
     allow_networks: tuple[str, ...] = Field(
         default=(),
-        description="Host names, addresses or networks such as `10.0.0.0/8` that may be reached though private (F86).",
+        description="Private host names, addresses or networks to allow, such as `10.0.0.0/8`.",
     )
-    ca_file: Path | None = Field(default=None, description="Certificates to trust instead of the system's.")
+    ca_file: Path | None = Field(default=None, description="CA certificates to trust instead of the system's.")
 
 
 class WorkloadSettings(_Section):
-    """Who this dispatcher is to the consumers it calls."""
+    """The identity with which the dispatcher authenticates to consumers."""
 
     name: str = Field(
-        default="dispatcher", pattern=r"^[a-z][a-z0-9_.-]{0,99}$", description="Subject of the workload tokens."
+        default="dispatcher", pattern=r"^[a-z][a-z0-9_.-]{0,99}$", description="Subject of the dispatcher's JWTs."
     )
-    issuer: str = Field(default="seapost", min_length=1, max_length=200, description="Issuer of the workload tokens.")
-    private_key_file: Path | None = Field(
-        default=None, description="Ed25519 private key in PEM form that signs the tokens."
-    )
+    issuer: str = Field(default="seapost", min_length=1, max_length=200, description="Issuer of the dispatcher's JWTs.")
+    private_key_file: Path | None = Field(default=None, description="Ed25519 private key (PEM) that signs the tokens.")
 
 
 class ReceiverSettings(_Section):
-    """The endpoint of `seapost serve`; a limit that is left out is the receiver's own."""
+    """The HTTP server of `seapost serve`. Unset limits use the receiver's defaults."""
 
     host: str = Field(default="127.0.0.1", min_length=1, description="Address to listen on.")
-    port: Port = Field(default=8700, description="Port to listen on; 0 takes a free one.")
-    issuer: str = Field(
-        default="seapost", min_length=1, max_length=200, description="The one token issuer that is believed."
-    )
+    port: Port = Field(default=8700, description="Port to listen on; 0 picks a free port.")
+    issuer: str = Field(default="seapost", min_length=1, max_length=200, description="The only token issuer to accept.")
     public_key_files: tuple[Path, ...] = Field(
         default=(),
-        description="Ed25519 public keys in PEM form that tokens may be signed for; two while a key is rotated.",
+        description="Ed25519 public keys (PEM) that verify tokens. List two during a key rotation.",
     )
     workloads: tuple[str, ...] = Field(
-        default=(), description="Workloads that may call; empty, every workload of the issuer."
+        default=(), description="Token subjects to accept; if empty, any subject from the issuer."
     )
     unauthenticated: bool = Field(
-        default=False, description="Check no tokens at all: only for a receiver that nobody else can reach."
+        default=False, description="Disable authentication. Use only if no untrusted client can connect."
     )
-    drain_seconds: Seconds = Field(default=20.0, description="How long requests may still run after a signal to stop.")
+    drain_seconds: Seconds = Field(default=20.0, description="Grace period for running requests at shutdown.")
     body_bytes_max: int | None = Field(
-        default=None, ge=1_024, le=1_073_741_824, description="Largest request body that is read, in bytes."
+        default=None, ge=1_024, le=1_073_741_824, description="Maximum request body size, in bytes."
     )
-    body_seconds: float | None = Field(default=None, gt=0, le=3_600, description="Longest wait for a request body.")
-    deliveries_max: int | None = Field(default=None, ge=1, le=10_000, description="Most deliveries in one request.")
+    body_seconds: float | None = Field(default=None, gt=0, le=3_600, description="Timeout for reading a request body.")
+    deliveries_max: int | None = Field(default=None, ge=1, le=10_000, description="Maximum deliveries per request.")
     concurrency_max: int | None = Field(
-        default=None, ge=1, le=10_000, description="Requests worked on at a time; more are told to come again."
+        default=None, ge=1, le=10_000, description="Maximum concurrent requests; others are told to retry later."
     )
-    handle_seconds: float | None = Field(default=None, gt=0, le=3_600, description="Longest handling of one request.")
+    handle_seconds: float | None = Field(default=None, gt=0, le=3_600, description="Timeout for handling a request.")
     retry_after_seconds: int | None = Field(
-        default=None, ge=1, le=3_600, description="When a caller that was refused for want of capacity may come again."
+        default=None, ge=1, le=3_600, description="`Retry-After` value sent when the receiver is at capacity."
     )
 
     @property
@@ -161,20 +155,20 @@ class ReceiverSettings(_Section):
 
 
 class LogSettings(_Section):
-    """What is written to standard error."""
+    """Logging to standard error."""
 
     level: Literal["debug", "info", "warning", "error"] = Field(
         default="info",
-        description="Lowest level that is written; `debug` adds exception messages, which may hold application data.",
+        description="Minimum log level. `debug` adds exception messages, which may contain application data.",
     )
 
 
 class DisplaySettings(_Section):
-    """What operators are shown."""
+    """Command output."""
 
     masked_fields: tuple[str, ...] = Field(
         default=("password", "secret", "token", "authorization", "iban", "card_number"),
-        description="Payload fields whose values `event show --payload` hides, in any case and at any depth.",
+        description="Payload fields that `event show --payload` masks, case-insensitively and at any depth.",
     )
 
 
@@ -183,12 +177,12 @@ class MonitorSettings(_Section):
 
     host: str = Field(default="127.0.0.1", description="Address to listen on.")
     port: Port | None = Field(
-        default=None, description="Port for `/livez` and `/metrics`; absent, there is none; 0 takes a free one."
+        default=None, description="Port for health checks and `/metrics`; disabled if unset, and 0 picks a free port."
     )
     backlog_seconds: float = Field(
-        default=5.0, ge=0.5, le=3_600, description="How often the figures of the queues are read from the database."
+        default=5.0, ge=0.5, le=3_600, description="Interval between database queries for backlog metrics."
     )
-    region: str = Field(default="", max_length=100, description="Deployment region that the metrics carry (MET-05).")
+    region: str = Field(default="", max_length=100, description="Deployment region, reported as a metric label.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -310,7 +304,7 @@ def _refuse_two_databases(layer: Layer) -> None:
         if dsn is None or embedded is None:
             continue
         if dsn.source == embedded.source:
-            raise InvalidSetting(f"{section}.embedded: give it or {section}.dsn, not both ({dsn.source})")
+            raise InvalidSetting(f"{section}.embedded: must not be set together with {section}.dsn ({dsn.source})")
         weaker = "embedded" if _strength(dsn) >= _strength(embedded) else "dsn"
         del layer[section, weaker]
 

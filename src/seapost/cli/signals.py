@@ -81,10 +81,10 @@ def stopping() -> Generator[Event]:
 
 @contextmanager
 def interruptible() -> Generator[None]:
-    """Let SIGTERM and SIGHUP end the block as Ctrl-C would, by `KeyboardInterrupt`.
+    """Raise `KeyboardInterrupt` on SIGTERM and SIGHUP inside the block, as Ctrl-C does.
 
-    For whatever starts servers and processes and must end them on its way out. A signal that was ignored before, such
-    as SIGHUP under `nohup`, stays ignored.
+    Use it around code that must stop its child processes on exit. Signals that are already ignored, such as SIGHUP
+    under `nohup`, stay ignored.
     """
 
     def interrupt(_number: int, _frame: FrameType | None) -> None:

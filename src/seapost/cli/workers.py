@@ -130,13 +130,13 @@ def chosen_destinations(
     wanted = list(dict.fromkeys(names)) or sorted({*settings.destinations, *local})
     if not wanted:
         raise InvalidSetting(
-            "destinations: there is none; write [destinations.NAME] with its url into seapost.toml, or give --app."
+            "destinations: at least one is required; add [destinations.NAME] with a url to seapost.toml, or pass --app."
         )
     found: dict[str, DestinationEntry] = {}
     for name in wanted:
         entry = settings.destinations.get(name) or DestinationEntry(DestinationSettings(name=name), AddressSettings())
         if name not in local and entry.address.url is None:
-            raise InvalidSetting(f"destinations.{name}.url: it is missing, and no inbox of --app receives {name}.")
+            raise InvalidSetting(f"destinations.{name}.url: must be set unless --app provides an inbox for {name}.")
         found[name] = entry
     return found
 
@@ -180,13 +180,13 @@ def _ssl_context(name: str, ca_file: Path | None) -> ssl.SSLContext | None:
     try:
         return ssl.create_default_context(cafile=str(ca_file))
     except (OSError, ssl.SSLError):
-        raise InvalidSetting(f"destinations.{name}.ca_file: it cannot be read as certificates in PEM form.") from None
+        raise InvalidSetting(f"destinations.{name}.ca_file: must be a readable file of PEM certificates.") from None
 
 
 def _signer(settings: Settings) -> TokenSigner:
     workload = settings.workload
     if workload.private_key_file is None:
-        raise InvalidSetting("workload.private_key_file: it is missing; `seapost init` makes a key pair.")
+        raise InvalidSetting("workload.private_key_file: must be set; `seapost init` creates a key pair.")
     key = load_private_key(read_file("workload.private_key_file", workload.private_key_file))
     return TokenSigner(key, issuer=workload.issuer, workload=workload.name)
 

@@ -67,7 +67,7 @@ def test_a_drift_ends_the_command_with_1(database: TestDatabase, capsys: pytest.
             "about": "state",
             "expected": None,
             "found": "disabled",
-            "text": "table audit_record, trigger immutable: state should be unset and is disabled",
+            "text": "table audit_record, trigger immutable: state should be unset but is disabled",
         }
     ]
 

@@ -126,11 +126,11 @@ def test_history_is_compared(database: TestDatabase, doctor: Doctor) -> None:
     ("statements", "kind", "text"),
     [
         ("set local session_replication_role = replica", FindingKind.DEFECT, "session_replication_role is replica: the triggers"),
-        ("set local synchronous_commit = off", FindingKind.WARNING, "synchronous_commit is off: a crash may take back"),
+        ("set local synchronous_commit = off", FindingKind.WARNING, "synchronous_commit is off: a crash may lose"),
         ("set local default_transaction_isolation = serializable", FindingKind.WARNING, "default_transaction_isolation is"),
         ("create role seapost_test_root login superuser in role seapost_producer", FindingKind.WARNING, "role seapost_test_root, a member of seapost_producer, is a superuser"),
-        ("create role seapost_test_all login in role seapost_owner, seapost_dispatcher", FindingKind.WARNING, "role seapost_test_all works as seapost_dispatcher and may become seapost_owner"),
-        ("create role seapost_test_own login; alter view seapost.outbox_events owner to seapost_test_own", FindingKind.DEFECT, "role seapost_test_own may log in and owns 1 objects"),
+        ("create role seapost_test_all login in role seapost_owner, seapost_dispatcher", FindingKind.WARNING, "role seapost_test_all is a member of seapost_dispatcher and can SET ROLE to seapost_owner"),
+        ("create role seapost_test_own login; alter view seapost.outbox_events owner to seapost_test_own", FindingKind.DEFECT, "role seapost_test_own can log in and owns 1 objects"),
         ("alter table seapost.publication detach partition seapost.publication_0001; alter table seapost.publication attach partition seapost.publication_0001 default; insert into seapost.publication values ('01920000-0000-7000-8000-000000000001', now())", FindingKind.WARNING, "the default partition of publication holds"),
     ],
 )  # fmt: skip
@@ -156,7 +156,7 @@ async def test_a_lock_table_that_settling_may_fill_is_told(database: TestDatabas
     half: int = row[0] // 2
     fits = await _texts(connection, FindingKind.WARNING, batch=half, dispatchers=1)
     fills = await _texts(connection, FindingKind.WARNING, batch=half, dispatchers=2)
-    expected = f"the lock table has {row[0]} places and settling may need {2 * half} of them: raise max_locks_per_transaction or make batches smaller"
+    expected = f"the lock table has {row[0]} slots and acknowledging batches may need {2 * half}: raise max_locks_per_transaction or lower batch_size"
     assert [one for one in fills if one not in fits] == [expected]
 
 
@@ -169,7 +169,7 @@ def test_a_person_reads_a_table_and_a_count(database: TestDatabase, capsys: pyte
         )
     assert run(["doctor", "--dsn", database.dsn]) is ExitCode.FAILED
     lines = capsys.readouterr().out.splitlines()
-    assert lines[0].split() == ["drift", "in", "of", "should", "be", "is"]
+    assert lines[0].split() == ["drift", "in", "property", "expected", "found"]
     (ready,) = [line.split() for line in lines if line.startswith("table delivery_ready")]
     assert ready == ["table", "delivery_ready", "option", "fillfactor", "unset", "50"]
     (view,) = [line for line in lines if line.startswith("view guard_levels")]

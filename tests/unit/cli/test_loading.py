@@ -50,10 +50,10 @@ def test_an_application_and_inboxes_are_found(module: str) -> None:
     ("attribute", "words"),
     [
         ("missing", "has no attribute 'missing'"),
-        ("mixed", "[1] is an int, not an Inbox"),
+        ("mixed", "[1] must be an Inbox, not an int"),
         ("empty", "empty list"),
         ("Inbox", "the class Inbox"),
-        ("Place.inbox.name", "is a str, not an Application"),
+        ("Place.inbox.name", "must be an Application, an Inbox or a list of inboxes, not a str"),
     ],
 )
 def test_what_was_found_instead_is_said(module: str, attribute: str, words: str) -> None:
@@ -65,9 +65,9 @@ def test_what_was_found_instead_is_said(module: str, attribute: str, words: str)
 
 def test_the_other_kind_is_refused(module: str) -> None:
     """Routes need an Application, receiving needs an Inbox, and each message says so."""
-    with pytest.raises(InvalidSetting, match="holds inboxes"):
+    with pytest.raises(InvalidSetting, match="must be an Application, which declares routes, not an Inbox"):
         load_application(f"{module}:inbox")
-    with pytest.raises(InvalidSetting, match="is an Application"):
+    with pytest.raises(InvalidSetting, match="must be an Inbox, which receives events, not an Application"):
         load_inboxes(f"{module}:application")
 
 

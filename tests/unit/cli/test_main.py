@@ -59,6 +59,21 @@ def test_every_command_speaks_json_and_explains_itself(name: str, capsys: pytest
     assert "--json" in capsys.readouterr().out
 
 
+@pytest.mark.parametrize(
+    ("name", "arguments", "parameter", "flags"),
+    [
+        ("retention apply", [], "patience", ["--timeout", "--patience"]),
+        ("retention partitions", [], "patience", ["--timeout", "--patience"]),
+        ("bootstrap run", ["app:outbox"], "set_aside_max", ["--quarantine-max", "--set-aside-max"]),
+        ("projection cutover", ["app:view", "--delivery-set", "2"], "rest_max", ["--lag-max", "--rest-max"]),
+    ],
+)
+def test_a_renamed_flag_keeps_its_alias(name, arguments, parameter, flags):
+    """Both spellings set the same parameter."""
+    for flag in flags:
+        assert COMMANDS[name].make_context(name, [*arguments, flag, "17"]).params[parameter] == 17
+
+
 @pytest.mark.req("NEG-37", "RTY-06", "SEC-18")
 def test_no_command_skips_forces_edits_or_replays() -> None:
     """There is no command and no option that would move a delivery by an operator's word."""

@@ -75,7 +75,7 @@ def test_a_wrong_sum_fails_although_every_count_is_right() -> None:
     evidence = judge(replace(RIGHT, tables=tables), EXPECTED, kills=10)
     assert (evidence.lost, evidence.effects_doubled, evidence.cells_differing) == (0, 0, 1)
     assert not evidence.holds
-    assert evidence.findings == ("punctuality of UA: delay_minutes is 31, the file says 30",)
+    assert evidence.findings == ("punctuality of UA: delay_minutes is 31, expected 30",)
 
 
 @pytest.mark.parametrize(

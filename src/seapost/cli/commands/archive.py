@@ -33,10 +33,10 @@ from seapost.upkeep.archive.reading import Archive, places_at
 from seapost.upkeep.archive.verify import Verdict, compare
 from seapost.upkeep.archive.verify import verify as verify_archive
 
-app = typer.Typer(help="Archive finished events, and prove that they can be restored.", no_args_is_help=True)
+app = typer.Typer(help="Archive finished events, verify archives and test restores.", no_args_is_help=True)
 
 PlaceArgument = Annotated[
-    str, typer.Argument(metavar="URL", help="Folder or s3:// address of an archive, or of a folder with several.")
+    str, typer.Argument(metavar="URL", help="Directory or s3:// URL of an archive, or of a set of archives.")
 ]
 PART: Final = "archive"
 SEAL_SECONDS: Final = 600.0
@@ -45,7 +45,7 @@ SEAL_SECONDS: Final = 600.0
 @app.command()
 def run(
     to: Annotated[
-        str, typer.Option("--to", metavar="URL", help="Folder or s3:// address; each archive gets a folder in it.")
+        str, typer.Option("--to", metavar="URL", help="Directory or s3:// URL; each archive gets a subdirectory.")
     ],
     before: Annotated[
         datetime,
@@ -53,18 +53,26 @@ def run(
             "--before",
             metavar="TIME",
             formats=["%Y-%m-%d", "%Y-%m-%dT%H:%M:%S", "%Y-%m-%dT%H:%M:%S%z"],
-            help="What is older goes into the archive; without a zone in UTC.",
+            help="Archive events older than this time (UTC unless it has an offset).",
         ),
     ],
-    kinds: Annotated[list[str] | None, typer.Option("--kind", help="event or accepted_event; by default both.")] = None,
+    kinds: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--kind", help="event (appended here) or accepted_event (received by a projection); by default both."
+        ),
+    ] = None,
     actor: ActorOption = None,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Write finished events into archives; goes on where a run was interrupted. Needs the role seapost_keeper."""
+    """Write finished events to archives.
+
+    An interrupted run resumes when run again. Requires the role seapost_keeper.
+    """
     if unknown := sorted({*(kinds or ())} - {*KINDS}):
-        raise InvalidSetting(f"--kind is {' or '.join(KINDS)}, not {unknown[0]!r}.")
+        raise InvalidSetting(f"--kind must be {' or '.join(KINDS)}, not {unknown[0]!r}.")
     root, output = open_place(to), Output(as_json=as_json)
     border = before if before.tzinfo is not None else before.replace(tzinfo=UTC)
     done: list[Sealed] = []
@@ -74,7 +82,7 @@ def run(
             export = Export(connection, root, kind=kind, before=border, actor=actor_name(actor), progress=advance)
             done += export.run()
     rows = [(one.kind, one.source_id, one.events, one.size, one.location) for one in done]
-    output.emit([asdict(one) for one in done], Table(("kind", "archive", "events", "bytes", "where"), rows))
+    output.emit([asdict(one) for one in done], Table(("kind", "archive", "events", "bytes", "location"), rows))
     return ExitCode.DONE
 
 
@@ -82,13 +90,16 @@ def run(
 def verify(
     place: PlaceArgument,
     registered: Annotated[
-        bool, typer.Option("--registered", help="Also compare with what the database has sealed.")
+        bool, typer.Option("--registered", help="Also compare with the database's record of each archive.")
     ] = False,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Read archives strictly, without any database; a failed check when one is incomplete or damaged."""
+    """Check the integrity of archives.
+
+    Needs no database. Exits with 7 if an archive is incomplete or corrupt.
+    """
     output = Output(as_json=as_json)
     with output.progress("verifying") as advance:
         verdicts = [verify_archive(one, progress=advance) for one in places_at(open_place(place))]
@@ -103,7 +114,7 @@ def verify(
     rows = [(one.location, one.events, one.receipts, len(one.faults), one.is_complete) for one in verdicts]
     output.emit(
         [_document(verdict) for verdict in verdicts],
-        Table(("archive", "events", "receipts", "faults", "complete"), rows),
+        Table(("archive", "events", "receipts", "errors", "complete"), rows),
     )
     return ExitCode.DONE if all(one.is_complete for one in verdicts) else ExitCode.CHECK_FAILED
 
@@ -113,22 +124,27 @@ def drill(
     place: PlaceArgument,
     names: Annotated[
         list[str] | None,
-        typer.Option("--projections", metavar="APP", help="module:attribute of a Projection to build as well."),
+        typer.Option("--projections", metavar="APP", help="module:attribute of a Projection to rebuild as well."),
     ] = None,
     to_dsn: Annotated[
         str | None,
-        typer.Option("--to-dsn", metavar="DSN", help="Empty database to restore into; by default a server of its own."),
+        typer.Option("--to-dsn", metavar="DSN", help="Empty database to restore into; by default a temporary server."),
     ] = None,
     approved_by: Annotated[
         str | None,
-        typer.Option("--approve-by", metavar="NAME", help="Who approves; recorded as the archives' recovery baseline."),
+        typer.Option(
+            "--approve-by", metavar="NAME", help="Record this person's approval, which allows purging the events."
+        ),
     ] = None,
     actor: ActorOption = None,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Restore archives somewhere else and compare everything; the evidence is kept beside each of them."""
+    """Test a restore: load archives into another database and compare the result.
+
+    The report is stored with each archive. Exits with 7 if anything differs.
+    """
     output, projections = Output(as_json=as_json), [load_projection(name) for name in names or ()]
     archives = [Archive(one) for one in places_at(open_place(place))]
     with ExitStack() as stack:
@@ -168,14 +184,17 @@ def _tell(output: Output, evidence: RestoreDrillEvidence) -> None:
 
 @app.command("list")
 def list_(dsn: DsnOption = None, config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
-    """List the archives that this database knows; only a sealed one with an approved drill lets events go."""
+    """List the archives recorded in this database.
+
+    Events can be purged only once their archive is complete (sealed) and its restore drill is approved.
+    """
     with _connected(dsn, config) as connection:
         records = store.archives(connection)
     rows = [
         (one.source_kind, one.source_id, one.events, one.sealed_at, one.approved_at, one.approved_by, one.location)
         for one in records
     ]
-    headings = ("kind", "archive", "events", "sealed", "approved", "by", "where")
+    headings = ("kind", "archive", "events", "sealed", "approved", "by", "location")
     Output(as_json=as_json).emit([one._asdict() for one in records], Table(headings, rows))
     return ExitCode.DONE
 

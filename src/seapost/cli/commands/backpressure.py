@@ -16,9 +16,7 @@ from seapost.cli.settings import load_settings
 from seapost.store import backpressure as store
 from seapost.store.backpressure import LimitRecord
 
-app = typer.Typer(
-    help="Limit what may wait for a destination, so that producers feel a consumer that is away.", no_args_is_help=True
-)
+app = typer.Typer(help="Limit a destination's backlog by delaying or rejecting appends.", no_args_is_help=True)
 
 WAIT_SECONDS = 5
 
@@ -34,11 +32,15 @@ class Action(StrEnum):
 @app.command("set")
 def set_(
     destination: DestinationArgument,
-    watermark: Annotated[int, typer.Argument(metavar="WATERMARK", min=1, max=1_000_000, help="Most that may wait.")],
+    watermark: Annotated[
+        int, typer.Argument(metavar="WATERMARK", min=1, max=1_000_000, help="Maximum number of pending deliveries.")
+    ],
     action: Annotated[
         Action,
         typer.Option(
-            "--action", help="refuse: append fails at once. slow: append waits for room, then fails. off: no limit."
+            "--action",
+            help="What append does at the limit. refuse: fail immediately. slow: wait for the backlog to shrink, "
+            "and fail after --wait. off: ignore the limit.",
         ),
     ] = Action.REFUSE,
     wait: Annotated[
@@ -48,7 +50,7 @@ def set_(
             metavar="SECONDS",
             min=1,
             max=60,
-            help=f"Longest wait with --action slow; by default {WAIT_SECONDS}.",
+            help=f"Append timeout with --action slow; by default {WAIT_SECONDS}.",
         ),
     ] = None,
     actor: ActorOption = None,
@@ -56,9 +58,12 @@ def set_(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Set the limit of one destination; appends obey it from their next call on. Audited."""
+    """Set a destination's backlog limit.
+
+    Takes effect with the next append. Recorded in the audit log.
+    """
     if wait is not None and action is not Action.SLOW:
-        raise typer.BadParameter("--wait goes with --action slow only.")
+        raise typer.BadParameter("--wait requires --action slow.")
     seconds = (wait or WAIT_SECONDS) if action is Action.SLOW else 0
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
 
@@ -82,7 +87,10 @@ def set_(
 
 @app.command()
 def show(dsn: DsnOption = None, config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
-    """Show every limit and whether its gate is closed; a destination without a limit is not listed."""
+    """List backlog limits.
+
+    A closed gate means that appends are being delayed or rejected. Destinations without a limit are not listed.
+    """
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
 
     async def look() -> list[LimitRecord]:
@@ -93,7 +101,7 @@ def show(dsn: DsnOption = None, config: ConfigOption = None, as_json: JsonOption
     Output(as_json=as_json).emit(
         {"limits": [_document(one) for one in found]},
         Table(
-            ("destination", "watermark", "action", "gate", "waiting when closed", "changed"),
+            ("destination", "watermark", "action", "gate", "backlog when closed", "changed"),
             [(one.destination, one.watermark, _action(one), _gate(one), one.waiting, one.changed_at) for one in found],
         ),
     )

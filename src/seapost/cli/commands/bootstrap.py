@@ -31,9 +31,7 @@ from seapost.upkeep.bootstrap.plan import Plan, plan
 from seapost.upkeep.bootstrap.reading import BATCH_DEFAULT, Reading
 from seapost.upkeep.bootstrap.take_over import SET_ASIDE_DEFAULT, Progress, TakeOver, TakeOverSettings
 
-app = typer.Typer(
-    help="Take over the events of an old outbox: look, run, verify, keep the evidence.", no_args_is_help=True
-)
+app = typer.Typer(help="Import events from an existing outbox table.", no_args_is_help=True)
 
 OutboxArgument = Annotated[
     str, typer.Argument(metavar="APP", help="module:attribute of a LegacyOutbox, for instance shop.legacy:OldOutbox.")
@@ -48,12 +46,12 @@ def plan_(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Read every old row and say what would become of it; changes nothing."""
+    """Report which rows would be imported or quarantined, without changing anything."""
     source = load_legacy_outbox(outbox)
     output = Output(as_json=as_json)
     with _connected(dsn, config) as connection:
         reading = Reading(source, connection)
-        with output.progress("reading the old outbox", reading.table.size(connection)) as advance:
+        with output.progress("reading the legacy outbox", reading.table.size(connection)) as advance:
             found = plan(reading, advance)
     output.emit(_plan_document(found), *_plan_blocks(found))
     return ExitCode.DONE
@@ -64,27 +62,34 @@ def run(
     outbox: OutboxArgument,
     finish: Annotated[
         bool,
-        typer.Option("--finish", help="Then verify every event, prove that nothing is left, and write the evidence."),
+        typer.Option("--finish", help="Then verify every event, check that no rows remain and store a report."),
     ] = False,
-    batch: Annotated[int, typer.Option("--batch", help="Most rows of one transaction.")] = BATCH_DEFAULT,
-    rate: Annotated[float | None, typer.Option("--rate", help="Most rows a second; by default no limit.")] = None,
+    batch: Annotated[int, typer.Option("--batch", help="Maximum rows per transaction.")] = BATCH_DEFAULT,
+    rate: Annotated[float | None, typer.Option("--rate", help="Maximum rows per second; by default no limit.")] = None,
     set_aside_max: Annotated[
-        int, typer.Option("--set-aside-max", help="Most rows that may be set aside in all; that cannot be taken back.")
+        int,
+        typer.Option(
+            "--quarantine-max",
+            "--set-aside-max",
+            help="Maximum total number of invalid rows to quarantine. Quarantining cannot be undone.",
+        ),
     ] = SET_ASIDE_DEFAULT,
-    release: Annotated[str, typer.Option("--release", help="Release of your application, kept as a note.")] = "",
+    release: Annotated[
+        str, typer.Option("--release", help="Your application's version, recorded with the import.")
+    ] = "",
     actor: ActorOption = None,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Take over every row that is left; goes on where an earlier run ended, however that was."""
+    """Import the remaining rows, resuming any earlier run."""
     source = load_legacy_outbox(outbox)
     output = Output(as_json=as_json)
     settings = TakeOverSettings(batch=batch, rate=rate, set_aside_max=set_aside_max)
     with _connected(dsn, config) as connection, stopping() as stop:
         reading = Reading(source, connection)
         work = TakeOver(reading, actor=actor_name(actor), source_release=release, settings=settings, stop=stop)
-        with output.progress(f"taking over {source.table}", 0) as advance:
+        with output.progress(f"importing {source.table}", 0) as advance:
             report = work.run(_Told(advance, output))
         document: dict[str, object] = {"source": source.name, **asdict(report)}
         if stop.is_set():
@@ -105,7 +110,7 @@ def run(
 
 @app.command()
 def status(dsn: DsnOption = None, config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
-    """Show every old outbox of this database: what was taken, what was set aside, and whether there is evidence."""
+    """Show the row counts and verification time of each import."""
     with _connected(dsn, config) as connection:
         found = [(one, store.counts(connection, one)) for one in store.migrations(connection)]
     Output(as_json=as_json).emit(
@@ -123,7 +128,7 @@ def status(dsn: DsnOption = None, config: ConfigOption = None, as_json: JsonOpti
             for one, counts in found
         ],
         Table(
-            ("source", "table", "taken", "repeated", "set aside", "moved", "evidence"),
+            ("source", "table", "imported", "duplicates", "quarantined", "last progress", "verified"),
             [
                 (
                     one.source_name,
@@ -144,19 +149,20 @@ def status(dsn: DsnOption = None, config: ConfigOption = None, as_json: JsonOpti
 @app.command()
 def evidence(
     source: Annotated[
-        str, typer.Argument(metavar="NAME", help="Name of the old outbox, as `bootstrap status` shows it.")
+        str, typer.Argument(metavar="NAME", help="Name of the legacy outbox, as shown by `bootstrap status`.")
     ],
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Print the last evidence of a take-over: one canonical JSON document, whose SHA-256 `status` shows."""
+    """Print the latest verification report of an import.
+
+    The report is canonical JSON; `bootstrap status --json` shows its SHA-256.
+    """
     with _connected(dsn, config) as connection:
         found = next((one for one in store.migrations(connection) if one.source_name == source), None)
     if found is None or found.evidence is None:
-        Output(as_json=as_json).emit(
-            None, f"there is no evidence of {source}; `seapost bootstrap run --finish` writes it"
-        )
+        Output(as_json=as_json).emit(None, f"{source} has no verification report; run `seapost bootstrap run --finish`")
         return ExitCode.NOT_FOUND
     Output(as_json=as_json).emit(json.loads(found.evidence), found.evidence.decode())
     return ExitCode.DONE
@@ -176,7 +182,9 @@ class _Told:
         self._bar(progress.done - self._done)
         self._done = progress.done
         if progress.is_waiting and not self._waits:
-            self._output.note("waiting: half of a destination's watermark is reached; a dispatcher has to run")
+            self._output.note(
+                "waiting: a destination's backlog is at half its limit; make sure a dispatcher is running"
+            )
         self._waits = progress.is_waiting
 
 
@@ -204,22 +212,22 @@ def _plan_blocks(found: Plan) -> list[Block]:
         Fields(
             {
                 "rows": found.rows,
-                "published before": found.published,
+                "already published": found.published,
                 "delivery set": found.definition.delivery_set_version,
                 "deliveries": members,
                 "estimated time": f"{found.seconds:.0f} s with --finish",
             }
         ),
         "",
-        Table(("becomes", "rows"), list(found.counts.items())),
+        Table(("outcome", "rows"), list(found.counts.items())),
         "",
         Table(("event", "version", "rows"), [(*pair, rows) for pair, rows in found.pairs.items()]),
     ]
     if found.examples:
         rows = [(one.key, one.classification, one.reason) for one in found.examples]
-        blocks += ["", Table(("row", "set aside as", "because"), rows)]
+        blocks += ["", Table(("row", "quarantine class", "reason"), rows)]
     if not found.is_exact:
-        blocks.append("the table is so long that repetitions near its end were not looked for")
+        blocks.append("the table is too large for a full duplicate check; its last rows were not checked")
     return blocks
 
 
@@ -229,7 +237,9 @@ def _connected(dsn: str | None, config: Path | None) -> Generator[psycopg.Connec
     database = load_settings(file=config, flags={("database", "dsn"): dsn}).database
     timeouts = RoleTimeouts(0, database.lock_timeout_seconds, database.idle_in_transaction_timeout_seconds)
     if database.behind_pooler and database.direct_dsn is None:
-        raise InvalidSetting("database.direct_dsn: a take-over needs a session of its own; name the server itself.")
+        raise InvalidSetting(
+            "database.direct_dsn: must be set when behind_pooler is true; an import needs a direct connection."
+        )
     options = SessionOptions(timeouts, database.role, pin_search_path=False)
     with connect(part_dsn(direct_dsn_of(database), PART), options, autocommit=True) as connection:
         connection.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ

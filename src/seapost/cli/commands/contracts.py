@@ -19,11 +19,11 @@ from seapost.contracts.typescript_export import export_typescript
 AppOption = Annotated[
     str | None,
     typer.Option(
-        "--app", metavar="APP", help="module:attribute of an Application, whose events and receipts are added."
+        "--app", metavar="APP", help="module:attribute of an Application whose events and receipts to include."
     ),
 ]
 
-app = typer.Typer(help="Export the contracts and check their published vectors.", no_args_is_help=True)
+app = typer.Typer(help="Export wire-format schemas and check their test vectors.", no_args_is_help=True)
 
 
 @app.command()
@@ -37,9 +37,9 @@ def export(
     application: AppOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Write JSON Schema and TypeScript from the same classes that read and write at run time."""
+    """Generate JSON Schema and TypeScript declarations from the runtime classes."""
     if json_schema is None and typescript is None:
-        raise typer.BadParameter("Name --json-schema DIR, --typescript DIR or both.")
+        raise typer.BadParameter("Pass --json-schema DIR, --typescript DIR or both.")
     known = _contracts(application)
     written: list[Path] = []
     if json_schema is not None:
@@ -52,7 +52,7 @@ def export(
 
 @app.command()
 def verify(as_json: JsonOption = False) -> ExitCode:
-    """Check that this release agrees with every published vector, byte for byte."""
+    """Check this release against every published test vector, byte for byte."""
     output = Output(as_json=as_json)
     with output.progress("checking vectors"):
         results = verify_goldens()
@@ -67,7 +67,7 @@ def verify(as_json: JsonOption = False) -> ExitCode:
             if broken
             else []
         ),
-        f"{len(results) - len(broken)} of {len(results)} vectors agree",
+        f"{len(results) - len(broken)} of {len(results)} vectors match",
     )
     return ExitCode.DONE if results and not broken else ExitCode.CHECK_FAILED
 

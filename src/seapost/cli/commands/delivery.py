@@ -18,7 +18,7 @@ from seapost.model.errors import UnknownDelivery
 from seapost.store import status
 from seapost.store.status import AttemptRecord, DeliveryRecord
 
-app = typer.Typer(help="Look at a delivery and its attempts.", no_args_is_help=True)
+app = typer.Typer(help="Inspect a delivery and its attempts.", no_args_is_help=True)
 
 
 @app.callback()
@@ -31,13 +31,13 @@ def show(
     event_id: EventArgument,
     destination: DestinationArgument,
     attempts: Annotated[
-        int, typer.Option("--attempts", min=1, max=1_000, help="Most attempts to show, the newest.")
+        int, typer.Option("--attempts", min=1, max=1_000, help="Number of most recent attempts to show.")
     ] = 50,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Show one delivery with its attempts and, once acknowledged, the receipt that proves it."""
+    """Show a delivery, its attempts and, once acknowledged, its receipt."""
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
 
     async def look() -> tuple[DeliveryRecord | None, list[AttemptRecord]]:

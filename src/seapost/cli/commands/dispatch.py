@@ -19,37 +19,40 @@ from seapost.telemetry.libraries import adopt_library_logs
 def dispatch(
     destination: Annotated[
         list[str] | None,
-        typer.Option("--destination", metavar="D", help="Serve only this destination; may be repeated."),
+        typer.Option("--destination", metavar="D", help="Deliver only to this destination; may be repeated."),
     ] = None,
     application: Annotated[
         list[str] | None,
         typer.Option(
             "--app",
             metavar="APP",
-            help="module:attribute of an Inbox or a list of them, delivered to inside this process with the "
-            "\\[consumer] database; or of an Application, for its receipt types. May be repeated.",
+            help="module:attribute of an Inbox or a list of inboxes to run in this process on the \\[consumer] "
+            "database, or of an Application to load receipt types from. May be repeated.",
         ),
     ] = None,
     monitor_port: Annotated[
         int | None,
-        typer.Option("--monitor-port", min=0, max=65_535, help="Serve /livez and /metrics here; 0 takes a free port."),
+        typer.Option(
+            "--monitor-port", min=0, max=65_535, help="Port for health checks and /metrics; 0 picks a free port."
+        ),
     ] = None,
     wait: Annotated[
-        float, typer.Option("--wait", min=0, max=3600, help="Longest wait for the database at start, in seconds.")
+        float, typer.Option("--wait", min=0, max=3600, help="Seconds to wait for the database at startup.")
     ] = 30.0,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
     log_level: LogLevelOption = None,
 ) -> ExitCode:
-    """Deliver what is due until told to stop.
+    """Run the dispatcher, which delivers outbox events to consumers.
 
-    The first SIGTERM or SIGINT stops in order: nothing is claimed any more, running calls may finish within
-    dispatcher.drain_seconds, what is left is given back, and the exit code is 0. A second signal gives back at once.
+    SIGTERM or SIGINT starts a graceful shutdown: the dispatcher stops claiming, gives running calls
+    dispatcher.drain_seconds to finish, releases its remaining leases and exits with 0. A second signal releases them
+    immediately.
 
-    Connections to the database with the outbox, per process: one for each lane of each destination (2 by default), one
-    to renew, one to recover, one that listens, and one more with --monitor-port. With --app, the [consumer] database
-    runs up to pool_size (16) handler transactions at a time, on connections that are opened on demand.
+    Outbox connections per process: one per concurrent batch of each destination (the `lanes` setting, 2 by default),
+    one each for lease renewal, lease recovery and LISTEN, and one more with --monitor-port. With --app, up to
+    consumer.pool_size (16) handler transactions run at a time, on connections opened on demand.
     """
     settings = load_settings(
         file=config,

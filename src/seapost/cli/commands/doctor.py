@@ -28,24 +28,23 @@ CHARACTERS_BEFORE = 30
 def doctor(
     audit: Annotated[
         bool,
-        typer.Option(
-            "--audit/--no-audit", help="Also look for facts that contradict each other. This reads every row."
-        ),
+        typer.Option("--audit/--no-audit", help="Also check data consistency. Reads every row."),
     ] = True,
     dispatchers: Annotated[
-        int, typer.Option("--dispatchers", min=1, max=10_000, help="Dispatcher processes that work on the database.")
+        int, typer.Option("--dispatchers", min=1, max=10_000, help="Number of dispatcher processes using the database.")
     ] = 1,
     consumer: ConsumerOption = False,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Compare a database with what this release installs, and say exactly what differs.
+    """Check for schema drift, inconsistent data and unsafe server settings.
 
-    Looks at every table, column, constraint, index, trigger, function, view, sequence, grant and role, at the history
-    of migrations, and at settings of the server under which a promise cannot hold. It changes nothing. The exit code
-    is 1 when anything drifted, 7 when facts contradict each other or a promise cannot hold, 8 when the role may not see
-    everything, else 0; warnings do not change it.
+    Compares every table, column, constraint, index, trigger, function, view, sequence, grant and role, and the
+    migration history, with what this release installs. Changes nothing.
+
+    Exits with 1 on schema drift, 7 on inconsistent data or a setting that breaks a guarantee, 8 if the role lacks the
+    privileges for a check, and otherwise 0. Warnings do not affect the exit code.
     """
     section = "consumer" if consumer else "database"
     settings = load_settings(file=config, flags={(section, "dsn"): dsn})
@@ -61,7 +60,7 @@ def doctor(
                     dispatchers=dispatchers,
                     behind_pooler=database.behind_pooler,
                 )
-            with output.progress("reading every fact") if audit else output.quiet():
+            with output.progress("checking data consistency") if audit else output.quiet():
                 defects = await _audit(connection) if audit else []
             info = connection.info
             name = f"{info.dbname} at {info.host or 'a local socket'}:{info.port}"
@@ -86,7 +85,7 @@ async def _audit(connection: Session) -> list[Finding]:
     except (psycopg.errors.UndefinedTable, psycopg.errors.UndefinedColumn):
         return []
     except psycopg.errors.InsufficientPrivilege:
-        text = "this role may not read audit_places, so nothing is known about facts that contradict each other"
+        text = "data consistency was not checked: this role lacks SELECT on audit_places"
         return [Finding(FindingKind.UNSEEN, "facts", text)]
     findings: list[Finding] = []
     for one in defects:
@@ -95,7 +94,7 @@ async def _audit(connection: Session) -> list[Finding]:
         findings.append(Finding(FindingKind.DEFECT, subject, f"{subject}: {one.defect}"))
     if len(defects) == DEFECTS_SHOWN:
         findings.append(
-            Finding(FindingKind.DEFECT, "facts", f"only the first {DEFECTS_SHOWN} contradictions are shown")
+            Finding(FindingKind.DEFECT, "facts", f"only the first {DEFECTS_SHOWN} inconsistencies are shown")
         )
     return findings
 
@@ -125,10 +124,10 @@ def _blocks(examination: Examination, findings: Sequence[Finding]) -> list[Block
     differences = [one for one in findings if one.kind is FindingKind.DRIFT]
     if differences:
         rows = [(one.subject, one.about, *_sides(one)) for one in differences]
-        blocks += [Table(("drift in", "of", "should be", "is"), rows), ""]
+        blocks += [Table(("drift in", "property", "expected", "found"), rows), ""]
     blocks += [f"{one.kind}: {one.text}" for one in findings if one.kind is not FindingKind.DRIFT]
     counts = ", ".join(f"{sum(one.kind is kind for one in findings)} {kind}" for kind in FindingKind)
-    blocks.append(f"compared {examination.objects} parts at guard level {examination.guard_level}: {counts}")
+    blocks.append(f"compared {examination.objects} objects at guard level {examination.guard_level}: {counts}")
     return blocks
 
 

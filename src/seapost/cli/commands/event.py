@@ -19,7 +19,7 @@ from seapost.store.status import DeliveryRecord, EventRecord
 
 MASK = "***"
 
-app = typer.Typer(help="Look at a stored event.", no_args_is_help=True)
+app = typer.Typer(help="Inspect a stored event.", no_args_is_help=True)
 
 
 @app.callback()
@@ -31,13 +31,13 @@ def _group() -> None:
 def show(
     event_id: EventArgument,
     payload: Annotated[
-        bool, typer.Option("--payload", help="Also show the payload, with the fields of display.masked_fields hidden.")
+        bool, typer.Option("--payload", help="Also show the payload, masking the fields in display.masked_fields.")
     ] = False,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Show an event, its frozen delivery set and each of its deliveries."""
+    """Show an event, its routing version (delivery set) and its deliveries."""
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
 
     async def look() -> tuple[EventRecord | None, list[DeliveryRecord]]:

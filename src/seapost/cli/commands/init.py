@@ -34,25 +34,27 @@ class Done:
 
 def init(
     dsn: Annotated[
-        str | None, typer.Option("--dsn", metavar="DSN", help="Database with the outbox; left out, an embedded server.")
+        str | None, typer.Option("--dsn", metavar="DSN", help="Outbox database; by default an embedded server.")
     ] = None,
     consumer_dsn: Annotated[
         str | None,
-        typer.Option("--consumer-dsn", metavar="DSN", help="A consumer's own database, to be prepared as well."),
+        typer.Option("--consumer-dsn", metavar="DSN", help="Consumer database to set up as well."),
     ] = None,
     embedded: Annotated[
-        Path, typer.Option("--embedded", metavar="DIR", help="Data directory of the embedded server, without --dsn.")
+        Path,
+        typer.Option("--embedded", metavar="DIR", help="Data directory of the embedded server, used without --dsn."),
     ] = Path(DATA_FOLDER),
     file: Annotated[Path, typer.Option("--config", metavar="FILE", help="Settings file to write.")] = DEFAULT_FILE,
     guards: Annotated[
-        GuardLevel | None, typer.Option("--guards", help="Guard level to set: lean (the default) or strict.")
+        GuardLevel | None,
+        typer.Option("--guards", help="Integrity checks: lean (the default) or strict (adds foreign keys)."),
     ] = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Prepare a database, a settings file and the key pair that dispatcher and consumers trust each other by.
+    """Set up the database schema, a settings file and a key pair for signing requests.
 
-    Files that exist are kept as they are, and what they say about the databases is followed. Without --dsn, an embedded
-    PostgreSQL (extra `embedded`) serves the outbox and the first consumer from one data directory.
+    Existing files are kept, and their database settings are used. Without --dsn, an embedded PostgreSQL server
+    (seapost's `embedded` extra) hosts the outbox and the first consumer in one data directory.
     """
     output = Output(as_json=as_json)
     folder = file.absolute().parent
@@ -80,7 +82,7 @@ def init(
             "config": file.absolute(),
             "steps": [{"what": d.what, "result": d.result} for d in done],
         },
-        Table(("what", "result"), [(one.what, one.result) for one in done]),
+        Table(("item", "result"), [(one.what, one.result) for one in done]),
     )
     return ExitCode.DONE
 
@@ -110,7 +112,7 @@ def _database_lines(dsn: str | None, variable: str, embedded: Path, name: str, f
     public = {key: value for key, value in parameters.items() if key not in SECRET_PARAMETERS}
     lines = f"dsn = {_quoted(conninfo.make_conninfo('', **public))}\n"  # pyright: ignore[reportArgumentType]
     if public != dict(parameters):
-        lines = f"# The password is not kept here: give it as PGPASSWORD, or the whole string as {variable}.\n" + lines
+        lines = f"# The password is not stored here. Set PGPASSWORD, or put the full DSN in {variable}.\n" + lines
     return lines
 
 
@@ -130,15 +132,15 @@ def _quoted(text: str) -> str:
 def starter_file(database: str, consumer: str | None) -> str:
     """The first settings file: what is needed, and what is looked for first."""
     consumer_section = (
-        f"\n# The consumer's own database: its receipts, and the effects beside them.\n[consumer]\n{consumer}"
+        f"\n# The consumer's database, which holds its receipts and its handlers' tables.\n[consumer]\n{consumer}"
     )
     return f"""\
-# Settings of Seapost. Flags and SEAPOST_… variables win over this file; every setting is in the reference.
+# Seapost settings. Flags and SEAPOST_* variables override this file. See the settings reference for all keys.
 
-# The database with the outbox: the producer's own.
+# The producer's database, which holds the outbox.
 [database]
 {database}{consumer_section if consumer is not None else ""}
-# Who the dispatcher is to the consumers that it calls.
+# The key with which the dispatcher signs its requests to consumers.
 [workload]
 private_key_file = "{PRIVATE_KEY}"
 
@@ -147,7 +149,7 @@ private_key_file = "{PRIVATE_KEY}"
 public_key_files = ["{PUBLIC_KEY}"]
 port = 8700
 
-# One section for each destination that `seapost dispatch` serves.
+# One section for each destination that `seapost dispatch` delivers to.
 # [destinations.billing]
 # url = "http://127.0.0.1:8700"
 # allow_networks = ["127.0.0.0/8"]

@@ -14,17 +14,20 @@ from seapost.cli.settings import load_settings
 from seapost.database import installer
 from seapost.database.installer import GuardLevel, OnDirty
 
-DryRunOption = Annotated[bool, typer.Option("--dry-run", help="Only show the SQL and the locks it would take.")]
+DryRunOption = Annotated[bool, typer.Option("--dry-run", help="Show the SQL and its locks without running it.")]
 PostOption = Annotated[
-    bool, typer.Option("--post", help="Also remove what only the previous release needed; run it when none is left.")
+    bool,
+    typer.Option("--post", help="Also drop objects that only the previous release needs. Stop its processes first."),
 ]
 GuardsOption = Annotated[
     GuardLevel | None,
-    typer.Option("--guards", help="Guard level to set: lean (default of a new database) or strict (foreign keys)."),
+    typer.Option("--guards", help="Integrity checks: lean (default in a new database) or strict (adds foreign keys)."),
 ]
 OnDirtyOption = Annotated[
     OnDirty,
-    typer.Option("--on-dirty", help="A migration that stopped half-way: refuse, run it again, or call it done."),
+    typer.Option(
+        "--on-dirty", help="How to treat a partially applied migration: fail, rerun it or mark it as applied."
+    ),
 ]
 
 
@@ -34,7 +37,7 @@ def migrate(
     guards: GuardsOption = None,
     on_dirty: OnDirtyOption = OnDirty.REFUSE,
     lock_timeout: Annotated[
-        float, typer.Option("--lock-timeout", min=0.1, max=3600, help="Longest wait for one lock, in seconds.")
+        float, typer.Option("--lock-timeout", min=0.1, max=3600, help="Seconds to wait for each lock.")
     ] = 5.0,
     consumer: ConsumerOption = False,
     dsn: DsnOption = None,

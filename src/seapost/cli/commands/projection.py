@@ -36,9 +36,7 @@ from seapost.upkeep.archive.places import open_place
 from seapost.upkeep.archive.reading import Archive, places_at
 from seapost.upkeep.archive.source import ArchiveSource, registered_archives
 
-app = typer.Typer(
-    help="Versions of a projection side by side: build, follow, prove, switch, go back, retire.", no_args_is_help=True
-)
+app = typer.Typer(help="Manage versioned read models: rebuild, verify, cut over and roll back.", no_args_is_help=True)
 
 ProjectionArgument = Annotated[
     str, typer.Argument(metavar="APP", help="module:attribute of a Projection, for instance shop.views:orders_v2.")
@@ -46,7 +44,9 @@ ProjectionArgument = Annotated[
 DeliverySetOption = Annotated[
     str,
     typer.Option(
-        "--delivery-set", metavar="V", help="Registered version of the delivery set whose events freeze this version."
+        "--delivery-set",
+        metavar="V",
+        help="Registered routing version (delivery set) that targets this projection version.",
     ),
 ]
 PART: Final = "projection"
@@ -70,10 +70,10 @@ def list_(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """List the versions of every projection of this database."""
+    """List all projection versions in this database."""
     with _connected(_database(consumer, dsn, config)) as connection:
         rows = projections.versions(connection)
-    headings = ("projection", "version", "state", "read", "fed", "applied", "gaps", "stalled at", "because")
+    headings = ("projection", "version", "state", "current", "followed", "applied", "gaps", "stalled at", "reason")
     document = [dict(zip(_VERSIONS, row, strict=True)) for row in rows]
     Output(as_json=as_json).emit(document, Table(headings, rows))
     return ExitCode.DONE
@@ -88,7 +88,10 @@ def register(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Make a version known, with its tables; the first one of a projection is read at once."""
+    """Register a version and create its tables.
+
+    A projection's first version becomes active immediately.
+    """
     found = load_projection(projection)
     with _connected(_database(consumer, dsn, config)) as connection:
         state = found.register(connection, actor=actor_name(actor))
@@ -99,18 +102,20 @@ def register(
 @app.command()
 def rebuild(
     projection: ProjectionArgument,
-    workers: Annotated[int, typer.Option("--workers", help="Sessions that share the aggregates.")] = 2,
-    batch: Annotated[int, typer.Option("--batch", help="Most events of one transaction.")] = BATCH_DEFAULT,
-    rate: Annotated[float | None, typer.Option("--rate", help="Most events a second; by default no limit.")] = None,
+    workers: Annotated[int, typer.Option("--workers", help="Parallel workers, one connection each.")] = 2,
+    batch: Annotated[int, typer.Option("--batch", help="Maximum events per transaction.")] = BATCH_DEFAULT,
+    rate: Annotated[
+        float | None, typer.Option("--rate", help="Maximum events per second; by default no limit.")
+    ] = None,
     on_poison: Annotated[
-        OnPoison, typer.Option("--on-poison", help="What to do with an event that the fold refuses.")
+        OnPoison, typer.Option("--on-poison", help="What to do with an event that the handler cannot apply.")
     ] = OnPoison.STOP,
     places: Annotated[
         list[str] | None,
-        typer.Option("--archive", metavar="URL", help="Also read this archive, or the archives in this folder."),
+        typer.Option("--archive", metavar="URL", help="Also read this archive, or all archives in this directory."),
     ] = None,
     registered: Annotated[
-        bool, typer.Option("--archives", help="Also read every archive that this database has sealed.")
+        bool, typer.Option("--archives", help="Also read every completed archive recorded in this database.")
     ] = False,
     actor: ActorOption = None,
     consumer: ConsumerOption = False,
@@ -118,7 +123,7 @@ def rebuild(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Fold everything that the version lacks; it goes on where an earlier rebuild ended."""
+    """Apply all events that a version is missing, resuming any earlier rebuild."""
     found = load_projection(projection)
     database = _database(consumer, dsn, config)
     archives = [Archive(place) for url in places or () for place in places_at(open_place(url))]
@@ -143,7 +148,7 @@ def rebuild(
 def follow(
     projection: ProjectionArgument,
     on_poison: Annotated[
-        OnPoison, typer.Option("--on-poison", help="What to do with an event that the fold refuses.")
+        OnPoison, typer.Option("--on-poison", help="What to do with an event that the handler cannot apply.")
     ] = OnPoison.STOP,
     actor: ActorOption = None,
     consumer: ConsumerOption = False,
@@ -151,7 +156,10 @@ def follow(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Feed a version what its deliveries do not bring, until interrupted or until a switch begins."""
+    """Keep a version up to date with events that are not routed to it.
+
+    Runs until interrupted or until a cutover begins.
+    """
     found = load_projection(projection)
     database = _database(consumer, dsn, config)
     with stopping() as stop, open_sync_pool(dsn_of(database), part=PART, size_max=1, role=database.role) as pool:
@@ -165,13 +173,18 @@ def follow(
 @app.command()
 def prove(
     projection: ProjectionArgument,
-    rehash: Annotated[bool, typer.Option("--rehash", help="Read every envelope and receipt again.")] = False,
+    rehash: Annotated[
+        bool, typer.Option("--rehash", help="Also recompute the digest of every event and receipt.")
+    ] = False,
     consumer: ConsumerOption = False,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Prove how complete a version is, over one snapshot, and keep the proof. Needs the role seapost_verifier."""
+    """Verify that a version has applied every source event, and store the result.
+
+    Reads one snapshot and exits with 7 if the version is incomplete. Requires the role seapost_verifier.
+    """
     found = load_projection(projection)
     with _connected(_database(consumer, dsn, config)) as connection:
         proof = completeness.prove(connection, found, rehash=rehash)
@@ -188,7 +201,10 @@ def status(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Say whether the last proof of a version still holds; a failed check unless it does and says complete."""
+    """Check whether the last result of `projection prove` is still current.
+
+    Exits with 7 unless the result is current and the version is complete.
+    """
     found = load_projection(projection)
     with _connected(_database(consumer, dsn, config)) as connection:
         answer = completeness.compare(connection, found)
@@ -201,13 +217,22 @@ def status(
 def cutover(
     projection: ProjectionArgument,
     delivery_set: DeliverySetOption,
-    rollback_days: Annotated[float, typer.Option("--rollback-days", help="How long one can go back.")] = 7.0,
+    rollback_days: Annotated[
+        float, typer.Option("--rollback-days", help="Length of the rollback window, in days.")
+    ] = 7.0,
     producers: Annotated[
         list[str] | None,
-        typer.Option("--producer", metavar="NAME", help="Another database that activates the set afterwards."),
+        typer.Option(
+            "--producer",
+            metavar="NAME",
+            help="Producer with its own database that activates the delivery set afterwards; may be repeated.",
+        ),
     ] = None,
     rest_max: Annotated[
-        int, typer.Option("--rest-max", help="Most events the version may lack at the freeze.")
+        int,
+        typer.Option(
+            "--lag-max", "--rest-max", help="Maximum number of events that the version may be behind at the start."
+        ),
     ] = 10_000,
     actor: ActorOption = None,
     consumer: ConsumerOption = False,
@@ -215,7 +240,10 @@ def cutover(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Switch readers and new events to a version, in one moment; takes the steps that are left when run again."""
+    """Atomically move readers and new events to a version.
+
+    An interrupted cutover resumes when run again.
+    """
     found = load_projection(projection)
     settings = CutoverSettings(
         rest_max=rest_max, rollback=timedelta(days=rollback_days), producers=tuple(producers or ())
@@ -236,7 +264,10 @@ def rollback(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Go back to a version that drains: a cutover to it, with a new delivery set that names it again."""
+    """Cut over to the previous version during its rollback window.
+
+    Requires a new delivery set that routes to that version.
+    """
     return cutover(projection, delivery_set, actor=actor, consumer=consumer, dsn=dsn, config=config, as_json=as_json)
 
 
@@ -250,7 +281,7 @@ def abandon(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Give up a cutover that has not switched: everything is as before."""
+    """Cancel a cutover that has not yet changed the active version."""
     found = load_projection(projection)
     _cutover(found, delivery_set, CutoverSettings(), actor, _database(consumer, dsn, config)).abandon()
     _tell(Output(as_json=as_json), found, state="not switched")
@@ -260,14 +291,19 @@ def abandon(
 @app.command()
 def activated(
     projection: ProjectionArgument,
-    producer: Annotated[str, typer.Option("--producer", metavar="NAME", help="Whose database has activated the set.")],
+    producer: Annotated[
+        str, typer.Option("--producer", metavar="NAME", help="Producer that activated the delivery set.")
+    ],
     actor: ActorOption = None,
     consumer: ConsumerOption = False,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Note that another producer's database has activated the delivery set; the last one ends the cutover."""
+    """Record that another producer has activated the cutover's delivery set.
+
+    The cutover finishes when the last producer is recorded.
+    """
     found = load_projection(projection)
     with _connected(_database(consumer, dsn, config)) as connection, connection.transaction():
         name = found.target.name
@@ -283,7 +319,10 @@ def activated(
 def retire(
     projection: ProjectionArgument,
     confirmed_by: Annotated[
-        str, typer.Option("--confirmed-by", metavar="WHO", help="Whose word it is that no producer needs it any more.")
+        str,
+        typer.Option(
+            "--confirmed-by", metavar="WHO", help="Who confirmed that no producer still routes to this version."
+        ),
     ],
     actor: ActorOption = None,
     consumer: ConsumerOption = False,
@@ -291,7 +330,7 @@ def retire(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """End a version that nothing refers to any more; nobody can go back to it afterwards."""
+    """Permanently retire an unused version; it can no longer be rolled back to."""
     found = load_projection(projection)
     with _connected(_database(consumer, dsn, config)) as connection:
         projection_cutover.retire(connection, target=found.target, confirmed=confirmed_by, actor=actor_name(actor))
@@ -323,7 +362,9 @@ def _cutover(
     with _connected(database) as connection:
         digest = projection_cutover.definition_digest(connection, delivery_set_version=delivery_set)
     if digest is None:
-        raise UnknownDeliverySet(f"The delivery set version {delivery_set} is not registered here.")
+        raise UnknownDeliverySet(
+            f"Delivery set {delivery_set} is not registered here; run `seapost routes apply --register-only`."
+        )
     return Cutover(
         projection,
         dsn_of(database),

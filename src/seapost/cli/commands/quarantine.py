@@ -38,7 +38,7 @@ from seapost.store.quarantine import LegacyRecord
 from seapost.store.status import QuarantineKey, QuarantineRecord
 
 app = typer.Typer(
-    help="Look at quarantined deliveries and acknowledge that somebody has seen them. Nothing here moves a delivery.",
+    help="Inspect quarantined (dead-lettered) deliveries and mark them as reviewed.",
     no_args_is_help=True,
 )
 
@@ -61,7 +61,7 @@ def _delivery_key(text: str) -> DeliveryKey:
             return DeliveryKey(UUID(event_id), destination)
     except ValueError:
         pass
-    raise typer.BadParameter(f"{text!r} is no EVENT_ID/DESTINATION.")
+    raise typer.BadParameter(f"must be EVENT_ID/DESTINATION, not {text!r}.")
 
 
 def _page_key(text: str) -> QuarantineKey:
@@ -70,7 +70,7 @@ def _page_key(text: str) -> QuarantineKey:
         moment = datetime.fromisoformat(parts[0])
         return QuarantineKey(moment.astimezone(UTC), UUID(parts[1]), parts[2])
     except (ValueError, IndexError):
-        raise typer.BadParameter("This is not the `next` of a page; copy it whole.") from None
+        raise typer.BadParameter("must be the complete `next` cursor of the previous page.") from None
 
 
 @app.command("list")
@@ -78,11 +78,11 @@ def list_(
     destination: Annotated[
         str | None, typer.Option("--destination", metavar="D", help="Only this destination.")
     ] = None,
-    open_only: Annotated[bool, typer.Option("--open", help="Only what nobody has acknowledged.")] = False,
+    open_only: Annotated[bool, typer.Option("--open", help="Only unacknowledged deliveries.")] = False,
     limit: LimitOption = 50,
     before: Annotated[
         QuarantineKey | None,
-        typer.Option("--before", metavar="NEXT", parser=_page_key, help="Go on where a page ended: its `next`."),
+        typer.Option("--before", metavar="NEXT", parser=_page_key, help="The `next` cursor of the previous page."),
     ] = None,
     dsn: DsnOption = None,
     config: ConfigOption = None,
@@ -122,7 +122,7 @@ def list_(
     ]
     if following is not None:
         blocks.append(f"more: --before {following}")
-    blocks += [f"{number} rows of {name} were set aside: seapost quarantine rows" for name, number in aside if number]
+    blocks += [f"{number} rows of {name} are quarantined: seapost quarantine rows" for name, number in aside if number]
     document = {"deliveries": [_document(one) for one in page], "next": following, "legacyRows": dict(aside)}
     Output(as_json=as_json).emit(document, *blocks)
     return ExitCode.DONE
@@ -135,17 +135,20 @@ def rows(
     ] = None,
     limit: LimitOption = 50,
     after: Annotated[
-        str | None, typer.Option("--after", metavar="NEXT", help="Go on where a page ended: its `next`.")
+        str | None, typer.Option("--after", metavar="NEXT", help="The `next` cursor of the previous page.")
     ] = None,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """List the rows of old outboxes that `bootstrap run` set aside, with the reason; they are kept byte for byte."""
+    """List legacy outbox rows quarantined by `bootstrap run`, with the reason.
+
+    The rows are preserved byte for byte.
+    """
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
     source, slash, key = (after or "/").partition("/")
     if not slash:
-        raise typer.BadParameter("This is not the `next` of a page; copy it whole.")
+        raise typer.BadParameter("--after must be the complete `next` cursor of the previous page.")
 
     async def look() -> list[LegacyRecord]:
         async with looking(settings.database) as connection:
@@ -156,7 +159,7 @@ def rows(
     found = asyncio.run(look())
     page = found[:limit]
     following = f"{page[-1].source_name}/{page[-1].legacy_key}" if len(found) > limit else None
-    columns = ("source", "row", "class", "because", "quarantined")
+    columns = ("source", "row", "class", "reason", "quarantined")
     lines = [(one.source_name, one.legacy_key, one.classification, one.reason, one.quarantined_at) for one in page]
     blocks: list[str | Fields | Table] = [Table(columns, lines)]
     if following is not None:
@@ -174,7 +177,7 @@ def show(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Show one quarantined delivery; `delivery show` has its attempts."""
+    """Show a quarantined delivery; use `delivery show` for its attempts."""
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
 
     async def look() -> QuarantineRecord | None:
@@ -198,20 +201,20 @@ def acknowledge(
         typer.Argument(
             metavar="EVENT_ID/DESTINATION...",
             parser=_delivery_key,
-            help="Deliveries, as `quarantine list` writes them.",
+            help="Deliveries, as shown by `quarantine list`.",
         ),
     ],
     case: Annotated[
-        str | None, typer.Option("--case", metavar="ID", help="Incident or reconciliation case that deals with them.")
+        str | None, typer.Option("--case", metavar="ID", help="Incident or reconciliation case that tracks them.")
     ] = None,
     actor: ActorOption = None,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Record that somebody has seen quarantined deliveries; they stay where they are.
+    """Mark quarantined deliveries as reviewed, without retrying or removing them.
 
-    Saying the same again changes nothing. Some refused and some recorded is its own exit code.
+    Idempotent. Exits with 8 if only some of the deliveries could be marked.
     """
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
     output = Output(as_json=as_json)

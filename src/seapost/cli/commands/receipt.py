@@ -26,7 +26,7 @@ from seapost.store import status
 
 FILE_BYTES_MAX: Final = 1_048_576
 
-app = typer.Typer(help="Check a consumer's receipt.", no_args_is_help=True)
+app = typer.Typer(help="Verify a receipt, a consumer's record that it applied an event.", no_args_is_help=True)
 
 
 @app.callback()
@@ -44,17 +44,17 @@ def verify(
         ),
     ] = None,
     compare: Annotated[
-        bool, typer.Option("--compare", help="Also compare with what the database holds for this event.")
+        bool, typer.Option("--compare", help="Also compare with the database's record for this event.")
     ] = False,
     consumer: ConsumerOption = False,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Decode a receipt strictly, compute its digest again and, with --compare, look for it in a database.
+    """Validate a receipt and recompute its digest.
 
-    With --compare the outbox's database must hold the acknowledgement that names this receipt, the consumer's
-    database (--consumer) the receipt itself.
+    With --compare, the outbox database must contain an acknowledgement of this receipt. With --compare --consumer, the
+    consumer database must contain the receipt itself.
     """
     output = Output(as_json=as_json)
     registry = DEFAULT_RECEIPTS if application is None else load_application(application).receipts
@@ -100,7 +100,7 @@ def decode_receipt(registry: ReceiptRegistry, text: bytes) -> tuple[ReceiptType,
             if f"{kind.prefix}Digest" in value and value.get(f"{kind.prefix}SchemaVersion") == kind.schema_version:
                 return kind, kind.model.decode(value)
     known = ", ".join(f"{kind.name}@{kind.schema_version}" for kind in registry)
-    raise UnknownContract(f"The document is no receipt of a known type ({known})", rule="unknown_receipt_type")
+    raise UnknownContract(f"The document must be a receipt of a known type ({known})", rule="unknown_receipt_type")
 
 
 def _read(file: Path) -> bytes:

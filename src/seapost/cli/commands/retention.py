@@ -36,15 +36,22 @@ from seapost.store.retention import Held, SourceStatus
 from seapost.upkeep.retention import SOURCES, Removal, Retention, RetentionSettings, plan
 
 app = typer.Typer(
-    help="Let old facts leave the hot tables, by partition and only with every proof; hold what must stay.",
+    help="Purge archived events, and manage partitions and legal holds.",
     no_args_is_help=True,
 )
 
 PART: Final = "retention"
 
-ReasonOption = Annotated[str, typer.Option("--reason", metavar="TEXT", help="Why; it is kept in the audit.")]
+ReasonOption = Annotated[str, typer.Option("--reason", metavar="TEXT", help="Reason, recorded in the audit log.")]
 WaitOption = Annotated[
-    float, typer.Option("--patience", min=0, max=86_400, help="Seconds to try again while somebody holds the tables.")
+    float,
+    typer.Option(
+        "--timeout",
+        "--patience",
+        min=0,
+        max=86_400,
+        help="Seconds to keep retrying while other transactions lock the tables.",
+    ),
 ]
 
 
@@ -56,9 +63,12 @@ def plan_(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Show what the next `apply` would do, how far it is behind, and what would stay and why. Changes nothing."""
+    """Show what `apply` would purge, without changing anything.
+
+    Also shows how far purging is behind, and which expired events would be kept and why.
+    """
     output = Output(as_json=as_json)
-    with _connected(consumer, dsn, config) as connection, output.progress("looking at old events"):
+    with _connected(consumer, dsn, config) as connection, output.progress("checking expired events"):
         found = store.status(connection)
         decided = store.settings(connection)
         removals = [one for source in found if (one := plan(connection, source)) is not None]
@@ -69,18 +79,20 @@ def plan_(
             "removals": [_removal(one, limit) for one in removals],
         },
         f"events are kept for {decided.keep_days} days, receipts for {decided.receipt_days}"
-        f" (decided by: {decided.decided_by})",
+        f" (set by: {decided.decided_by})",
         _status_table(found),
-        *(block for one in removals for block in _removal_blocks(one, limit, "would leave")),
-        *(() if removals else ("nothing is old enough to leave",)),
+        *(block for one in removals for block in _removal_blocks(one, limit, "would be purged")),
+        *(() if removals else ("no events are old enough to purge",)),
     )
     return ExitCode.DONE
 
 
 @app.command()
 def apply(
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only look: the same as `plan`.")] = False,
-    partitions: Annotated[int, typer.Option("--partitions", min=1, max=100, help="Most that leave in this run.")] = 12,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Change nothing; the same as `plan`.")] = False,
+    partitions: Annotated[
+        int, typer.Option("--partitions", min=1, max=100, help="Maximum partitions to drop in this run.")
+    ] = 12,
     patience: WaitOption = 60.0,
     limit: LimitOption = 20,
     actor: ActorOption = None,
@@ -89,7 +101,10 @@ def apply(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Make the partitions that are to lie ready, then let old ones leave. Audited; run it again after any failure."""
+    """Create upcoming partitions, then drop expired ones that have an approved archive.
+
+    Safe to run again after any failure. Recorded in the audit log.
+    """
     if dry_run:
         return plan_(limit, consumer, dsn, config, as_json)
     output = Output(as_json=as_json)
@@ -103,7 +118,9 @@ def apply(
             told=output.note,
         )
         if not work.lead():
-            output.emit({"removals": [], "refused": [], "steppedAside": True}, "another retention run is at work here")
+            output.emit(
+                {"removals": [], "refused": [], "steppedAside": True}, "skipped: another retention run is in progress"
+            )
             return ExitCode.DONE
         work.extend()
         for source in SOURCES:
@@ -120,7 +137,7 @@ def apply(
             "steppedAside": False,
             "sources": [_source(one) for one in found],
         },
-        *(block for one in done for block in _removal_blocks(one, limit, "left")),
+        *(block for one in done for block in _removal_blocks(one, limit, "purged")),
         *refused,
         _status_table(found),
     )
@@ -135,7 +152,7 @@ def partitions(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Only make the partitions that are to lie ready; nothing leaves."""
+    """Create upcoming partitions without purging anything."""
     output = Output(as_json=as_json)
     with _connected(consumer, dsn, config, direct=True) as connection:
         work = Retention(
@@ -150,19 +167,23 @@ def partitions(
 
 @app.command("set")
 def set_(
-    keep_days: Annotated[int, typer.Option("--keep-days", help="How long events stay in the hot tables.")],
+    keep_days: Annotated[int, typer.Option("--keep-days", help="Days to keep events in the database.")],
     receipt_days: Annotated[
-        int, typer.Option("--receipt-days", help="How long receipts of a retired projection stay; longer than events.")
+        int,
+        typer.Option("--receipt-days", help="Days to keep a retired projection's receipts; must exceed --keep-days."),
     ],
-    partition_days: Annotated[int, typer.Option("--partition-days", help="Length of a partition.")] = 30,
-    ahead: Annotated[int, typer.Option("--ahead", help="Partitions that lie ready.")] = 2,
+    partition_days: Annotated[int, typer.Option("--partition-days", help="Days covered by each partition.")] = 30,
+    ahead: Annotated[int, typer.Option("--ahead", help="Number of partitions to create in advance.")] = 2,
     actor: ActorOption = None,
     consumer: ConsumerOption = False,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Record what was decided about the time that facts stay. Audited."""
+    """Set the retention periods and partition size.
+
+    Recorded in the audit log.
+    """
     with _connected(consumer, dsn, config) as connection:
         store.set_(
             connection,
@@ -182,13 +203,15 @@ def set_(
 def hold(
     reason: ReasonOption,
     event: Annotated[UUID | None, typer.Option("--event", metavar="ID", help="Hold this event.")] = None,
-    event_type: Annotated[str | None, typer.Option("--event-type", metavar="TYPE", help="Hold this type.")] = None,
+    event_type: Annotated[
+        str | None, typer.Option("--event-type", metavar="TYPE", help="Hold every event of this type.")
+    ] = None,
     aggregate: Annotated[
         str | None, typer.Option("--aggregate", metavar="KIND/ID", help="Hold every event of this aggregate.")
     ] = None,
     everything: Annotated[bool, typer.Option("--everything", help="Hold every event.")] = False,
     until: Annotated[
-        datetime | None, typer.Option("--until", help="When it ends by itself, in UTC; by default when released.")
+        datetime | None, typer.Option("--until", help="Expiry time in UTC; by default the hold lasts until released.")
     ] = None,
     actor: ActorOption = None,
     consumer: ConsumerOption = False,
@@ -196,26 +219,29 @@ def hold(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Keep events where they are, whatever their age: a legal hold. Audited."""
+    """Place a legal hold, which exempts events from purging.
+
+    Recorded in the audit log.
+    """
     if sum((event is not None, event_type is not None, aggregate is not None, everything)) != 1:
-        raise typer.BadParameter("Give exactly one of --event, --event-type, --aggregate and --everything.")
+        raise typer.BadParameter("Pass exactly one of --event, --event-type, --aggregate and --everything.")
     named = None
     if aggregate is not None:
         kind, slash, identity = aggregate.partition("/")
         if not (kind and slash and identity):
-            raise typer.BadParameter(f"{aggregate!r} is no KIND/ID.")
+            raise typer.BadParameter(f"--aggregate must be KIND/ID, not {aggregate!r}.")
         named = (kind, identity)
     held = Held(event_type=event_type, aggregate=named, event_id=event)
     until = None if until is None else until.replace(tzinfo=UTC)
     with _connected(consumer, dsn, config) as connection:
         hold_id = store.hold(connection, held, until=until, reason=reason, actor=actor_name(actor))
-    Output(as_json=as_json).emit({"hold": hold_id, "scope": held.scope}, f"hold {hold_id} is placed")
+    Output(as_json=as_json).emit({"hold": hold_id, "scope": held.scope}, f"placed hold {hold_id}")
     return ExitCode.DONE
 
 
 @app.command()
 def release(
-    hold_id: Annotated[int, typer.Argument(metavar="HOLD", help="Number of the hold.")],
+    hold_id: Annotated[int, typer.Argument(metavar="HOLD", help="Hold ID, as shown by `retention holds`.")],
     reason: ReasonOption,
     actor: ActorOption = None,
     consumer: ConsumerOption = False,
@@ -223,16 +249,19 @@ def release(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Release a legal hold. Audited."""
+    """Release a legal hold.
+
+    Recorded in the audit log.
+    """
     with _connected(consumer, dsn, config) as connection:
         store.release(connection, hold_id, reason=reason, actor=actor_name(actor))
-    Output(as_json=as_json).emit({"hold": hold_id, "released": True}, f"hold {hold_id} is released")
+    Output(as_json=as_json).emit({"hold": hold_id, "released": True}, f"released hold {hold_id}")
     return ExitCode.DONE
 
 
 @app.command()
 def holds(
-    all_: Annotated[bool, typer.Option("--all", help="Also those that have ended.")] = False,
+    all_: Annotated[bool, typer.Option("--all", help="Include expired and released holds.")] = False,
     consumer: ConsumerOption = False,
     dsn: DsnOption = None,
     config: ConfigOption = None,
@@ -247,7 +276,7 @@ def holds(
     ]
     Output(as_json=as_json).emit(
         {"holds": [one._asdict() for one in found]},
-        Table(("hold", "keeps", "reason", "placed by", "placed", "until", "released by"), rows),
+        Table(("hold", "scope", "reason", "placed by", "placed", "until", "released by"), rows),
     )
     return ExitCode.DONE
 
@@ -255,20 +284,25 @@ def holds(
 @app.command()
 def receipts(
     projection: Annotated[str, typer.Argument(metavar="PROJECTION", help="Name of the projection.")],
-    version: Annotated[str, typer.Argument(metavar="VERSION", help="A version of it that is retired.")],
-    batch: Annotated[int, typer.Option("--batch", min=1, max=100_000, help="Receipts of one transaction.")] = 5_000,
+    version: Annotated[str, typer.Argument(metavar="VERSION", help="A retired version of the projection.")],
+    batch: Annotated[
+        int, typer.Option("--batch", min=1, max=100_000, help="Receipts to delete per transaction.")
+    ] = 5_000,
     actor: ActorOption = None,
     consumer: ConsumerOption = False,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Delete receipts of a retired projection version whose events have left; no others ever go. Audited."""
+    """Delete a retired projection version's receipts for purged events.
+
+    No other receipts are ever deleted. Recorded in the audit log.
+    """
     total = 0
     with _connected(consumer, dsn, config) as connection:
         while number := store.delete_receipts(connection, projection, version, limit=batch, actor=actor_name(actor)):
             total += number
-    said = f"{total} receipts of {projection} {version} are deleted"
+    said = f"deleted {total} receipts of {projection} {version}"
     Output(as_json=as_json).emit({"projection": projection, "version": version, "deleted": total}, said)
     return ExitCode.DONE
 
@@ -292,7 +326,7 @@ def _source(one: SourceStatus) -> dict[str, object]:
 
 
 def _status_table(found: list[SourceStatus]) -> Table:
-    columns = ("source", "partitions", "ahead", "left up to", "behind by about", "for hours")
+    columns = ("source", "partitions", "ahead", "purged up to", "overdue (estimate)", "hours overdue")
     rows = [
         (
             one.source_kind,
@@ -326,7 +360,7 @@ def _removal_blocks(one: Removal, limit: int, verb: str) -> list[Block]:
     if one.refusal is not None:
         blocks.append(f"refused: {one.refusal}")
     if one.examples:
-        blocks.append(Table(("event", "stays because"), one.examples[:limit]))
+        blocks.append(Table(("event", "kept because"), one.examples[:limit]))
     return blocks
 
 

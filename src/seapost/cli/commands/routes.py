@@ -32,7 +32,7 @@ from seapost.store import delivery_set as store
 from seapost.telemetry.metrics import release
 
 app = typer.Typer(
-    help="Compare declared routes with the active delivery set, and activate a new version.", no_args_is_help=True
+    help="Manage delivery sets, the versioned tables that route events to destinations.", no_args_is_help=True
 )
 
 
@@ -41,7 +41,7 @@ VersionOption = Annotated[
     typer.Option(
         "--version",
         metavar="V",
-        help="Version of the delivery set, the same in every database; by default the next number of this one.",
+        help="Delivery set version, the same in every database; by default this database's next number.",
     ),
 ]
 
@@ -51,14 +51,12 @@ def plan(
     application: AppArgument,
     version: VersionOption = None,
     consumer: ConsumerOption = False,
-    check: Annotated[
-        bool, typer.Option("--check", help="End with the code of a failed check when there is something to apply.")
-    ] = False,
+    check: Annotated[bool, typer.Option("--check", help="Exit with 7 if there are changes to apply.")] = False,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Show what `apply` would change; changes nothing."""
+    """Show what `apply` would change, without applying it."""
     routed = load_application(application)
     section, settings = _settings(consumer, dsn, config)
 
@@ -75,14 +73,14 @@ def plan(
 def apply(
     application: AppArgument,
     register_only: Annotated[
-        bool, typer.Option("--register-only", help="Register without activating, for a release that comes later.")
+        bool, typer.Option("--register-only", help="Register the delivery set without activating it.")
     ] = False,
     consumer: Annotated[
         bool,
         typer.Option(
             "--consumer",
-            help="Register in the consumer's own database, section \\[consumer], never activating: a consumer must "
-            "know a delivery set before events carry it. \\[database] decides the version, unless --version does.",
+            help="Register in the \\[consumer] database without activating. Do this before events use the "
+            "delivery set. The version comes from --version, or else from \\[database].",
         ),
     ] = False,
     version: Annotated[
@@ -90,14 +88,14 @@ def apply(
     ] = None,
     source_release: Annotated[
         str | None,
-        typer.Option("--source-release", metavar="TEXT", help="Release the routes come from, for the registry."),
+        typer.Option("--source-release", metavar="TEXT", help="Application version to record with the routes."),
     ] = None,
     actor: ActorOption = None,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Register the declared routes as a delivery set and make it the one that new events freeze."""
+    """Register the declared routes as a delivery set and activate it for new events."""
     routed = load_application(application)
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
     output = Output(as_json=as_json)
@@ -143,14 +141,14 @@ def _said(name: str, *, activated: bool, activating: bool) -> str:
     """What `apply` did about the delivery set."""
     if activated:
         return f"activated delivery set {name}"
-    return f"delivery set {name} is active already" if activating else f"registered delivery set {name}, not activated"
+    return f"delivery set {name} is already active" if activating else f"registered delivery set {name}, not activated"
 
 
 @app.command()
 def show(
     application: Annotated[
         str | None,
-        typer.Argument(metavar="[APP]", help="module:attribute of an Application; left out, what the database holds."),
+        typer.Argument(metavar="[APP]", help="module:attribute of an Application; omit to read the database."),
     ] = None,
     version: Annotated[
         str | None, typer.Option("--version", metavar="V", help="A registered version; by default the active one.")
@@ -160,7 +158,7 @@ def show(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Show the routes an application declares or, without APP, a delivery set of the database."""
+    """Show an application's declared routes or, without APP, a registered delivery set."""
     output = Output(as_json=as_json)
     if application is not None:
         return _show_declared(output, load_application(application))
@@ -242,7 +240,7 @@ def _plan_document(found: RoutePlan) -> dict[str, object]:
 
 def _plan_blocks(found: RoutePlan) -> list[Fields | str | Table]:
     if not found.changes:
-        return [f"delivery set {found.active_version} holds exactly the declared routes"]
+        return [f"delivery set {found.active_version} matches the declared routes"]
     rows = [("+", *_row(member)) for member in found.added] + [("-", *_row(member)) for member in found.removed]
     version, active = found.definition.delivery_set_version, found.active_version
     blocks: list[Fields | str | Table] = (
@@ -257,7 +255,7 @@ def _plan_blocks(found: RoutePlan) -> list[Fields | str | Table]:
 
 def _fair_lanes(found: RoutePlan) -> list[str]:
     """A line for each destination whose declared fair lanes differ."""
-    return [f"fair lanes of {name}: {after} in place of {before}" for name, (before, after) in found.fair_lanes.items()]
+    return [f"fair_lanes of {name}: from {before} to {after}" for name, (before, after) in found.fair_lanes.items()]
 
 
 _COLUMNS = ("event type", "schema", "destination", "consumer", "receipt", "mandatory")

@@ -23,25 +23,23 @@ def serve(
         list[str], typer.Argument(metavar="APP...", help="module:attribute of an Inbox, or of a list of inboxes.")
     ],
     host: Annotated[str | None, typer.Option("--host", help="Address to listen on.")] = None,
-    port: Annotated[int | None, typer.Option("--port", min=0, max=65_535, help="Port; 0 takes a free one.")] = None,
+    port: Annotated[int | None, typer.Option("--port", min=0, max=65_535, help="Port; 0 picks a free port.")] = None,
     dsn: Annotated[
-        str | None, typer.Option("--dsn", metavar="DSN", help="The consumer's own database, section \\[consumer].")
+        str | None, typer.Option("--dsn", metavar="DSN", help="Consumer database; overrides consumer.dsn.")
     ] = None,
     wait: Annotated[
-        float, typer.Option("--wait", min=0, max=3600, help="Longest wait for the database at start, in seconds.")
+        float, typer.Option("--wait", min=0, max=3600, help="Seconds to wait for the database at startup.")
     ] = 30.0,
     config: ConfigOption = None,
     as_json: JsonOption = False,
     log_level: LogLevelOption = None,
 ) -> ExitCode:
-    """Take deliveries for inboxes, apply each event once and answer with its receipt.
+    """Serve inboxes over HTTP, applying each event once and returning its receipt.
 
-    The first SIGTERM or SIGINT stops in order: no new request is taken, running ones may finish within
-    receiver.drain_seconds, and the exit code is 0. A second signal ends running requests at once; their transactions
-    roll back.
+    SIGTERM or SIGINT starts a graceful shutdown: the server stops accepting requests, gives running ones
+    receiver.drain_seconds to finish and exits with 0. A second signal cancels them and rolls back their transactions.
 
-    The [consumer] database runs up to pool_size (16) handler transactions at a time, on connections that are opened
-    on demand.
+    Up to consumer.pool_size (16) handler transactions run at a time, on connections opened on demand.
     """
     settings = load_settings(
         file=config,

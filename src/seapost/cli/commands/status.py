@@ -36,25 +36,25 @@ class Picture:
 
 
 def status(
-    watch: Annotated[bool, typer.Option("--watch", help="Show it again and again until Ctrl-C.")] = False,
+    watch: Annotated[bool, typer.Option("--watch", help="Refresh until Ctrl-C.")] = False,
     every: Annotated[
-        float, typer.Option("--every", min=0.5, max=3600, help="Seconds between two looks with --watch.")
+        float, typer.Option("--every", min=0.5, max=3600, help="Refresh interval for --watch, in seconds.")
     ] = 2.0,
     destination: Annotated[
         list[str] | None, typer.Option("--destination", metavar="D", help="Only this destination; may be repeated.")
     ] = None,
     audit: Annotated[
         bool,
-        typer.Option("--audit", help="Also look for facts that contradict each other. This reads every row: seldom."),
+        typer.Option("--audit", help="Also check data consistency. Reads every row, so use it sparingly."),
     ] = False,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Show what waits, what runs and what is quarantined for each destination.
+    """Show pending, leased and quarantined deliveries per destination.
 
-    Counts stop at 100,000, so that looking never costs the database more than a moment. With --audit the exit code
-    tells whether a defect was found.
+    Suspects are deliveries whose last attempt got no response. Counts are capped at 100,000 to keep the query cheap.
+    With --audit, exits with 7 if the data is inconsistent.
     """
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
     output = Output(as_json=as_json)
@@ -67,7 +67,7 @@ def status(
             if watch:
                 await _watch(output, connection, wanted, every)
                 return ExitCode.DONE
-            with output.progress("reading every fact") if audit else output.quiet():
+            with output.progress("checking data consistency") if audit else output.quiet():
                 picture = await _picture(connection, wanted, audit=audit)
             output.emit(_document(picture), *_blocks(picture))
             return ExitCode.CHECK_FAILED if picture.defects else ExitCode.DONE
@@ -159,7 +159,7 @@ def _blocks(picture: Picture) -> list[Block]:
                 "leased",
                 "suspects",
                 "quarantined",
-                "unseen",
+                "unreviewed",
             ),
             [
                 (
@@ -179,7 +179,10 @@ def _blocks(picture: Picture) -> list[Block]:
         ),
     ]
     if picture.set_aside:
-        blocks += ["", Table(("old outbox", "rows quarantined"), [(name, _count(n)) for name, n in picture.set_aside])]
+        blocks += [
+            "",
+            Table(("legacy outbox", "rows quarantined"), [(name, _count(n)) for name, n in picture.set_aside]),
+        ]
     if picture.defects is not None:
         blocks.append("")
         if picture.defects:

@@ -1,4 +1,4 @@
-"""The doctor: is this database what the release installs, and can its promises hold on this server?"""
+"""Checks a database for schema drift and for server settings that break Seapost's guarantees."""
 
 from __future__ import annotations
 

@@ -28,8 +28,8 @@ async def activity_findings(connection: AsyncConnection, *, snapshot_seconds: fl
     row = await (await connection.execute(access.NOTIFICATION_QUEUE)).fetchone()
     if row is not None and row[0] > NOTIFICATION_QUEUE_SHARE_MAX:
         text = (
-            f"the notification queue is {row[0]:.0%} full; a listener that sits in a transaction holds it, "
-            "and when it is full every append that wakes a dispatcher fails"
+            f"the notification queue is {row[0]:.0%} full; end the open transaction of the listening session, "
+            "because appends that notify a dispatcher fail once the queue is full"
         )
         found.append(Finding(FindingKind.WARNING, "notification queue", text))
     return found
@@ -38,7 +38,7 @@ async def activity_findings(connection: AsyncConnection, *, snapshot_seconds: fl
 def _snapshots(rows: list[tuple[str, float]]) -> Iterator[Finding]:
     for holder, seconds in rows:
         text = (
-            f"{holder} holds a snapshot that is {seconds:.0f} s old: dead rows of the moving tables stay, "
-            "and claims grow slower"
+            f"{holder} holds a snapshot that is {seconds:.0f} s old: "
+            "vacuum cannot remove dead rows from the queue tables, which slows claims"
         )
         yield Finding(FindingKind.WARNING, holder, text)

@@ -38,21 +38,21 @@ async def examine(
     snapshot_seconds: float = SNAPSHOT_SECONDS,
     manifest: Manifest | None = None,
 ) -> Examination:
-    """Compare a database with this release and look at what surrounds it.
+    """Compare a database's schema with this release, and check its server settings, roles and activity.
 
-    Any role may ask; what it may not see is a finding of kind `unseen`. Everything happens in one transaction (or
+    Works with any role; a check that lacks privileges yields an `unseen` finding. Runs in one transaction (or
     savepoint) that is rolled back.
 
     Args:
-        batch: deliveries that a dispatcher settles by one statement.
+        batch: deliveries that a dispatcher acknowledges in one statement.
         dispatchers: dispatcher processes on this database.
         behind_pooler: whether sessions go through a transaction-mode pooler.
-        snapshot_seconds: age from which a snapshot that somebody holds is worth a warning.
-        manifest: what to compare with; that of this release by default.
+        snapshot_seconds: warn about snapshots held for longer than this.
+        manifest: the expected schema; by default this release's.
 
     Raises:
-        SchemaMissing: there is no schema at all.
-        SchemaNewer, MigrationChanged: the database has another history than this release.
+        SchemaMissing: the schema is not installed.
+        SchemaNewer, MigrationChanged: the migration history does not match this release.
     """
     shipment = read_tree(packaged_tree())
     wanted = manifest or packaged_manifest()
@@ -87,7 +87,7 @@ async def _guard_level(connection: AsyncConnection, tree: SqlTree, findings: lis
         async with connection.transaction():
             row = await (await connection.execute(query)).fetchone()
     except psycopg.errors.InsufficientPrivilege:
-        text = "this role may not read the guard level; compared with the level that comes closest"
+        text = "this role cannot read the guard level; the closest matching level was assumed"
         findings.append(Finding(FindingKind.UNSEEN, "guard level", text))
         return None
     except (psycopg.errors.UndefinedTable, psycopg.errors.UndefinedColumn):

@@ -15,27 +15,27 @@ NOT_THERE: Final = "not there"
 
 
 class FindingKind(StrEnum):
-    """How much a finding matters."""
+    """The category of a finding."""
 
     DRIFT = "drift"
-    """The database is not what this release installs."""
+    """The schema differs from what this release installs."""
     DEFECT = "defect"
-    """A promise of Seapost is broken, or cannot hold with this server."""
+    """A guarantee is violated, or cannot hold on this server."""
     WARNING = "warning"
-    """It works, but not as safely as it could."""
+    """A risk that does not prevent operation."""
     UNSEEN = "unseen"
-    """This role may not look, so nothing is known."""
+    """A check was skipped because the role lacks privileges."""
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """One finding.
+    """One problem reported by `examine`.
 
     Attributes:
-        subject: the object, with its part: `table event, trigger keep`.
+        subject: the affected object, such as `table event, trigger keep`.
         about: the property that differs; empty when the object itself is missing or unexpected.
-        expected, found: both sides of a difference; None is a property at its usual value.
-        text: the whole of it as a sentence without a stop.
+        expected, found: the differing values; None means the property's default.
+        text: a human-readable description.
     """
 
     kind: FindingKind
@@ -46,7 +46,7 @@ class Finding:
     found: Json = None
 
     def to_json(self) -> dict[str, object]:
-        """The finding for a program."""
+        """The finding as a JSON object."""
         return {
             "kind": str(self.kind),
             "subject": self.subject,
@@ -59,7 +59,7 @@ class Finding:
 
 @dataclass(frozen=True, slots=True)
 class Examination:
-    """Everything that was found, and by what measure.
+    """The result of `examine`.
 
     Attributes:
         guard_level: the level that the database was compared at.
@@ -80,7 +80,7 @@ def drift(subject: str, about: str, expected: Json, found: Json) -> Finding:
     if not about:
         text = f"{subject}: {found if expected == PRESENT else 'is not part of this release'}"
     else:
-        text = f"{subject}: {about} should be {spoken(expected)} and is {spoken(found)}"
+        text = f"{subject}: {about} should be {spoken(expected)} but is {spoken(found)}"
     return Finding(FindingKind.DRIFT, subject, text, about, expected, found)
 
 

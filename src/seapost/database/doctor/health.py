@@ -24,19 +24,23 @@ LOCK_TABLE_SHARE_MAX: Final = 0.5
 
 # setting → (wrong values, how much that matters, what it means)
 _WRONG: Final[Mapping[str, tuple[frozenset[str], FindingKind, str]]] = {
-    "fsync": (frozenset({"off"}), FindingKind.WARNING, "a crash of the machine may lose or damage committed events"),
-    "full_page_writes": (frozenset({"off"}), FindingKind.WARNING, "a crash of the machine may damage pages"),
+    "fsync": (
+        frozenset({"off"}),
+        FindingKind.WARNING,
+        "an operating system crash may lose or corrupt committed events",
+    ),
+    "full_page_writes": (frozenset({"off"}), FindingKind.WARNING, "an operating system crash may corrupt pages"),
     "synchronous_commit": (
         frozenset({"off"}),
         FindingKind.WARNING,
-        "a crash may take back appends and receipts committed on the application's own connections",
+        "a crash may lose appends and receipts committed on the application's own connections",
     ),
-    "autovacuum": (frozenset({"off"}), FindingKind.WARNING, "the moving tables grow without end"),
-    "track_counts": (frozenset({"off"}), FindingKind.WARNING, "autovacuum does not know when to run"),
+    "autovacuum": (frozenset({"off"}), FindingKind.WARNING, "the queue tables bloat without limit"),
+    "track_counts": (frozenset({"off"}), FindingKind.WARNING, "autovacuum lacks the statistics that trigger it"),
     "session_replication_role": (
         frozenset({"replica", "local"}),
         FindingKind.DEFECT,
-        "the triggers of facts do not fire",
+        "the triggers that protect append-only tables do not fire",
     ),
     "default_transaction_isolation": (
         frozenset({"repeatable read", "serializable"}),
@@ -58,7 +62,7 @@ async def history_findings(connection: AsyncConnection, shipment: Shipment) -> l
     except (psycopg.errors.UndefinedTable, psycopg.errors.UndefinedColumn):
         return []  # the view is missing or another, which is told as drift
     except psycopg.errors.InsufficientPrivilege:
-        return [Finding(FindingKind.UNSEEN, "migrations", "this role may not read which migrations were applied")]
+        return [Finding(FindingKind.UNSEEN, "migrations", "this role cannot read the migration history")]
     refuse_newer(shipment, state)
     refuse_changed(shipment, state)
     found: list[Finding] = []
@@ -69,7 +73,7 @@ async def history_findings(connection: AsyncConnection, shipment: Shipment) -> l
         elif applied is None and one.phase is Phase.PRE:
             found.append(drift(f"migration {one.label}", "state", "finished", "not applied; run `seapost migrate`"))
         elif applied is None:
-            text = f"migration {one.label} is left; run `seapost migrate --post` when no older process runs"
+            text = f"migration {one.label} is pending; stop older processes, then run `seapost migrate --post`"
             found.append(Finding(FindingKind.WARNING, f"migration {one.label}", text))
     return found
 
@@ -93,7 +97,7 @@ async def server_findings(
         if (value := settings.get(name)) in wrong:
             found.append(Finding(kind, f"setting {name}", f"{name} is {value}: {meaning}"))
     if behind_pooler and settings.get("jit") == "on":
-        text = "jit is on, and sessions behind a pooler cannot switch it off: set it for the login role"
+        text = "jit is on and cannot be disabled per session behind a pooler: set jit = off for the login role"
         found.append(Finding(FindingKind.WARNING, "setting jit", text))
     found.extend(_lock_table(settings, batch * dispatchers))
     return found
@@ -105,8 +109,8 @@ def _lock_table(settings: Mapping[str, str], needed: int) -> Iterator[Finding]:
     slots = int(settings["max_locks_per_transaction"]) * sessions
     if needed > slots * LOCK_TABLE_SHARE_MAX:
         text = (
-            f"the lock table has {slots} places and settling may need {needed} of them: "
-            "raise max_locks_per_transaction or make batches smaller"
+            f"the lock table has {slots} slots and acknowledging batches may need {needed}: "
+            "raise max_locks_per_transaction or lower batch_size"
         )
         yield Finding(FindingKind.WARNING, "setting max_locks_per_transaction", text)
 
@@ -116,15 +120,15 @@ async def login_findings(connection: AsyncConnection, shipment: Shipment) -> lis
     parameters = parameters_of(shipment)
     found: list[Finding] = []
     for name, count in await (await connection.execute(access.LOGIN_OWNERS, parameters)).fetchall():
-        text = f"role {name} may log in and owns {count} objects of the schema"
+        text = f"role {name} can log in and owns {count} objects in the schema"
         found.append(Finding(FindingKind.DEFECT, f"role {name}", text))
     for name, is_superuser, roles in await (await connection.execute(access.MEMBERS, parameters)).fetchall():
         if is_superuser:
-            text = f"role {name}, a member of {', '.join(roles)}, is a superuser: no grant and no trigger holds it"
+            text = f"role {name}, a member of {', '.join(roles)}, is a superuser: it can bypass grants and triggers"
             found.append(Finding(FindingKind.WARNING, f"role {name}", text))
         elif shipment.tree.owner in roles and len(roles) > 1:
             works = ", ".join(one for one in roles if one != shipment.tree.owner)
-            text = f"role {name} works as {works} and may become {shipment.tree.owner}"
+            text = f"role {name} is a member of {works} and can SET ROLE to {shipment.tree.owner}"
             found.append(Finding(FindingKind.WARNING, f"role {name}", text))
     return found
 
@@ -134,5 +138,5 @@ def default_partition_findings(partitions: Mapping[str, tuple[Partition, ...]]) 
     for table, found in sorted(partitions.items()):
         for one in found:
             if one.is_default and one.size_bytes:
-                text = f"the default partition of {table} holds {one.size_bytes} bytes: no partition fitted these rows"
+                text = f"the default partition of {table} holds {one.size_bytes} bytes: no other partition matched"
                 yield Finding(FindingKind.WARNING, f"partition {one.name}", text)
