@@ -36,6 +36,7 @@ from seapost.projections.feed import Feed
 from seapost.store import projection_cutover as store
 
 if TYPE_CHECKING:
+    from contextlib import AbstractContextManager
     from uuid import UUID
 
     from psycopg import Connection
@@ -71,6 +72,7 @@ class CutoverSettings:
         rollback: how long the former version is fed, so that one can go back.
         producers: of other databases, who activate the delivery set afterwards.
         consumer_role, operator_role, verifier_role: taken on by its sessions, where the login has more rights.
+        behind_pooler: the DSN points to a transaction pooler, so no session state is set and no role can be assumed.
     """
 
     rest_max: int = 10_000
@@ -79,6 +81,7 @@ class CutoverSettings:
     consumer_role: str | None = None
     operator_role: str | None = None
     verifier_role: str | None = None
+    behind_pooler: bool = False
 
 
 class Cutover:
@@ -120,8 +123,8 @@ class Cutover:
         say = _say_nothing if tell is None else tell
         settings = self._settings
         with (
-            open_sync_pool(self._dsn, part="cutover", size_max=2, role=settings.operator_role) as operator,
-            open_sync_pool(self._dsn, part="cutover", size_max=2, role=settings.consumer_role) as consumer,
+            self._pool(size_max=2, role=settings.operator_role) as operator,
+            self._pool(size_max=2, role=settings.consumer_role) as consumer,
         ):
             token = self._step(operator, self._begin)
             phase = self._phase(operator)
@@ -146,13 +149,18 @@ class Cutover:
         """
         role = self._settings.operator_role
         with (
-            open_sync_pool(self._dsn, part="cutover", size_max=1, role=role) as pool,
+            self._pool(size_max=1, role=role) as pool,
             pool.connection() as connection,
         ):
             found = store.under_way(connection, name=self._projection.target.name)
             if found is None:
                 raise WrongPhase("There is no switch of this projection.")
             store.abandon(connection, name=self._projection.target.name, token=found.token, actor=self._actor)
+
+    def _pool(self, *, size_max: int, role: str | None) -> AbstractContextManager[SyncPool]:
+        return open_sync_pool(
+            self._dsn, part="cutover", size_max=size_max, role=role, behind_pooler=self._settings.behind_pooler
+        )
 
     def _begin(self, connection: Connection[Any]) -> UUID:
         return store.begin(
@@ -192,7 +200,7 @@ class Cutover:
     def _prove(self) -> Proof:
         role = self._settings.verifier_role
         with (
-            open_sync_pool(self._dsn, part="cutover", size_max=1, role=role) as pool,
+            self._pool(size_max=1, role=role) as pool,
             pool.connection() as connection,
         ):
             return prove(connection, self._projection)

@@ -86,6 +86,7 @@ class RebuildSettings:
         rate: most events a second, of all workers; None is as fast as it goes.
         on_poison: what becomes of an event that the fold refuses.
         role: taken on by its sessions, where the login has more rights than a consumer.
+        behind_pooler: the DSN points to a transaction pooler, so no session state is set and no role can be assumed.
     """
 
     workers: int = 2
@@ -93,6 +94,7 @@ class RebuildSettings:
     rate: float | None = None
     on_poison: OnPoison = OnPoison.STOP
     role: str | None = None
+    behind_pooler: bool = False
 
     def __post_init__(self) -> None:
         if not 1 <= self.workers <= WORKERS_MAX:
@@ -188,7 +190,13 @@ class Rebuild:
         self._started = time.monotonic()
         _ = self._projection.inbox.close()
         settings = self._settings
-        with open_sync_pool(self._dsn, part="rebuild", size_max=settings.workers + 1, role=settings.role) as pool:
+        with open_sync_pool(
+            self._dsn,
+            part="rebuild",
+            size_max=settings.workers + 1,
+            role=settings.role,
+            behind_pooler=settings.behind_pooler,
+        ) as pool:
             with pool.connection() as connection:
                 if store.may_append(connection):
                     raise InvalidSetting(

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Generator
 from contextlib import contextmanager
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from datetime import timedelta
 from pathlib import Path
 from typing import Annotated, Any, Final
@@ -49,6 +49,7 @@ DeliverySetOption = Annotated[
         help="Registered routing version (delivery set) that targets this projection version.",
     ),
 ]
+PoisonOption = Annotated[OnPoison, typer.Option("--on-poison", help="What to do if the handler rejects an event.")]
 PART: Final = "projection"
 _VERSIONS: Final = (
     "projection_name",
@@ -107,9 +108,7 @@ def rebuild(
     rate: Annotated[
         float | None, typer.Option("--rate", help="Maximum events per second; by default no limit.")
     ] = None,
-    on_poison: Annotated[
-        OnPoison, typer.Option("--on-poison", help="What to do with an event that the handler cannot apply.")
-    ] = OnPoison.STOP,
+    on_poison: PoisonOption = OnPoison.STOP,
     places: Annotated[
         list[str] | None,
         typer.Option("--archive", metavar="URL", help="Also read this archive, or all archives in this directory."),
@@ -131,7 +130,14 @@ def rebuild(
         with _connected(database) as connection:
             archives += registered_archives(connection)
     sources = [ArchiveSource(archives)] if archives else []
-    settings = RebuildSettings(workers=workers, batch=batch, rate=rate, on_poison=on_poison, role=database.role)
+    settings = RebuildSettings(
+        workers=workers,
+        batch=batch,
+        rate=rate,
+        on_poison=on_poison,
+        role=database.role,
+        behind_pooler=database.behind_pooler,
+    )
     output = Output(as_json=as_json)
     with stopping() as stop, output.progress(f"building {found.target.name} {found.target.version}", 0) as advance:
         told = _Told(advance)
@@ -147,9 +153,7 @@ def rebuild(
 @app.command()
 def follow(
     projection: ProjectionArgument,
-    on_poison: Annotated[
-        OnPoison, typer.Option("--on-poison", help="What to do with an event that the handler cannot apply.")
-    ] = OnPoison.STOP,
+    on_poison: PoisonOption = OnPoison.STOP,
     actor: ActorOption = None,
     consumer: ConsumerOption = False,
     dsn: DsnOption = None,
@@ -162,7 +166,12 @@ def follow(
     """
     found = load_projection(projection)
     database = _database(consumer, dsn, config)
-    with stopping() as stop, open_sync_pool(dsn_of(database), part=PART, size_max=1, role=database.role) as pool:
+    with (
+        stopping() as stop,
+        open_sync_pool(
+            dsn_of(database), part=PART, size_max=1, role=database.role, behind_pooler=database.behind_pooler
+        ) as pool,
+    ):
         with pool.connection() as connection:
             token = projection_feed.claim(connection, target=found.target, actor=actor_name(actor))
         Feed(found, pool, token, on_poison=on_poison).run(stop)
@@ -229,10 +238,7 @@ def cutover(
         ),
     ] = None,
     rest_max: Annotated[
-        int,
-        typer.Option(
-            "--lag-max", "--rest-max", help="Maximum number of events that the version may be behind at the start."
-        ),
+        int, typer.Option("--lag-max", "--rest-max", help="Maximum initial lag of the version, in events.")
     ] = 10_000,
     actor: ActorOption = None,
     consumer: ConsumerOption = False,
@@ -371,7 +377,7 @@ def _cutover(
         delivery_set_version=delivery_set,
         definition_digest=digest,
         actor=actor_name(actor),
-        settings=settings,
+        settings=replace(settings, behind_pooler=database.behind_pooler),
     )
 
 
