@@ -2,7 +2,7 @@
 --   catch-up works each reservation has so many as `p_catch_up_counts` says, one after the other; of `p_dimension_states` one
 --   element, its states. The same fact again changes nothing.
 -- Locks: those of finalization_commit for each reservation in the order given; the delivery set, shared.
--- Errors: those of finalization_commit; OW003 arrays of different lengths; what `seapost.outbox_append_v1` raises.
+-- Errors: those of finalization_commit; OW003 arrays of different lengths; what `seapost.outbox_append_prepared_v1` raises.
 -- Returns: the stored facts in the order given.
 create or replace function billing.finalization_commit_v1(
     p_decisions bytea[], p_facts bytea[], p_finishes bytea[], p_envelopes bytea[], p_fencing_tokens bigint[],
@@ -37,7 +37,7 @@ begin
         raise exception using errcode = 'OW003', message = 'the counts do not add up to the catch-up works';
     end if;
     if cardinality(v_new) > 0 then
-        perform seapost.outbox_append_v1(v_new);
+        perform seapost.outbox_append_prepared_v1(v_new);
     end if;
     return v_stored;
 end $$;

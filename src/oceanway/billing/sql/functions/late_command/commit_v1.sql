@@ -73,6 +73,6 @@ begin
         p_exposure);
     insert into billing.audit_record (actor, action, subject_ref, object_digest)
     values (v_fact ->> 'actorWorkforcePrincipalId', 'settlement.late_' || v_action, v_fact ->> 'caseRef', v_digest);
-    perform seapost.outbox_append_v1(p_envelopes);
+    perform seapost.outbox_append_prepared_v1(p_envelopes);
     return p_result;
 end $$;

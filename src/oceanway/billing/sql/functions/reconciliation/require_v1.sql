@@ -60,7 +60,7 @@ begin
         v_identity ->> 'finalizationCaseIdentityReservationRef',
         v_identity ->> 'finalizationCaseIdentityReservationDigest', v_decision_ref, v_fence.fence_revision + 1,
         billing.event_bind(p_envelope, 'billing.finalization-reconciliation.case-requested@1', v_decision_ref), p_identity);
-    perform seapost.outbox_append_v1(array[p_envelope]);
+    perform seapost.outbox_append_prepared_v1(array[p_envelope]);
     perform billing.finalization_finish_write(p_finish);
     update billing.finalization_fence as f
     set state = 'reconciliation_required', fence_revision = f.fence_revision + 1,

@@ -66,7 +66,7 @@ begin
         v_fact ->> 'grantJti', v_fact ->> 'actorWorkforcePrincipalId',
         billing.event_bind(p_envelope, 'billing.finalization-reconciliation-resolution.applied@1', v_ref),
         v_digest, p_fact);
-    perform seapost.outbox_append_v1(array[p_envelope]);
+    perform seapost.outbox_append_prepared_v1(array[p_envelope]);
     insert into billing.audit_record (actor, action, subject_ref, object_digest)
     values (v_fact ->> 'actorWorkforcePrincipalId', 'reconciliation.resolution_applied',
         v_fact ->> 'reconciliationCaseRef', v_digest);

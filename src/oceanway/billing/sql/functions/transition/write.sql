@@ -80,5 +80,5 @@ begin
         v_consumption ->> 'settlementConsumptionDigest', p_consumption);
     insert into billing.audit_record (actor, action, subject_ref, object_digest)
     values ('billing', 'settlement.' || v_kind, v_dimension, v_fact ->> 'settlementTransitionDigest');
-    perform seapost.outbox_append_v1(p_envelopes);
+    perform seapost.outbox_append_prepared_v1(p_envelopes);
 end $$;

@@ -2,7 +2,7 @@
 --   (TX-09). Items are parallel arrays; a run that was admitted before changes nothing and its new envelopes are left out.
 -- Locks: runs and reservations in order of the run; the delivery set, shared.
 -- Errors: OW001 another admission of the run or the reservation; OW003 documents that do not belong together; what
---   `seapost.outbox_append_v1` raises.
+--   `seapost.outbox_append_prepared_v1` raises.
 -- Returns: for each item in the order given, what is stored: manifest, both event ids, and whether it is new.
 create or replace function core.run_admit_v1(p_manifests bytea[], p_run_events bytea[], p_wallet_events bytea[])
 returns table (document bytea, run_created_event_id uuid, wallet_reserved_event_id uuid, is_new boolean)
@@ -31,7 +31,7 @@ begin
         end if;
     end loop;
     if cardinality(v_envelopes) > 0 then
-        perform seapost.outbox_append_v1(v_envelopes);
+        perform seapost.outbox_append_prepared_v1(v_envelopes);
     end if;
     return query
     select r.document, r.run_created_event_id, w.wallet_reserved_event_id, r.run_id = any (v_new)

@@ -2,7 +2,7 @@
 --   Items are parallel arrays; a fact that is there already changes nothing and its new envelope is left out.
 -- Locks: the attempts in order; the delivery set, shared.
 -- Errors: OW001 the attempt has another fact; OW003 a fact or event that does not fit; OW004 no such attempt; what
---   `seapost.outbox_append_v1` raises.
+--   `seapost.outbox_append_prepared_v1` raises.
 -- Returns: for each item in the order given, the stored fact, its event and whether it is new.
 create or replace function execution.eligibility_finalize_v1(p_facts bytea[], p_events bytea[])
 returns table (document bytea, finalized_event_id uuid, is_new boolean)
@@ -30,7 +30,7 @@ begin
         end if;
     end loop;
     if cardinality(v_envelopes) > 0 then
-        perform seapost.outbox_append_v1(v_envelopes);
+        perform seapost.outbox_append_prepared_v1(v_envelopes);
     end if;
     return query
     select e.document, e.finalized_event_id, e.execution_attempt_id = any (v_new)

@@ -2,7 +2,7 @@
 --   (TX-14). Items are parallel arrays.
 -- Locks: the runs in order; the delivery set, shared.
 -- Errors: OW002 an attempt was registered since the set was read; OW003 documents that do not belong together; OW004 no
---   such run; OW005 a run is closed; what `seapost.outbox_append_v1` raises.
+--   such run; OW005 a run is closed; what `seapost.outbox_append_prepared_v1` raises.
 create or replace function execution.run_close_v1(p_sets bytea[], p_facts bytea[], p_events bytea[])
 returns void
 language plpgsql
@@ -22,6 +22,6 @@ begin
         perform execution.run_close(v_item.attempt_set, v_item.fact, v_item.event);
     end loop;
     if cardinality(p_events) > 0 then
-        perform seapost.outbox_append_v1(p_events);
+        perform seapost.outbox_append_prepared_v1(p_events);
     end if;
 end $$;

@@ -3,7 +3,7 @@
 --   new envelope is left out. One call may advance one chain several times.
 -- Locks: the pointers in order of chain and version; the delivery set, shared.
 -- Errors: OW001 evidence known with other content; OW002 a chain has another statement of this version, or is elsewhere;
---   OW003 something does not belong together; OW004 an attempt is not bound; what `seapost.outbox_append_v1` raises.
+--   OW003 something does not belong together; OW004 an attempt is not bound; what `seapost.outbox_append_prepared_v1` raises.
 -- Returns: how many are new.
 create or replace function gateway.availability_advance_v1(
     p_snapshots bytea[], p_evidence bytea[], p_conflicts bytea[], p_events bytea[]
@@ -35,7 +35,7 @@ begin
         end if;
     end loop;
     if cardinality(v_envelopes) > 0 then
-        perform seapost.outbox_append_v1(v_envelopes);
+        perform seapost.outbox_append_prepared_v1(v_envelopes);
     end if;
     return cardinality(v_envelopes);
 end $$;

@@ -2,7 +2,7 @@
 --   others are applied, and all their events are appended together (TX-16, TX-18). Of receipts, meter events, snapshots and
 --   envelopes each work has so many as the arrays of counts say, one after the other; each snapshot has one envelope.
 -- Locks: the lanes in the order given, each followed by the settlement pointers of its attempt; the delivery set, shared.
--- Errors: those of eligibility_apply and work_wait; OW003 arrays of different lengths; what `seapost.outbox_append_v1` raises.
+-- Errors: those of eligibility_apply and work_wait; OW003 arrays of different lengths; what `seapost.outbox_append_prepared_v1` raises.
 create or replace function metering.eligibility_end_v1(
     p_fencing_tokens bigint[], p_finishes bytea[], p_states bytea[], p_decisions bytea[],
     p_receipts bytea[], p_receipt_counts bigint[], p_meter_events bytea[], p_meter_event_counts bigint[],
@@ -42,6 +42,6 @@ begin
         raise exception using errcode = 'OW003', message = 'the counts do not add up to the documents';
     end if;
     if v_snapshots > 0 then
-        perform seapost.outbox_append_v1(p_envelopes);
+        perform seapost.outbox_append_prepared_v1(p_envelopes);
     end if;
 end $$;
