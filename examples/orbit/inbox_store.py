@@ -16,8 +16,9 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Final, LiteralString, Protocol
 
+import psycopg
+
 from orbit.sdk import Category, ReceivedEvent
-from seapost.database.durability import DurableConnection
 
 FAILPOINT_VARIABLE: Final = "ORBIT_INBOX_FAILPOINT"
 ASLEEP_SECONDS: Final = 3600
@@ -125,15 +126,25 @@ class PostgresStore:
 
     def __init__(self, address: str) -> None:
         self._lock = threading.Lock()
-        self._database = DurableConnection.connect(address, autocommit=True)  # raises if no standby confirms a COMMIT
-        self._database.execute("set client_min_messages = warning")  # which the server reports as a warning
+        self._database = psycopg.connect(address, autocommit=True)
+        self._notice_sources: set[str | None] = set()
+        self._database.add_notice_handler(lambda notice: self._notice_sources.add(notice.source_function))
+        self._database.execute("set client_min_messages = warning")
         for statement in TABLES:
             self._database.execute(statement)
 
     def apply(self, event: ReceivedEvent) -> bool:
         """Store one event; a twin in another process waits at the inbox's key and then finds the row."""
         values = values_of(event)
-        with self._lock, self._database.transaction():
+        with self._lock:
+            self._notice_sources.clear()
+            is_new = self._commit(values)
+            if "SyncRepWaitForLSN" in self._notice_sources:  # a cancelled wait for the standby is only a WARNING
+                raise psycopg.errors.TransactionResolutionUnknown("No synchronous standby confirmed the commit.")
+        return is_new
+
+    def _commit(self, values: Mapping[str, str | int]) -> bool:
+        with self._database.transaction():
             is_new = self._database.execute(REMEMBER.format(**POSTGRES), values).rowcount == 1
             if is_new:
                 self._database.execute(APPLY.format(**POSTGRES), values)
