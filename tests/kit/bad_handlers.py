@@ -9,6 +9,8 @@ from contextlib import suppress
 import psycopg
 
 HANG = "hang"
+BLOCKED_SECONDS = 4.0
+"""Beyond the matrix's call timeout, but finite: a process does not rerun an event whose thread is still blocked."""
 STATEMENTS = {
     "commit": "commit",
     "commit-and-chain": "commit and chain",
@@ -29,7 +31,7 @@ def misbehave(transaction, action, say):
     """Make the mistake that `action` names, if it names one; database errors are swallowed."""
     _report_or_raise(action, say)
     if action == HANG:
-        threading.Event().wait()
+        threading.Event().wait(BLOCKED_SECONDS)
     if action in STATEMENTS:
         with suppress(psycopg.Error):
             transaction.execute(STATEMENTS[action], prepare=False)

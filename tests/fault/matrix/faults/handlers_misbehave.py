@@ -1,8 +1,10 @@
-"""Handlers end their transaction, change session state, swallow errors, raise anything, or never return."""
+"""Handlers end their transaction, change session state, swallow errors, raise anything, or hang past the timeout."""
 
 from __future__ import annotations
 
+from seapost.inbox.pacing import ISOLATED_EVENTS_AFTER_ROLLBACK
 from tests.fault.matrix.fault import Fault
+from tests.fault.matrix.stage import DISPATCHERS
 from tests.kit.bad_handlers import HANG, MISTAKES
 
 NEIGHBOURS = 20
@@ -23,6 +25,12 @@ class HandlersMisbehave(Fault):
         self._deliver([HANG])
         dead = [str(worker) for worker in self.stage.staff.values() if not worker.lives]
         assert not dead, "\n".join(["a handler ended its process", *dead])
+
+    def mend(self):
+        """The inbox gives a handler that misbehaved one transaction per event for a while; let that period pass."""
+        events = ISOLATED_EVENTS_AFTER_ROLLBACK * (1 if self.stage.over_http else len(DISPATCHERS))
+        self.stage.load(events, events)
+        self.stage.await_end()
 
     def _deliver(self, mistakes):
         """Append events until a handler has made each mistake, and wait for their deliveries to end."""
