@@ -153,9 +153,9 @@ def approve(
     chain, event = _running(connection, case_ref, version, moment)
     request = chain.step("request", FinalizationReconciliationRequest)
     if approver == request.actor_workforce_principal_id:
-        raise InvalidArgument("A request is approved by somebody else than who asked.")
+        raise InvalidArgument("The approver must be different from the requester.")
     if seen != quad_of(event, _BILLING_DECISION):
-        raise Stale("The approval is about another decision than the case's.")
+        raise Stale("The approved decision must match the case's current decision; preview the case again.")
     approval = FinalizationReconciliationApproval.assemble(
         finalization_reconciliation_approval_ref=det("finalization_reconciliation_approval", chain.chain_id),
         **quad_fields(_REQUEST, request.quad()),
@@ -265,7 +265,7 @@ def mint_grant(
         OwnerConflict: the grant is bound to another workload.
     """
     if not 1 <= lifetime_seconds <= GRANT_LIFETIME_SECONDS_MAX:
-        raise InvalidArgument(f"A grant lives 1 to {GRANT_LIFETIME_SECONDS_MAX} seconds.")
+        raise InvalidArgument(f"The grant lifetime must be 1 to {GRANT_LIFETIME_SECONDS_MAX} seconds.")
     moment = moment_of(now)
     chain, event = _running(connection, case_ref, version, moment)
     request = chain.step("request", FinalizationReconciliationRequest)
@@ -310,7 +310,7 @@ def _case(
 ) -> tuple[str, FinalizationReconciliationCaseRequested]:
     stored = store_queries.case(connection, version=version, case_ref=case_ref)
     if stored is None:
-        raise NotFound("There is no such case.")
+        raise NotFound("The case does not exist.")
     envelope: Any = check_canonical(stored.request_envelope)
     return stored.state, FinalizationReconciliationCaseRequested.decode(envelope["payload"])
 

@@ -87,7 +87,7 @@ def preview(connection: Connection[Any], case_ref: str, *, version: str | None =
     """
     stored = store_queries.late_case(connection, version=version, case_ref=case_ref)
     if stored is None:
-        raise NotFound("There is no such case.")
+        raise NotFound("The case does not exist.")
     request, revision, amount = stored.request_envelope, stored.state_revision, stored.exposure_amount
     if stored.state != "open" or request is None or not revision or amount is None:
         raise Stale("The case is not open.")
@@ -146,7 +146,7 @@ def approve(
     chain, _ = _running(connection, case_ref, version, moment)
     command = chain.step("command", LateSettlementCommand)
     if approver == command.actor_workforce_principal_id:
-        raise InvalidArgument("A command is approved by somebody else than who asked.")
+        raise InvalidArgument("The approver must be different from the requester.")
     if chain.has("approval"):
         first = chain.step("approval", LateSettlementApproval)
         if first.approver_workforce_principal_id == approver:
@@ -181,7 +181,7 @@ def mint_grant(
         OwnerConflict: the grant is bound to another workload.
     """
     if not 1 <= lifetime_seconds <= GRANT_LIFETIME_SECONDS_MAX:
-        raise InvalidArgument(f"A grant lives 1 to {GRANT_LIFETIME_SECONDS_MAX} seconds.")
+        raise InvalidArgument(f"The grant lifetime must be 1 to {GRANT_LIFETIME_SECONDS_MAX} seconds.")
     moment = moment_of(now)
     chain, _ = _running(connection, case_ref, version, moment)
     command = chain.step("command", LateSettlementCommand)

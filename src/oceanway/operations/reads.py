@@ -63,7 +63,7 @@ def register(serving: Serving, pool: SyncPool) -> None:
     def read_receipts(caller: Caller, questions: Sequence[ProjectionReceiptQuestion]) -> list[ProjectionReceiptAnswer]:
         for question in questions:
             if caller.workload != _DISPATCHERS.get((question.event_type, question.event_schema_version)):
-                reason = "The workload does not dispatch this event"
+                reason = "The workload is not this event's dispatcher"
                 raise CallRefused(HTTPStatus.FORBIDDEN, "forbidden", reason)
         with durable_read(pool) as connection:
             return [read_receipt(connection, question) for question in questions]

@@ -48,9 +48,9 @@ class ReadLimits:
     def __post_init__(self) -> None:
         """Refuse limits that let nothing through."""
         if min(self.items_max, self.seconds_max, self.connections_max, self.response_bytes_max) <= 0:
-            raise InvalidSetting("The limits of a reader are above 0.")
+            raise InvalidSetting("Reader limits must be greater than 0.")
         if self.items_max > ITEMS_MAX:
-            raise InvalidSetting(f"A call has at most {ITEMS_MAX} items.")
+            raise InvalidSetting(f"A call must have at most {ITEMS_MAX} items.")
 
 
 class HttpReader:
@@ -87,7 +87,7 @@ class HttpReader:
         """See `Reader`."""
         base = self._owners.get(operation.audience)
         if base is None:
-            raise InvalidSetting(f"Nothing says how to read {operation.audience}.")
+            raise InvalidSetting(f"No reader is configured for {operation.audience}.")
         url = f"{base}{PATH}/{operation.name}"
         answers: list[R] = []
         for part in parts_of(arguments, self._limits.items_max):

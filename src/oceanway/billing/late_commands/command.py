@@ -118,23 +118,23 @@ def _first(document: bytes, command: LateSettlementCommand, grant: LateSettlemen
     first = LateSettlementCommandResult.decode(document)
     origin = (quad_of(first, "late_settlement_command"), quad_of(first, "late_settlement_grant"), first.grant_jti)
     if origin != (command.quad(), grant.quad(), grant.jti):
-        raise OwnerConflict("The operation was carried out with another command or grant.")
+        raise OwnerConflict("The operation was already applied with a different command or grant.")
     return first
 
 
 def _dimension(command: LateSettlementCommand, state: CommandState) -> Dimension:
     """The dimension of the case, which must be as the command says."""
     if state.dimension is None or state.subject is None or state.economic_identity is None:
-        raise NotFound("Billing never opened this case.")
+        raise NotFound("The case does not exist in billing.")
     identity = {python: state.subject.get(wire) for wire, python in (*SUBJECT.items(), *PLACE.items())}
     economic = SettlementEconomicIdentity.decode(dict(state.economic_identity))
     dimension = Dimension.of(state.dimension, identity, economic)
     if any(getattr(command, name) != value for name, value in dimension.identity.items()):
-        raise InvalidArgument("The command names another dimension.")
+        raise InvalidArgument("The command's dimension must match the case.")
     if (dimension.case_ref, dimension.revision) != (command.case_ref, command.expected_state_revision):
         raise Stale("The exposure of the case is not open at this revision.")
     if Decimal(command.exposure_amount) != dimension.money.exposure:
-        raise InvalidArgument("The command names another amount than what is open.")
+        raise InvalidArgument("The command's amount must equal the open exposure.")
     return dimension
 
 

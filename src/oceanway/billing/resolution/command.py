@@ -122,7 +122,7 @@ def applied_by_operation(
         grant.quad(),
         grant.jti,
     ):
-        raise OwnerConflict("The operation was applied with another actor, chain or grant.")
+        raise OwnerConflict("The operation was already applied with a different actor, approval chain or grant.")
     return fact
 
 
@@ -157,7 +157,7 @@ def require_chain(command: ResolutionCommand) -> None:
     )
     for carrier, prefix, quad in links:
         if quad_of(carrier, prefix) != quad:
-            raise InvalidArgument(f"{type(carrier).__name__} builds on another {prefix}.")
+            raise InvalidArgument(f"{type(carrier).__name__} refers to a different {prefix}.")
 
 
 def _allowed(command: ResolutionCommand) -> dict[str, object]:

@@ -16,7 +16,7 @@ begin
     end if;
     perform from billing.account as a where a.billing_account_id = p_account and a.currency = p_currency;
     if not found then
-        raise exception using errcode = 'OW001', message = 'the account has another currency';
+        raise exception using errcode = 'OW001', message = 'the account already exists with a different currency';
     end if;
     perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
     return false;

@@ -21,7 +21,7 @@ begin
     where p.price_book_ref = p_price_book_ref and p.price_book_version = p_price_book_version
       and p.quantity_unit = p_quantity_unit and p.currency = p_currency and p.unit_price = p_unit_price;
     if not found then
-        raise exception using errcode = 'OW001', message = 'the version of the price book has another unit price';
+        raise exception using errcode = 'OW001', message = 'this price book version already has a different unit price';
     end if;
     perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
     return false;

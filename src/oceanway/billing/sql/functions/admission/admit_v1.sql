@@ -28,7 +28,7 @@ begin
         if not found then
             perform from billing.account as a where a.billing_account_id = v_account;
             raise exception using errcode = case when found then 'OW003' else 'OW004' end,
-                message = 'there is no such account in this currency';
+                message = 'the account does not exist in this currency';
         end if;
         if billing.admission_write(v_item.manifest, v_item.amount, v_item.currency, v_item.trigger, v_item.work) then
             v_new := v_new || (convert_from(v_item.manifest, 'UTF8')::jsonb ->> 'billingReservationId');
@@ -42,7 +42,7 @@ begin
         update billing.account as a set available = a.available - v_item.amount
         where a.billing_account_id = v_item.billing_account_id and a.available >= v_item.amount;
         if not found then
-            raise exception using errcode = 'OW008', message = 'the account does not cover the reservation';
+            raise exception using errcode = 'OW008', message = 'the account balance does not cover the reservation';
         end if;
     end loop;
     return cardinality(v_new);

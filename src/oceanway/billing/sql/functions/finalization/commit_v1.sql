@@ -21,7 +21,8 @@ declare
 begin
     if cardinality(p_facts) <> any (array[cardinality(p_decisions), cardinality(p_finishes), cardinality(p_envelopes),
         cardinality(p_fencing_tokens), cardinality(p_catch_up_counts), jsonb_array_length(p_dimension_states)]) then
-        raise exception using errcode = 'OW003', message = 'every fact has a decision, a Finish, an event, a token and states';
+        raise exception using errcode = 'OW003',
+            message = 'each fact must have a decision, finish record, event, token and states';
     end if;
     for i in 1..cardinality(p_facts) loop
         v_first := billing.finalization_commit(p_decisions[i], p_facts[i], p_finishes[i], p_envelopes[i],
@@ -34,7 +35,7 @@ begin
         v_works := v_works + p_catch_up_counts[i];
     end loop;
     if v_works <> cardinality(p_catch_up_works) then
-        raise exception using errcode = 'OW003', message = 'the counts do not add up to the catch-up works';
+        raise exception using errcode = 'OW003', message = 'the counts must sum to the number of catch-up work items';
     end if;
     if cardinality(v_new) > 0 then
         perform seapost.outbox_append_prepared_v1(v_new);

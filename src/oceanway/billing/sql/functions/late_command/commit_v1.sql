@@ -30,14 +30,14 @@ begin
     select * into v_state from billing.dimension_state as d
     where d.settlement_dimension_id = v_dimension for no key update;
     if not found then
-        raise exception using errcode = 'OW004', message = 'there is no such dimension';
+        raise exception using errcode = 'OW004', message = 'the dimension does not exist';
     end if;
     select * into v_first from billing.late_command_result as c where c.operation_id = v_operation;
     if found then
         if v_first.digest = v_digest then
             return v_first.document;
         end if;
-        raise exception using errcode = 'OW001', message = 'the operation was carried out with other content';
+        raise exception using errcode = 'OW001', message = 'the operation was already applied with different content';
     end if;
     if (v_state.state_revision, v_state.exposure_state, v_state.exposure_case_ref, to_jsonb(v_state.last_event_id))
         is distinct from (v_from, 'open', v_fact ->> 'caseRef', v_fact -> 'causationEventId') then
@@ -47,10 +47,10 @@ begin
             case v_action when 'charge' then v_state.exposure_amount else 0 end,
             case v_action when 'waive' then v_state.exposure_amount else 0 end, v_state.billing_reservation_id)
         or p_exposure is null then
-        raise exception using errcode = 'OW003', message = 'a command closes exactly the amount that is open';
+        raise exception using errcode = 'OW003', message = 'the command amount must equal the open exposure';
     end if;
     if cardinality(p_envelopes) <> 2 then
-        raise exception using errcode = 'OW009', message = 'a command has the event of its result and that of its case';
+        raise exception using errcode = 'OW009', message = 'a command must have a result event and a case event';
     end if;
     insert into billing.grant_consumed (grant_jti, operation_id, action) values (v_fact ->> 'grantJti', v_operation, v_action)
     on conflict (grant_jti) do nothing;

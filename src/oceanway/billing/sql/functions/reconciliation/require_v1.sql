@@ -31,7 +31,7 @@ begin
     end if;
     perform from billing.reconciliation_gate as g where g.finalization_reconciliation_producer_enabled for share;
     if not found then
-        raise exception using errcode = 'OW006', message = 'the producer of reconciliation cases is not enabled';
+        raise exception using errcode = 'OW006', message = 'case creation is disabled; run `oceanway gate open`';
     end if;
     v_fence := billing.finalization_hold(v_decision ->> 'billingFinalizationWorkRef', p_fencing_token,
         p_expected_revision);
@@ -47,7 +47,8 @@ begin
             v_finish -> 'billingFinalizationWorkRef', v_finish #>> '{outcome,billingFinalizationDecisionRef}')
            is distinct from (v_fence.billing_finalization_fence_id, 'reconciliation_required', 'reconciliation_required',
             v_decision -> 'billingFinalizationWorkRef', v_decision_ref) then
-        raise exception using errcode = 'OW003', message = 'decision, identity, Finish and event are not of this fence';
+        raise exception using errcode = 'OW003',
+            message = 'the decision, identity, finish record and event must match this fence';
     end if;
     insert into billing.finalization_decision (billing_finalization_decision_ref, billing_finalization_work_ref,
         billing_finalization_fence_id, outcome, digest, document)

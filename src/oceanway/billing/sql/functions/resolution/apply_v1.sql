@@ -27,7 +27,7 @@ begin
         if v_first.digest = v_digest then
             return v_first.document;
         end if;
-        raise exception using errcode = 'OW001', message = 'the operation was applied with other content';
+        raise exception using errcode = 'OW001', message = 'the operation was already applied with different content';
     end if;
     perform from billing.reconciliation as c
     where c.billing_finalization_fence_id = v_fact ->> 'billingFinalizationFenceId'
@@ -41,16 +41,16 @@ begin
         'runId', v_fact -> 'runId')
       and convert_from(c.case_identity, 'UTF8')::jsonb -> 'projectId' is not distinct from v_fact -> 'projectId';
     if not found then
-        raise exception using errcode = 'OW004', message = 'there is no such case with this identity';
+        raise exception using errcode = 'OW004', message = 'no case has this identity';
     end if;
     if v_fence.state <> 'reconciliation_required'
         or v_fence.reconciliation_generation <> (v_fact ->> 'reconciliationGeneration')::bigint then
-        raise exception using errcode = 'OW002', message = 'the fence is not in this case';
+        raise exception using errcode = 'OW002', message = 'this is not the current case of the fence';
     end if;
     if not v_payload @> jsonb_build_object('finalizationReconciliationResolutionAppliedRef', v_ref,
             'finalizationReconciliationResolutionAppliedDigest', v_digest, 'resolutionOperationId', v_operation,
             'reconciliationCaseRef', v_fact -> 'reconciliationCaseRef', 'action', 'reevaluate_current_owner_state') then
-        raise exception using errcode = 'OW003', message = 'the event does not name this fact';
+        raise exception using errcode = 'OW003', message = 'the event must refer to this fact';
     end if;
     insert into billing.grant_consumed (grant_jti, operation_id, action)
     values (v_fact ->> 'grantJti', v_operation, 'reevaluate_current_owner_state')

@@ -30,13 +30,14 @@ declare
 begin
     if cardinality(p_envelopes) <> (case when v_second is null then 1 else 2 end)
         or (v_case is null) <> (p_exposure is null) then
-        raise exception using errcode = 'OW009', message = 'a transition has its event, and one more when a case begins or ends';
+        raise exception using errcode = 'OW009',
+            message = 'a transition must have one event, plus one if it opens or closes a case';
     end if;
     select * into v_state from billing.dimension_state as d
     where d.settlement_dimension_id = v_dimension for no key update;
     if v_from is distinct from v_state.state_revision or v_from is distinct from p_expected_state_revision
         or v_fact -> 'causationEventId' is distinct from to_jsonb(v_state.last_event_id) then
-        raise exception using errcode = 'OW002', message = 'the dimension has moved on';
+        raise exception using errcode = 'OW002', message = 'the dimension revision is stale';
     end if;
     if (v_fact ->> 'validationOperationId', v_fact #> '{basis,targetInput}', v_fact #> '{basis,lastEvaluatedInput}',
             v_fact ->> 'billingReservationId', v_consumption #>> '{consumer,settlementTransitionRef}',
@@ -50,7 +51,8 @@ begin
         or (v_kind <> 'request_open' and v_case is distinct from
             case v_state.exposure_state when 'open' then v_state.exposure_case_ref end)
         or (v_kind = 'adjust' and (v_state.exposure_state = 'open') <> (v_amount > 0)) then
-        raise exception using errcode = 'OW003', message = 'transition, receipt, consumption and dimension do not belong together';
+        raise exception using errcode = 'OW003',
+            message = 'the transition, receipt, consumption and dimension must match';
     end if;
     perform billing.exposure_check(p_exposure, v_fact, v_dimension, v_state.state_revision + 1);
     v_event := billing.event_bind(p_envelopes[1], 'billing.settlement-transition.committed@1', v_ref);

@@ -18,7 +18,7 @@ declare
 begin
     perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
     if cardinality(p_manifests) <> any (array[cardinality(p_run_events), cardinality(p_wallet_events)]) then
-        raise exception using errcode = 'OW003', message = 'each manifest has two events';
+        raise exception using errcode = 'OW003', message = 'each manifest must have two events';
     end if;
     for v_item in
         select i.manifest, i.run_event, i.wallet_event, convert_from(i.manifest, 'UTF8')::jsonb ->> 'runId' as run_id

@@ -17,7 +17,7 @@ declare
     v_envelopes bytea[] := '{}';
 begin
     if cardinality(p_facts) <> cardinality(p_events) then
-        raise exception using errcode = 'OW003', message = 'each fact has one event';
+        raise exception using errcode = 'OW003', message = 'each fact must have one event';
     end if;
     for v_item in
         select i.fact, i.event, convert_from(i.fact, 'UTF8')::jsonb ->> 'executionAttemptId' as attempt_id

@@ -13,7 +13,7 @@ declare
     v_item record;
 begin
     if cardinality(p_facts) <> any (array[cardinality(p_sets), cardinality(p_events)]) then
-        raise exception using errcode = 'OW003', message = 'each closure has one attempt set and one event';
+        raise exception using errcode = 'OW003', message = 'each closure must have one attempt set and one event';
     end if;
     for v_item in
         select i.attempt_set, i.fact, i.event from unnest(p_sets, p_facts, p_events) as i (attempt_set, fact, event)

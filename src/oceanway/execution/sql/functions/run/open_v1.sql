@@ -33,7 +33,8 @@ begin
             where r.run_id = v_item.run_id
               and r.run_admission_manifest_ref = v_item.value ->> 'runAdmissionManifestRef'
               and r.admission_digest = v_item.value ->> 'runAdmissionManifestDigest') then
-            raise exception using errcode = 'OW001', message = 'the run or its reservation is known with another manifest';
+            raise exception using errcode = 'OW001',
+                message = 'the run or reservation already exists with a different manifest';
         end if;
     end loop;
     return v_new;

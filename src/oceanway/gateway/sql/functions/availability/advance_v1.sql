@@ -19,7 +19,8 @@ declare
 begin
     if cardinality(p_snapshots)
         <> any (array[cardinality(p_evidence), cardinality(p_conflicts), cardinality(p_events)]) then
-        raise exception using errcode = 'OW003', message = 'each statement has one event, and evidence or none';
+        raise exception using errcode = 'OW003',
+            message = 'each snapshot must have one event and one evidence entry, which may be null';
     end if;
     for v_item in
         select i.snapshot, nullif(i.evidence, '') as evidence, nullif(i.conflict, '') as conflict, i.event

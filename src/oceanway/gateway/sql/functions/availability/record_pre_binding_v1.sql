@@ -21,6 +21,7 @@ begin
         where s.pre_binding_snapshot_id = p_snapshot
           and (s.gateway_deployment_id, s.route_id, s.provider_evidence_kind, s.evidence_dimension_key, s.state)
             = (p_deployment, p_route, p_kind, p_dimension, p_state)) then
-        raise exception using errcode = 'OW001', message = 'the pre-binding snapshot is known with other content';
+        raise exception using errcode = 'OW001',
+            message = 'the pre-binding snapshot already exists with different content';
     end if;
 end $$;

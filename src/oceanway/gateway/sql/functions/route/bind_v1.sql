@@ -28,7 +28,7 @@ begin
             select from unnest(array['gatewayRouteSnapshotRef', 'gatewayRouteSnapshotSchemaVersion',
                 'gatewayRouteSnapshotDigestAlgorithmVersion', 'gatewayRouteSnapshotDigest', 'routeId']) as f (field)
             where v_item.binding -> f.field is distinct from v_item.value -> f.field) then
-            raise exception using errcode = 'OW003', message = 'the binding names another route snapshot';
+            raise exception using errcode = 'OW003', message = 'the binding refers to a different route snapshot';
         end if;
         insert into gateway.route_binding (attempt_route_binding_ref, execution_attempt_id, gateway_deployment_id,
             gateway_route_snapshot_ref, digest, document)
@@ -42,7 +42,8 @@ begin
             select from gateway.route_binding as r
             where r.attempt_route_binding_ref = v_item.binding ->> 'attemptRouteBindingRef'
               and r.digest = v_item.binding ->> 'attemptRouteBindingDigest') then
-            raise exception using errcode = 'OW001', message = 'the attempt is bound to another route of the deployment';
+            raise exception using errcode = 'OW001',
+                message = 'the attempt is bound to another route of the deployment';
         end if;
     end loop;
     return v_new;

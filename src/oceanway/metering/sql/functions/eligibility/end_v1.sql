@@ -21,7 +21,8 @@ declare
 begin
     if v_works <> any (array[cardinality(p_fencing_tokens), cardinality(p_states), cardinality(p_decisions),
         cardinality(p_receipt_counts), cardinality(p_meter_event_counts), cardinality(p_snapshot_counts)]) then
-        raise exception using errcode = 'OW003', message = 'every work has a token, a finish, a state, a decision and counts';
+        raise exception using errcode = 'OW003',
+            message = 'each work item must have a token, finish record, state, decision and counts';
     end if;
     for i in 1..v_works loop
         if p_decisions[i] = '' then
@@ -39,7 +40,7 @@ begin
     end loop;
     if (v_receipts, v_meter_events, v_snapshots, v_snapshots)
         <> (cardinality(p_receipts), cardinality(p_meter_events), cardinality(p_snapshots), cardinality(p_envelopes)) then
-        raise exception using errcode = 'OW003', message = 'the counts do not add up to the documents';
+        raise exception using errcode = 'OW003', message = 'the counts must sum to the number of documents';
     end if;
     if v_snapshots > 0 then
         perform seapost.outbox_append_prepared_v1(p_envelopes);

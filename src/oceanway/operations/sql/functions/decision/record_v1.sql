@@ -17,14 +17,16 @@ declare
     v_known operations.decision_step;
 begin
     if p_step not between 1 and 8 or (p_step = 1) <> (p_predecessor_digest is null) then
-        raise exception using errcode = 'OW003', message = 'only the first step of a chain has none before it';
+        raise exception using errcode = 'OW003',
+            message = 'every approval step except the first must have a predecessor';
     end if;
     perform pg_advisory_xact_lock(hashtextextended('operations/decision/' || p_chain_id, 0));
     select * into v_known from operations.decision_step as d where d.chain_id = p_chain_id and d.step = p_step;
     if found then
         if (v_known.step_name, v_known.object_digest, v_known.predecessor_digest, v_known.actor_workforce_principal_id)
             is distinct from (p_step_name, p_object_digest, p_predecessor_digest, p_actor) then
-            raise exception using errcode = 'OW001', message = format('the step %s exists with other content', p_step_name);
+            raise exception using errcode = 'OW001',
+                message = format('step %s already exists with different content', p_step_name);
         end if;
         perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
         return v_known.document;
@@ -33,7 +35,8 @@ begin
         perform from operations.decision_step as d
         where d.chain_id = p_chain_id and d.step = p_step - 1 and d.object_digest = p_predecessor_digest;
         if not found then
-            raise exception using errcode = 'OW002', message = format('what the step %s builds on is not there', p_step_name);
+            raise exception using errcode = 'OW002',
+                message = format('the predecessor of step %s does not exist', p_step_name);
         end if;
     end if;
     insert into operations.decision_step (chain_id, step, step_name, object_ref, object_digest, predecessor_digest,

@@ -22,7 +22,8 @@ begin
     perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
     if (v_generation = 1) <> (v_before ->> 'state' = 'none')
         or (v_generation > 1 and (v_before ->> 'reconciliationGeneration')::bigint is distinct from v_generation - 1) then
-        raise exception using errcode = 'OW003', message = 'the first generation has no predecessor, a later one the last before it';
+        raise exception using errcode = 'OW003',
+            message = 'the predecessor must be the previous generation, or absent for the first';
     end if;
     perform pg_advisory_xact_lock(hashtextextended('operations/identity/' || (v_new ->> 'billingReservationId'), 0));
     select * into v_known from operations.case_identity_reservation as r
