@@ -3,7 +3,7 @@
 The inbox is keyed by `event_id`. Whatever is delivered again finds its row and changes nothing. A business row is keyed
 by the task and only moves forward, because results of one task may arrive in another order than they happened.
 
-`task.needs_review` is neither success nor failure: somebody has to look, and an authoritative result may follow.
+`task.needs_review` is neither success nor failure: an operator must review it, and an authoritative result may follow.
 """
 
 from __future__ import annotations
@@ -134,7 +134,7 @@ class PostgresStore:
             self._database.execute(statement)
 
     def apply(self, event: ReceivedEvent) -> bool:
-        """Store one event; a twin in another process waits at the inbox's key and then finds the row."""
+        """Store one event; a duplicate in another process waits at the inbox's key and then finds the row."""
         values = values_of(event)
         with self._lock:
             self._notice_sources.clear()

@@ -69,7 +69,7 @@ async def run(work: Work) -> tuple[dict[str, object], ExitCode]:
             if not orders.count:
                 raise
     if orders.gave_up:
-        summary = "stopped at the third signal; what is still leased lapses by itself"
+        summary = "stopped at the third signal; the remaining leases will expire"
         return {"destinations": sorted(work.destinations), "drained": False, "summary": summary}, ExitCode.NOT_DRAINED
     summary = "stopped before anything was claimed"
     return {"destinations": sorted(work.destinations), "drained": True, "summary": summary}, ExitCode.DONE
@@ -120,7 +120,7 @@ async def _work(work: Work, orders: StopOrders) -> tuple[dict[str, object], Exit
         stopped_at = await _until_stopped(dispatcher, orders)
     patience = settings.dispatcher.drain_seconds + settings.dispatcher.give_back_seconds
     drained = stopped_at is None or time.monotonic() - stopped_at <= patience
-    summary = "stopped; nothing is held" if drained else "stopped, but not everything could be given back in time"
+    summary = "stopped; all leases released" if drained else "stopped, but some leases were not released in time"
     report: dict[str, object] = {
         "owner": dispatcher.owner,
         "destinations": sorted(work.destinations),

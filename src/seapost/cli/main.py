@@ -64,6 +64,7 @@ def program(commands: Sequence[str] = COMMANDS) -> typer.Typer:
         "The CLI reference lists the exit codes.",
         no_args_is_help=True,
         add_completion=False,
+        rich_markup_mode="markdown",  # reflows docstring paragraphs to the terminal's width
         pretty_exceptions_enable=False,
         context_settings={"help_option_names": ["-h", "--help"]},
     )

@@ -73,7 +73,7 @@ def monitoring(
     try:
         server = _Server((host, port), _Handler)
     except OSError as error:
-        raise InvalidSetting(f"monitor.port: {host}:{port} cannot be listened on: {error.strerror}") from None
+        raise InvalidSetting(f"monitor.port: cannot listen on {host}:{port}: {error.strerror}") from None
     server.set_app(answer)
     thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.1}, name="seapost-monitor")
     thread.start()
