@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any
+import asyncio
+import os
+from functools import cache
+from typing import Any, cast
 
+import asyncpg
 from psycopg import AsyncConnection
 
 from benchmarks.drain import DESTINATION
@@ -16,11 +20,18 @@ statement = work.workload.statement.encode()
 inbox = Inbox(DESTINATION)
 
 if work.workload.is_external:
+    numbered = work.workload.statement.replace("%s", "$1")
+
+    @cache
+    def own_pool() -> asyncio.Future[Any]:
+        """The same default asyncpg pool that PgQueuer's handler writes through."""
+        return asyncio.ensure_future(cast("Any", asyncpg).create_pool(os.environ["BENCH_DSN"]))
 
     @inbox.effect(Measured)
     async def send(event: Measured) -> None:
         """Stand in for a call to another service."""
-        await work.run(event.number)
+        pool = await own_pool()
+        await work.run(event.number, lambda: pool.execute(numbered, event.number))
 
 else:
 

@@ -63,8 +63,10 @@ WORKLOADS: Final = {
         Workload("failing-5%", "inserts; always raises for 5% of events", 10_000, INSERT, fails_every=20),
         Workload("wait-20ms", "waits 20 ms, then inserts", 3_000, INSERT, wait_seconds=0.02),
         Workload("wait-200ms", "waits 200 ms, then inserts", 1_500, INSERT, wait_seconds=0.2),
-        Workload("effect-20ms", "external call of 20 ms", 10_000, wait_seconds=0.02, is_external=True),
-        Workload("effect-200ms", "external call of 200 ms", 10_000, wait_seconds=0.2, is_external=True),
+        Workload("effect-20ms", "`wait-20ms` as an external effect", 10_000, INSERT, 0.02, is_external=True),
+        Workload("effect-200ms", "`wait-200ms` as an external effect", 10_000, INSERT, 0.2, is_external=True),
+        Workload("sleep-20ms", "external effect that only waits 20 ms", 10_000, "", 0.02, is_external=True),
+        Workload("sleep-200ms", "external effect that only waits 200 ms", 10_000, "", 0.2, is_external=True),
         Workload("memory", "no-op on 900 kB events", 400, filler_bytes=900_000, is_memory=True),
         Workload("memory-http", "the same over HTTP", 400, filler_bytes=900_000, is_memory=True, over_http=True),
     )
