@@ -23,6 +23,11 @@ if TYPE_CHECKING:
     from seapost.database.slots import Slots
 
 PREPARE_THRESHOLD: Final = 5
+_SHOW_ISOLATION: Final = "show default_transaction_isolation"
+_STRICTER: Final[dict[object, IsolationLevel]] = {
+    ("repeatable read",): IsolationLevel.REPEATABLE_READ,
+    ("serializable",): IsolationLevel.SERIALIZABLE,
+}
 _PROCESS_ID: Final = """
 set transaction isolation level read committed; set local statement_timeout = 0; select pg_catalog.pg_backend_pid()"""
 
@@ -67,11 +72,13 @@ class SessionState:
 
     Attributes:
         transaction_setup: behind a pooler, the `SET LOCAL` statements that correct the login's defaults.
+        default_isolation: the login's own default, which application code may rely on; None for read committed.
         slots: those of the connection's pool.
     """
 
     opened_at: float = 0.0
     transaction_setup: sql.Composed | None = None
+    default_isolation: IsolationLevel | None = None
     slots: Slots | None = None
 
 
@@ -165,6 +172,8 @@ def _open(dsn: str, options: SessionOptions, *, autocommit: bool) -> Session:
     try:
         if options.check_process is not None:
             options.check_process(session.info.backend_pid, _last_integer(session.execute(_PROCESS_ID)))
+        if not options.pin_search_path:
+            session.default_isolation = _STRICTER.get(session.execute(_SHOW_ISOLATION).fetchone())
         if options.behind_pooler:
             session.isolation_level = IsolationLevel.READ_COMMITTED
             with session.transaction():
@@ -187,6 +196,8 @@ async def _open_async(dsn: str, options: SessionOptions, *, autocommit: bool) ->
     async def configure() -> None:
         if options.check_process is not None:
             options.check_process(session.info.backend_pid, _last_integer(await session.execute(_PROCESS_ID)))
+        if not options.pin_search_path:
+            session.default_isolation = _STRICTER.get(await (await session.execute(_SHOW_ISOLATION)).fetchone())
         if options.behind_pooler:
             await session.set_isolation_level(IsolationLevel.READ_COMMITTED)
             async with session.transaction():

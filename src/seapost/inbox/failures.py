@@ -56,6 +56,11 @@ def is_lock_conflict(error: BaseException) -> bool:
     return isinstance(error, LockWaitHidden) or (found is not None and sqlstate_of(found) in _LOCK_CONFLICTS)
 
 
+def is_serialization_failure(error: BaseException) -> bool:
+    """Whether the server cancelled a repeatable read or serializable transaction in favour of another."""
+    return sqlstate_of(driver_error(error) or error) == "40001"
+
+
 def outcome_of(error: BaseException, reference: str) -> Outcome:
     """The outcome for an event whose own transaction failed with `error`.
 

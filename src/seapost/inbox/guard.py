@@ -14,9 +14,8 @@ from time import monotonic
 from typing import Any, Final, TypeVar
 from uuid import UUID
 
-from seapost.database.sqlstates import sqlstate_of
 from seapost.database.statement_monitor import StatementMonitor
-from seapost.inbox.failures import StateChanged, TransactionLost
+from seapost.inbox.failures import StateChanged
 from seapost.store import handler_transaction as store
 from seapost.store.inbox import KnownReceipt, NewReceipt
 
@@ -26,7 +25,6 @@ INSPECT_EVERY_SECONDS: Final = 60.0
 PARAMETERS_MAX: Final = 200
 
 _LOCK_TIMEOUT: Final = f"{LOCK_TIMEOUT_MILLISECONDS}ms"
-_NO_GUARD: Final = "34000"
 _NEEDED_BY_RECEIPT: Final = ("role", "client_encoding", "synchronous_commit", "statement_timeout", "lock_timeout")
 _BUILT_IN: Final = (*_NEEDED_BY_RECEIPT, "search_path", "timezone", "datestyle", "session_replication_role")
 
@@ -118,16 +116,11 @@ class Guard:
         """Write the receipts and allow COMMIT.
 
         Raises:
-            TransactionLost: a handler ended the transaction.
+            SeapostError: a handler ended the transaction.
             StateChanged: as `restore`.
         """
         names = [name for name in self._values if name not in self._restored_at_commit]
-        try:
-            values = await store.finish(self._connection, consumer=consumer, receipts=receipts, parameters=names)
-        except Exception as error:
-            if sqlstate_of(error) == _NO_GUARD:
-                raise TransactionLost from error
-            raise
+        values = await store.finish(self._connection, consumer=consumer, receipts=receipts, parameters=names)
         found = set(zip(names, values, strict=True)) - {("lock_timeout", _LOCK_TIMEOUT)}
         if not found <= self._values.items():
             if self._values["synchronous_commit"] == "off":

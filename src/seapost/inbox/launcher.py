@@ -36,7 +36,10 @@ class Launcher:
         self._opens: dict[bool, Open]  # by whether the handlers are asynchronous
         adapter = inbox.transactions
         if adapter is None:
-            self._opens = {} if sync_pool is None else {False: partial(open_transaction, sync_pool)}
+            self._opens = {}
+            if sync_pool is not None:  # a round reads after it locks, which needs read committed
+                is_plain = not isinstance(inbox, DecidingInbox)
+                self._opens[False] = partial(open_transaction, sync_pool, inherit_isolation=is_plain)
             self._opens[True] = partial(open_transaction_async, pool)
             self.concurrency = concurrency or (sync_pool or pool).max_size
         elif isinstance(adapter, Transactions):

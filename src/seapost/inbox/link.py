@@ -8,20 +8,25 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
 from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, field
 from threading import Lock
-from typing import Any, Final, cast
+from typing import Any, Final, LiteralString, cast
 
 import psycopg
-from psycopg import AsyncConnection, Connection
+from psycopg import AsyncConnection, Connection, IsolationLevel
 from psycopg.pq import TransactionStatus
 
 from seapost.database.durability import confirmed_commit
 from seapost.database.pool import AsyncPool, SyncPool
+from seapost.database.sessions import SessionState
 from seapost.database.statement_monitor import Scope, StatementMonitor
 from seapost.inbox.failures import TransactionLost
 from seapost.store.handler_transaction import AnyConnection
 
 CANCEL_SECONDS: Final = 1.0
 
+_SET_ISOLATION: Final[dict[IsolationLevel | None, LiteralString]] = {
+    IsolationLevel.REPEATABLE_READ: "set transaction isolation level repeatable read",
+    IsolationLevel.SERIALIZABLE: "set transaction isolation level serializable",
+}
 _OPEN: Final = int(TransactionStatus.INTRANS)
 
 
@@ -107,8 +112,12 @@ class PsycopgTransaction:
 
 
 @contextmanager
-def open_transaction(pool: SyncPool) -> Generator[PsycopgTransaction]:
-    """A transaction on a pooled connection; raises unless the commit is certain."""
+def open_transaction(pool: SyncPool, *, inherit_isolation: bool) -> Generator[PsycopgTransaction]:
+    """A transaction on a pooled connection; raises unless the commit is certain.
+
+    Args:
+        inherit_isolation: use the default isolation level of the database or role instead of the pool's.
+    """
     connection, once = pool.getconn(), Lock()
 
     def put_back() -> None:
@@ -123,6 +132,8 @@ def open_transaction(pool: SyncPool) -> Generator[PsycopgTransaction]:
     link = Link(connection, evict=lambda: asyncio.to_thread(put_back))
     try:
         with connection.transaction() as block, link.monitor.attached(connection):
+            if inherit_isolation and (statement := _set_isolation(connection)) is not None:
+                connection.execute(statement, prepare=False)
             yield PsycopgTransaction(connection, link)
         require_committed(block)
     finally:
@@ -148,11 +159,17 @@ async def open_transaction_async(pool: AsyncPool) -> AsyncGenerator[PsycopgTrans
     link = Link(connection, evict=evict)
     try:
         async with connection.transaction() as block:
+            if (statement := _set_isolation(connection)) is not None:
+                await connection.execute(statement, prepare=False)
             with link.monitor.attached(connection):
                 yield PsycopgTransaction(connection, link)
         require_committed(block)
     finally:
         await put_back()
+
+
+def _set_isolation(connection: object) -> LiteralString | None:
+    return _SET_ISOLATION.get(connection.default_isolation) if isinstance(connection, SessionState) else None
 
 
 def require_committed(block: psycopg.Transaction | psycopg.AsyncTransaction) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from typing import Self
 
+from seapost.database.parameters import is_read_only
 from seapost.database.pool import AsyncPool, SyncPool
 from seapost.inbox.answers import DEFERRED, Answers
 from seapost.inbox.backlog import Call
@@ -20,7 +21,7 @@ from seapost.inbox.inbox import Inbox
 from seapost.inbox.launcher import Launcher
 from seapost.inbox.scheduler import Scheduler
 from seapost.inbox.workers import Workers
-from seapost.model.errors import InvalidSetting
+from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome
 from seapost.transport.protocol import DeliveryRequest
 
@@ -71,6 +72,9 @@ class Receiving:
         await self._scheduler.ready()
         if not self._scheduler.is_saturated:  # else handlers hold every connection, which shows that they work
             await self._directory.refresh()
+            async with self.pool.connection() as connection:
+                if is_read_only(connection):
+                    raise SeapostError(f"The database of the inbox {self.inbox.name} is read-only.")
 
     async def receive(self, request: DeliveryRequest) -> list[Outcome]:
         """One outcome for each delivery, in order; a bad event or database never makes it raise."""

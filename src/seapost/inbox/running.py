@@ -29,6 +29,7 @@ class Running:
 
     Attributes:
         was_serial: it started while shared transactions were taking turns.
+        overlapped: another transaction of the inbox ran at the same time.
     """
 
     events: list[Pending]
@@ -36,6 +37,7 @@ class Running:
     ended: Ended
     answers: Answers
     was_serial: bool
+    overlapped: bool = False
     started_at: float = field(default_factory=monotonic)
 
     @property

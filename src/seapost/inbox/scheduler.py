@@ -28,7 +28,7 @@ from seapost.inbox.backlog import Backlog, Call, Pending
 from seapost.inbox.deciding import DecidingInbox
 from seapost.inbox.deciding_transaction import arrived
 from seapost.inbox.examine import Accepted
-from seapost.inbox.failures import UNREACHABLE, HandlerTimedOut, NotOpened
+from seapost.inbox.failures import UNREACHABLE, HandlerTimedOut, NotOpened, is_serialization_failure
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.launcher import Launcher
 from seapost.inbox.pacing import SLOW_SECONDS
@@ -193,6 +193,7 @@ class Scheduler:
             transaction, ended = self._launcher.start([event.item for event in events], first.call.deadline)
             running = Running(events, transaction, ended, self._answers, first.pace.is_serial and len(events) > 1)
             self._running.append(running)
+            running.overlapped = self._running[0].overlapped = len(self._running) > 1
             ended.add_done_callback(partial(self._ended, running))
         if self._running and self._timer is None:
             self._timer = asyncio.get_running_loop().call_later(WATCH_SECONDS, self._watch)
@@ -225,6 +226,10 @@ class Scheduler:
             self._limit = min(self._limit + 1, self._launcher.concurrency)
         if error is None:
             running.committed()
+        elif running.overlapped and is_serialization_failure(error):
+            # Above read committed, our own transactions conflict with each other, even on the index of the receipts.
+            self._answers.split(None, error, len(running.events))
+            self._limit, self._reduced_at = 1, monotonic()
         else:
             running.failed(error)
             if len(running.events) == 1:
@@ -297,7 +302,9 @@ class Scheduler:
             await link.interrupt()
         self._launcher.workers.abandon(running.ended, current and current.item.event_id)
         self._running.remove(running)
-        if not was_waiting:
+        if was_waiting:
+            self._backlog.put_back(running.events)
+        else:
             self._settle(running, HandlerTimedOut())
         self._pump()
 

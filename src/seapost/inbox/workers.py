@@ -7,9 +7,9 @@ process alive. These threads are started on demand and can be abandoned.
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
+from functools import partial
 from queue import Empty, SimpleQueue
 from threading import Thread
 from time import monotonic
@@ -27,6 +27,8 @@ CLOSE_SECONDS: Final = 1.0
 """How long closing an inbox waits for handlers; the dispatcher or receiver has drained before."""
 ABANDONED_MAX: Final = 512
 ABANDONED_PER_EVENT_MAX: Final = 2
+ABANDONED_SECONDS: Final = 900.0
+"""After so long a hung call no longer counts against its event, because the cause may have gone."""
 
 Work = Callable[[], Coroutine[Any, Any, None]]
 Ended = asyncio.Future[BaseException | None]
@@ -42,8 +44,8 @@ class Workers:
         self._adapter = inbox.transactions if isinstance(inbox.transactions, Transactions) else None
         self._idle: list[_Queue] = []
         self._threads: dict[_Queue, Thread] = {}
-        self._abandoned: dict[Ended, UUID | None] = {}
-        self._per_event: Counter[UUID | None] = Counter()
+        self._abandoned: set[Ended] = set()
+        self._per_event: dict[UUID | None, dict[Ended, float]] = {}
 
     def start(self, work: Work, *, is_async: bool) -> Ended:
         """Run `work` in a task, or in a thread if it blocks."""
@@ -68,15 +70,16 @@ class Workers:
         if isinstance(ended, asyncio.Task):
             ended.cancel()
         if not ended.done() and ended not in self._abandoned:
-            self._abandoned[ended] = event_id
-            self._per_event[event_id] += 1
-            ended.add_done_callback(self._forget)
+            self._abandoned.add(ended)
+            self._per_event.setdefault(event_id, {})[ended] = monotonic()
+            ended.add_done_callback(partial(self._forget, event_id))
 
     def refuses(self, event_id: UUID) -> bool:
         """Whether another call for this event would leak one thread too many."""
-        return bool(self._abandoned) and (
-            len(self._abandoned) >= ABANDONED_MAX or self._per_event[event_id] >= ABANDONED_PER_EVENT_MAX
-        )
+        if not self._abandoned:
+            return False
+        recent = sum(monotonic() - since < ABANDONED_SECONDS for since in self._per_event.get(event_id, {}).values())
+        return recent >= ABANDONED_PER_EVENT_MAX or len(self._abandoned) >= ABANDONED_MAX
 
     def ready(self) -> None:
         """Raise if every event is refused."""
@@ -94,8 +97,11 @@ class Workers:
         if idle:
             await asyncio.to_thread(_join, idle)
 
-    def _forget(self, ended: Ended) -> None:
-        self._per_event -= Counter([self._abandoned.pop(ended)])
+    def _forget(self, event_id: UUID | None, ended: Ended) -> None:
+        self._abandoned.remove(ended)
+        del self._per_event[event_id][ended]
+        if not self._per_event[event_id]:
+            del self._per_event[event_id]
 
     def _serve(self, queue: _Queue) -> None:
         while (job := self._next(queue)) is not None:

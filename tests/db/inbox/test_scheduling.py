@@ -17,6 +17,7 @@ from seapost.store import inbox as store
 from tests.conformance.inbox_rig import ids, rig_of
 from tests.kit import parcels
 from tests.kit.eventually import eventually_async
+from tests.kit.server_defaults import set_defaults
 
 BUMP = "update public.counter set total = total + 1 where id = {}"
 
@@ -71,14 +72,36 @@ async def test_the_deadline_reports_finished_running_and_unstarted_events(rig):
 
 
 @pytest.mark.parametrize("rig", ["psycopg", "sqlalchemy", "django"], indirect=True)
-async def test_hanging_events_leak_two_threads_each_and_no_connection(rig):
-    """More handlers hang than the pool has connections."""
+async def test_hanging_events_leak_two_threads_each_and_no_connection(rig, monkeypatch):
+    """More handlers hang than the pool has connections. Some time later their events get another try."""
     async with rig.started(handler_timeout_seconds=0.4):
         claims = [rig.claim("hang") for _ in range(4)]
         for _ in range(4):
             assert await rig.deliver(claims) == ["timeout"] * 4
         assert set(rig.calls.values()) == {2}
         assert await rig.deliver([rig.claim()]) == ["applied"]
+        monkeypatch.setattr("seapost.inbox.workers.ABANDONED_SECONDS", 0)
+        del rig.acts["hang"]
+        assert await rig.deliver(claims[:1]) == ["applied"]
+
+
+@pytest.mark.parametrize("kind", ["psycopg", "psycopg-async", "asyncpg"])
+async def test_handlers_keep_a_serializable_default_and_lose_no_update(kind, database):
+    """This handler is only correct at that level; conflicts between the inbox's own transactions fail no event."""
+    set_defaults(database.connect(autocommit=True), default_transaction_isolation="serializable")
+    async with rig_of(kind, database) as rig, rig.started(transaction_per_event=True):
+        read = "select total + 1 from public.counter, pg_sleep(0.02) where id = 1"
+        rig.acts["add"] = lambda handle: handle.sql(BUMP.format(1).replace("total + 1", f"({read})"))
+        assert await rig.deliver([rig.claim("add") for _ in range(12)]) == ["applied"] * 12
+        assert rig.kernel.value("select sum(total) from public.counter") == 12
+
+
+async def test_an_inbox_on_a_read_only_server_is_not_ready(database):
+    """It can read the registry, but it could write no receipt."""
+    dsn = make_conninfo(database.dsn, options="-c default_transaction_read_only=on")
+    async with rig_of("psycopg-async", database, dsn) as rig, rig.started():
+        with pytest.raises(SeapostError, match="read-only"):
+            await rig.receiving.ready()
 
 
 async def test_a_locked_row_delays_only_the_event_that_needs_it(rig, database):

@@ -2,7 +2,7 @@
 -- It fails in any other transaction, so no receipt is written for work that a handler rolled back. The commit is
 -- synchronous whatever the session's setting. Returns the committed_at of the receipts.
 -- Locks: those of inbox_record_v1.
--- Errors: 34000 when inbox_begin_v1 did not run in this transaction; those of inbox_record_v1.
+-- Errors: SP013 when inbox_begin_v1 did not run in this transaction; those of inbox_record_v1.
 create or replace function seapost.inbox_finish_v1(
     p_consumer text, p_event_ids uuid[], p_event_digests bytea[], p_receipt_refs text[], p_receipt_candidates bytea[]
 )
@@ -14,7 +14,12 @@ as $$
 declare
     v_guard refcursor := 'seapost_commit_guard';
 begin
-    close v_guard;
+    begin
+        close v_guard;
+    exception when invalid_cursor_name then
+        raise exception using errcode = 'SP013', message = 'inbox_finish_v1 must run in the transaction of inbox_begin_v1',
+            detail = 'a handler may have rolled that transaction back';
+    end;
     if current_setting('synchronous_commit') = 'off' then
         perform set_config('synchronous_commit', 'on', true);
     end if;
