@@ -15,9 +15,12 @@ from threading import Event
 from types import FrameType
 from typing import Final
 
+from seapost.cli.event_loop import exit_after
+
 STOP_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
 ENDING_SIGNALS: Final = (signal.SIGTERM, signal.SIGHUP)
 URGENT_ORDERS: Final = 2
+BLOCKED_SECONDS: Final = 20.0
 
 
 class StopOrders:
@@ -52,8 +55,14 @@ def stop_orders() -> Generator[StopOrders]:
     assert task is not None  # noqa: S101 - only coroutines of a task come here
     loop = asyncio.get_running_loop()
     orders = StopOrders(task)
+
+    def watch_loop(_number: int, _frame: FrameType | None) -> None:
+        """Runs even while a handler blocks the loop, which learns of the signal through its wakeup descriptor."""
+        loop.call_soon_threadsafe(exit_after(BLOCKED_SECONDS, "a handler is blocking the event loop").cancel)
+
     for number in STOP_SIGNALS:
         loop.add_signal_handler(number, orders.order)
+        signal.signal(number, watch_loop)
     try:
         yield orders
     finally:

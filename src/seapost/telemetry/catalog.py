@@ -231,6 +231,7 @@ class LogEvent(StrEnum):
     INBOX_UNAVAILABLE = "inbox.unavailable"
     SERVER_STARTED = "server.started"
     SERVER_STOPPED = "server.stopped"
+    EXIT_FORCED = "process.exit_forced"
     REQUEST_REFUSED = "server.request_refused"
     REQUEST_FAILED = "server.request_failed"
     SCHEMA_MIGRATED = "installer.migrated"

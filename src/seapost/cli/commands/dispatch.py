@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 from typing import Annotated
 
 import typer
 
+from seapost.cli.event_loop import Loop, LoopOption, run_worker
 from seapost.cli.exit_codes import ExitCode
 from seapost.cli.loading import load
 from seapost.cli.options import ConfigOption, DsnOption, JsonOption, LogLevelOption
@@ -43,6 +43,7 @@ def dispatch(
     config: ConfigOption = None,
     as_json: JsonOption = False,
     log_level: LogLevelOption = None,
+    loop: LoopOption = Loop.AUTO,
 ) -> ExitCode:
     """Run the dispatcher, which delivers outbox events to consumers.
 
@@ -69,6 +70,6 @@ def dispatch(
     from seapost.cli import dispatching  # noqa: PLC0415 - a third of the program's start, for this command alone
 
     work = dispatching.plan_work(settings, names=destination or (), loaded=loaded, wait_seconds=wait)
-    report, code = asyncio.run(dispatching.run(work))
+    report, code = run_worker(dispatching.run(work), loop)
     Output(as_json=as_json).emit(report, str(report["summary"]))
     return code

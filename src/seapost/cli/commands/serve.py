@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 import importlib.util
 from typing import Annotated
 
 import typer
 
+from seapost.cli.event_loop import Loop, LoopOption, run_worker
 from seapost.cli.exit_codes import ExitCode
 from seapost.cli.loading import load_inboxes
 from seapost.cli.options import ConfigOption, JsonOption, LogLevelOption
@@ -33,6 +33,7 @@ def serve(
     config: ConfigOption = None,
     as_json: JsonOption = False,
     log_level: LogLevelOption = None,
+    loop: LoopOption = Loop.AUTO,
 ) -> ExitCode:
     """Serve inboxes over HTTP, applying each event once and returning its receipt.
 
@@ -56,7 +57,7 @@ def serve(
     inboxes = [inbox for name in application for inbox in load_inboxes(name)]
     from seapost.cli import serving  # noqa: PLC0415 - needs the extra `server`
 
-    report = asyncio.run(serving.run(settings, inboxes, wait_seconds=wait))
+    report = run_worker(serving.run(settings, inboxes, wait_seconds=wait), loop)
     Output(as_json=as_json).emit(report, "stopped")
     return ExitCode.DONE
 

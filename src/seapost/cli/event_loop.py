@@ -1,0 +1,80 @@
+"""The event loop of `dispatch` and `serve`, and an exit that a hung handler cannot prevent."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import os
+from collections.abc import Coroutine
+from enum import StrEnum
+from importlib.util import find_spec
+from threading import Timer
+from typing import Annotated, Any, Final, TypeVar
+
+import typer
+
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
+from seapost.telemetry.sink import SINK
+
+CLEANUP_SECONDS: Final = 5.0
+YOUNG_OBJECTS: Final = 50_000
+"""Threshold of the garbage collector. At Python's default it traverses each batch in flight several times."""
+
+ResultT = TypeVar("ResultT")
+
+
+class Loop(StrEnum):
+    """The values of `--loop`."""
+
+    AUTO = "auto"
+    ASYNCIO = "asyncio"
+
+
+LoopOption = Annotated[
+    Loop,
+    typer.Option("--loop", help="Event loop. auto uses uvloop unless the application has configured asyncio itself."),
+]
+
+
+def run_worker(main: Coroutine[Any, Any, ResultT], loop: Loop) -> ResultT:
+    """Like `asyncio.run`, which would wait for ever for a task or executor thread that a handler left behind."""
+    timers: list[Timer] = []
+
+    async def bounded() -> ResultT:
+        try:
+            return await main
+        finally:
+            timers.append(exit_after(CLEANUP_SECONDS, "a handler's task or thread did not end"))
+
+    thresholds = gc.get_threshold()
+    gc.set_threshold(max(YOUNG_OBJECTS, thresholds[0]))
+    try:
+        if loop is Loop.AUTO and _is_asyncio_untouched() and find_spec("uvloop") is not None:
+            import uvloop  # noqa: PLC0415 - not available on every platform
+
+            return uvloop.run(bounded())
+        return asyncio.run(bounded())
+    finally:
+        gc.set_threshold(*thresholds)
+        for timer in timers:
+            timer.cancel()
+
+
+def exit_after(seconds: float, reason: str) -> Timer:
+    """End the process with exit code 1 unless the timer is cancelled. Open transactions roll back; leases expire."""
+
+    def exit_now() -> None:
+        get_logger("seapost.cli").error(LogEvent.EXIT_FORCED, reason=reason)
+        SINK.flush()
+        os._exit(1)
+
+    timer = Timer(seconds, exit_now)
+    timer.daemon = True
+    timer.start()
+    return timer
+
+
+def _is_asyncio_untouched() -> bool:
+    """False if the application installed a loop policy or patched `asyncio.run`, as nest_asyncio does."""
+    return all(part.__module__.startswith("asyncio.") for part in (type(asyncio.get_event_loop_policy()), asyncio.run))
