@@ -52,7 +52,7 @@ class DestinationSettings:
 
     name: str
     batch_size: int = 500
-    lanes: int = 2
+    lanes: int = 4
     lease_seconds: float = 60.0
     renew_before_seconds: float | None = None
     timeout_seconds: float = 30.0

@@ -51,7 +51,7 @@ def dispatch(
     dispatcher.drain_seconds to finish, releases its remaining leases and exits with 0. A second signal releases them
     immediately.
 
-    Outbox connections per process: one per concurrent batch of each destination (the `lanes` setting, 2 by default),
+    Outbox connections per process: one per concurrent batch of each destination (the `lanes` setting, 4 by default),
     one each for lease renewal, lease recovery and LISTEN, and one more with --monitor-port. With --app, up to
     consumer.pool_size (16) handler transactions run at a time, on connections opened on demand.
     """
