@@ -33,7 +33,7 @@ ABOUT_NO_SERVER := archive/test_places.py archive/test_verify.py examples test_e
 
 LOWEST := build/lowest
 # At least one real use of every library that users install.
-LOWEST_TESTS := tests/compat/test_dependencies.py tests/compat/test_stored_data.py tests/conformance/test_append.py \
+LOWEST_TESTS := tests/durability tests/compat/test_dependencies.py tests/compat/test_stored_data.py tests/conformance/test_append.py \
 	tests/conformance/test_django.py tests/conformance/test_sqlalchemy.py tests/db/archive/test_places.py \
 	tests/db/test_sessions_and_pools.py tests/db/testing tests/orbit/contract/test_event_socket.py \
 	tests/orbit/e2e/test_conformance.py tests/orbit/e2e/test_http_problems.py \
