@@ -1,4 +1,4 @@
-"""Seapost: committed facts out of PostgreSQL, believed only with a receipt; this module holds the public names only."""
+"""Transactional outbox and inbox for PostgreSQL."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""Append and receive through the database library that the application has already: one module for each.
+"""Outbox and inbox adapters for SQLAlchemy, asyncpg and Django.
 
-Importing `seapost` imports none of them, and each needs its library: `seapost[sqlalchemy]`, `seapost[asyncpg]`,
+`import seapost` loads none of them. Each needs its extra: `seapost[sqlalchemy]`, `seapost[asyncpg]` or
 `seapost[django]`.
 """

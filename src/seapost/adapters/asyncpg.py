@@ -1,7 +1,7 @@
-"""asyncpg: append in the connection's own transaction, and inbox handlers that work on an asyncpg connection.
+"""Append events and run inbox handlers on asyncpg connections, pooled or not.
 
-Arguments, results and errors are those of `seapost.append_async`. What is not an error of Seapost's, such as
-`asyncpg.SerializationError`, passes as asyncpg raises it. Connections come from `asyncpg.connect` or from a pool.
+Arguments, results and errors match `seapost.append_async`. Driver errors, such as `asyncpg.SerializationError`,
+propagate unchanged.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ async def append_async(
 
 
 async def append_many_async(connection: AsyncpgConnection, events: Iterable[PreparedEvent]) -> int:
-    """Append at most 10,000 prepared events in one round trip; return how many were new. Errors as `append_async`."""
+    """Append up to 10,000 prepared events in one round trip; return how many were new. See `append_async`."""
     batch = batch_of(events)
     if not connection.is_in_transaction():
         raise AppendOutsideTransaction(
@@ -55,43 +55,43 @@ async def append_many_async(connection: AsyncpgConnection, events: Iterable[Prep
 
 
 class Pool(Protocol):
-    """What is used of `asyncpg.Pool`."""
+    """The part of `asyncpg.Pool` that the adapter uses."""
 
     def acquire(self) -> Any:  # noqa: ANN401 - asyncpg's own context manager
-        """A connection for the time of an `async with` block."""
+        """Acquire a connection for an `async with` block."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class AsyncpgTransaction:
-    """One transaction of an inbox on an asyncpg connection, which is what handlers get."""
+    """An inbox transaction whose handlers receive an asyncpg connection."""
 
     handed: AsyncpgConnection
     link: Link | None = None
 
     async def receive(self, consumer: str, receipts: Sequence[NewReceipt]) -> Known:
-        """Write the receipts of new events; return the known ones by event, and `committed_at`."""
+        """Write receipts for new events; return the existing receipts by event, and `committed_at`."""
         return await store.receive_at(self.handed, consumer=consumer, receipts=receipts)
 
     async def flush(self) -> None:
-        """Check what the handler left; every statement of it was sent."""
+        """Check the transaction's state after a handler; asyncpg buffers no statements."""
         await asyncio.sleep(0)  # asyncpg reports statements through the event loop
         if not self.handed.is_in_transaction():
             raise TransactionLost
 
     async def committed_at(self) -> datetime:
-        """The time that receipts written by this transaction carry; raises when the transaction is failed."""
+        """Return the timestamp of this transaction's receipts; raise if the transaction is aborted."""
         return await store.committed_at(self.handed)
 
 
 class AsyncpgTransactions(AsyncTransactions):
-    """For `Inbox(..., transactions=...)`: handlers are `async def` and get an asyncpg connection.
+    """Adapter for `Inbox(..., transactions=...)` whose `async def` handlers receive an asyncpg connection.
 
-    A handler may open `connection.transaction()`, which is a savepoint there; it never commits and never rolls back.
+    Handlers must not commit or roll back. `connection.transaction()` in a handler creates a savepoint.
 
     Args:
-        pool: belongs to the caller. Its sessions should carry time limits (`server_settings`): a handler that waits
-            too long inside the transaction then loses it.
+        pool: opened and closed by the caller. Set timeouts in its `server_settings`, so that the server ends the
+            transaction of a stalled handler.
     """
 
     def __init__(self, pool: Pool) -> None:
@@ -99,7 +99,7 @@ class AsyncpgTransactions(AsyncTransactions):
 
     @override
     def open(self) -> AbstractAsyncContextManager[AsyncpgTransaction]:
-        """Begin on a connection of the pool; commit at the end of the block, roll back when it raises."""
+        """Open a transaction that commits when the block ends, or rolls back if it raises."""
         return self._open()
 
     @asynccontextmanager

@@ -1,8 +1,7 @@
-"""Django ≥ 4.2: append inside `transaction.atomic`, and inbox handlers whose ORM calls run beside the receipt.
+"""Append events and run inbox handlers inside Django's `transaction.atomic` (Django 4.2 or newer).
 
-Arguments, results and errors are those of `seapost.append`. What is not an error of Seapost's passes as Django raises
-it (`django.db.DatabaseError` and its kinds). The statement goes through Django's cursor, so that its checks, wrappers
-and query log see it.
+Arguments, results and errors match `seapost.append`. `django.db.DatabaseError` and its subclasses propagate unchanged.
+Statements use Django's cursor, so its checks, execution wrappers and query log apply.
 """
 
 from __future__ import annotations
@@ -38,11 +37,11 @@ THREADS: Final = CONCURRENCY
 def append(
     event: Event, *, key: str, revision: int, using: str = db.DEFAULT_DB_ALIAS, **options: Unpack[EventOptions]
 ) -> UUID:
-    """Append one event to the open transaction of a database of Django's; return its id.
+    """Append one event in Django's open transaction and return its ID.
 
     Args:
-        event: as `seapost.append`, and so are `key`, `revision` and `options`.
-        using: alias of the database; it must be the one that the business change is made in.
+        event: see `seapost.append`, also for `key`, `revision` and `options`.
+        using: alias of the database that holds the business change.
 
     Raises:
         AppendOutsideTransaction: no transaction is open; the event would commit alone.
@@ -54,7 +53,7 @@ def append(
 
 
 def append_many(events: Iterable[PreparedEvent], *, using: str = db.DEFAULT_DB_ALIAS) -> int:
-    """Append at most 10,000 prepared events in one round trip; return how many were new. Errors as `append`."""
+    """Append up to 10,000 prepared events in one round trip; return how many were new. See `append` for errors."""
     batch = batch_of(events)
     connection = _connection(using)
     if connection.get_autocommit():
@@ -71,21 +70,21 @@ def append_many(events: Iterable[PreparedEvent], *, using: str = db.DEFAULT_DB_A
 
 @dataclass(frozen=True, slots=True)
 class DjangoTransaction:
-    """One transaction of an inbox on a connection of Django's.
+    """An inbox transaction on a Django connection.
 
     Attributes:
-        handed: what handlers get: Django's connection, `django.db.connections[using]`.
+        handed: the connection passed to handlers, `django.db.connections[using]`.
     """
 
     handed: Any
     link: Link | None = None
 
     def receive(self, consumer: str, receipts: Sequence[NewReceipt]) -> Known:
-        """Write the receipts of new events; return the known ones by event, and `committed_at`."""
+        """Write receipts for new events; return the existing receipts by event, and `committed_at`."""
         return store.receive_at(self._driver(), consumer=consumer, receipts=receipts)
 
     def flush(self) -> None:
-        """Nothing is kept back; but a handler must not leave a transaction that can only be rolled back."""
+        """Check that the handler did not mark the transaction for rollback."""
         self.note_unsent()
         self.handed.validate_no_broken_transaction()
         if self._driver().info.transaction_status != TransactionStatus.INTRANS:
@@ -97,7 +96,7 @@ class DjangoTransaction:
             self.link.monitor.widen(Scope.TRANSACTION)
 
     def committed_at(self) -> datetime:
-        """The time that receipts written by this transaction carry; raises when the transaction is failed."""
+        """Return the timestamp of this transaction's receipts; raise if the transaction is aborted."""
         return store.committed_at(self._driver())
 
     def _driver(self) -> psycopg.Connection[Any]:
@@ -106,37 +105,37 @@ class DjangoTransaction:
 
 
 class DjangoTransactions(Transactions):
-    """For `Inbox(..., transactions=...)`: handlers are plain functions, and their ORM calls join the receipt.
+    """Adapter for `Inbox(..., transactions=...)` whose synchronous handlers use the Django ORM.
 
-    Handlers run inside `transaction.atomic(using=..., durable=True)`, in threads that each have a connection of
-    Django's. `transaction.atomic` inside a handler is a savepoint; `transaction.commit` is refused by Django. A thread
-    keeps its connections while events keep coming, and applies `CONN_MAX_AGE` when it becomes idle.
+    Handlers run inside `transaction.atomic(using=..., durable=True)`, so their changes commit with the receipt. A
+    nested `transaction.atomic` creates a savepoint, and Django rejects `transaction.commit`. Each thread keeps its own
+    connections while it is busy, and applies `CONN_MAX_AGE` when it becomes idle.
 
     Args:
-        using: alias of the database. Queries of a handler must go to it; Django must use psycopg 3 for it.
-        threads: how many transactions may run at a time.
+        using: alias of the database that handlers query. It must use psycopg 3.
+        threads: maximum number of concurrent transactions.
     """
 
     def __init__(self, using: str = db.DEFAULT_DB_ALIAS, *, threads: int = THREADS) -> None:
         if threads < 1:
-            raise InvalidSetting(f"An inbox has at least one thread, not {threads}.")
+            raise InvalidSetting(f"threads: must be at least 1, not {threads}.")
         self._using = using
         self._threads = threads
 
     @property
     @override
     def threads(self) -> int:
-        """How many transactions may be open at a time, each in a thread of its own."""
+        """Maximum number of concurrent transactions, one per thread."""
         return self._threads
 
     @override
     def open(self) -> AbstractContextManager[DjangoTransaction]:
-        """Begin; commit at the end of the block, roll back when it raises."""
+        """Open a transaction that commits when the block ends, or rolls back if it raises."""
         return self._open()
 
     @override
     def idle(self) -> None:
-        """Do what Django does between two requests."""
+        """Clean up connections as Django does between requests."""
         for connection in _connections():
             connection.close_if_unusable_or_obsolete()
 
@@ -148,7 +147,7 @@ class DjangoTransactions(Transactions):
 
     @override
     def close(self) -> None:
-        """Nothing is left: each thread closes its own connections."""
+        """Do nothing; each thread closes its own connections."""
 
     @contextmanager
     def _open(self) -> Generator[DjangoTransaction]:
@@ -159,7 +158,7 @@ class DjangoTransactions(Transactions):
             connection.ensure_connection()
             driver = connection.connection
             if not isinstance(driver, psycopg.Connection):
-                raise InvalidSetting("The inbox needs Django over psycopg 3; psycopg2 cannot carry its receipts.")
+                raise InvalidSetting("The inbox requires Django to use psycopg 3; psycopg2 is not supported.")
             driver = cast("psycopg.Connection[Any]", driver)
             link = Link(driver)
             stack.callback(lambda: link.release() or driver.close())

@@ -1,11 +1,10 @@
-"""SQLAlchemy 2 over psycopg or asyncpg: append in the transaction of a Session or Connection.
+"""Append events and run inbox handlers with SQLAlchemy 2, on psycopg or asyncpg.
 
-Arguments, results and errors are those of `seapost.append`. What is not an error of Seapost's passes as SQLAlchemy
-raises it (`DBAPIError` and its kinds). The statement goes through SQLAlchemy, so that its pool learns of a lost
-connection and its events see the call.
+Arguments, results and errors match `seapost.append`. `DBAPIError` and its subclasses propagate unchanged. Statements go
+through SQLAlchemy, so its pool detects lost connections and its event hooks fire.
 
-A Session is flushed first, unless its autoflush is off: the append is the last statement of the business change, and
-holds its lock on the delivery set no longer than needed.
+Unless autoflush is off, the Session is flushed before an append. This shortens the time for which the append holds its
+lock on the delivery set.
 """
 
 from __future__ import annotations
@@ -70,16 +69,15 @@ _COMMITTED_AT: Final = text(COMMITTED_AT)
 
 
 def append(target: AppendTarget, event: Event, *, key: str, revision: int, **options: Unpack[EventOptions]) -> UUID:
-    """Append one event to the transaction of a Session or Connection; return its id.
+    """Append one event in the transaction of a Session or Connection and return its ID.
 
-    A Session or Connection that is not in a transaction begins one, as for any other statement; it stays open until its
-    owner commits. Arguments and errors as `seapost.append`.
+    If no transaction is open, SQLAlchemy begins one, which the caller must commit. See `seapost.append` for arguments
+    and further errors.
 
     Raises:
-        AppendOutsideTransaction: the connection commits every statement by itself (isolation level AUTOCOMMIT), the
-            Session does not begin by itself and has not begun, or the transaction is of two phases: PostgreSQL does not
-            prepare a transaction that wakes a dispatcher with NOTIFY.
-        InvalidSetting: another database than PostgreSQL, or another driver than psycopg or asyncpg.
+        AppendOutsideTransaction: the isolation level is AUTOCOMMIT, autobegin is off and no transaction is open, or the
+            transaction is two-phase (PostgreSQL cannot prepare one that has run NOTIFY).
+        InvalidSetting: the engine does not use PostgreSQL with psycopg or asyncpg.
     """
     prepared = prepare(event, key=key, revision=revision, **options)
     _ = append_many(target, (prepared,))
@@ -96,7 +94,7 @@ async def append_async(
 
 
 def append_many(target: AppendTarget, events: Iterable[PreparedEvent]) -> int:
-    """Append at most 10,000 prepared events in one round trip; return how many were new. Errors as `append`."""
+    """Append up to 10,000 prepared events in one round trip; return how many were new. See `append` for errors."""
     batch = batch_of(events)
     if isinstance(target, Connection):
         return _append(target, batch)
@@ -115,8 +113,8 @@ async def append_many_async(target: AsyncAppendTarget, events: Iterable[Prepared
 def _append_session(session: Session, batch: Batch) -> int:
     if not session.autobegin and not session.in_transaction():
         raise AppendOutsideTransaction(
-            "Append needs an open transaction: this Session does not begin by itself; "
-            "use `with session.begin():` around the business change and the append"
+            "Append needs an open transaction: this Session has autobegin disabled; use `with session.begin():` "
+            "around the business change and the append"
         )
     if session.autoflush:
         session.flush()
@@ -132,7 +130,8 @@ def _append(connection: Connection, batch: Batch) -> int:
         )
     if isinstance(connection.get_transaction(), TwoPhaseTransaction):
         raise AppendOutsideTransaction(
-            "Append does not work in a two-phase transaction: PostgreSQL does not prepare one that wakes a dispatcher"
+            "Append does not support two-phase transactions: PostgreSQL cannot prepare a transaction that has run "
+            "NOTIFY"
         )
     if not batch.envelopes:
         return 0
@@ -144,7 +143,7 @@ def _append(connection: Connection, batch: Batch) -> int:
 def _require_driver(connection: Connection) -> None:
     if connection.dialect.name != "postgresql" or connection.dialect.driver not in DRIVERS:
         raise InvalidSetting(
-            "Append and inbox work on PostgreSQL through psycopg or asyncpg, not on "
+            "The engine must use PostgreSQL with psycopg or asyncpg, not "
             f"{connection.dialect.name}+{connection.dialect.driver}."
         )
 
@@ -158,42 +157,42 @@ def _commits_by_itself(connection: Connection) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class SessionTransaction:
-    """One transaction of an inbox in a Session, which is what handlers get."""
+    """An inbox transaction whose handlers receive a Session."""
 
     handed: Session
     link: Link | None = None
     watch: _SessionWatch | None = None
 
     def receive(self, consumer: str, receipts: Sequence[NewReceipt]) -> Known:
-        """Write the receipts of new events; return the known ones by event, and `committed_at`."""
+        """Write receipts for new events; return the existing receipts by event, and `committed_at`."""
         driver = self.handed.connection().connection.driver_connection
         return store.receive_at(cast("psycopg.Connection[Any]", driver), consumer=consumer, receipts=receipts)
 
     def flush(self) -> None:
-        """Send what the handler left in the Session."""
+        """Flush the handler's pending changes."""
         self.handed.flush()
         self.note_unsent()
 
     def note_unsent(self) -> None:
-        """Record what the handler left in the Session."""
+        """Record whether the handler left pending changes."""
         if self.watch is not None:
             self.watch.note()
 
     def committed_at(self) -> datetime:
-        """The time that receipts written by this transaction carry; raises when the transaction is failed."""
+        """Return the timestamp of this transaction's receipts; raise if the transaction is aborted."""
         return self.handed.connection().execute(_COMMITTED_AT).scalar_one()
 
 
 @dataclass(frozen=True, slots=True)
 class AsyncSessionTransaction:
-    """One transaction of an inbox in an AsyncSession, which is what handlers get."""
+    """An inbox transaction whose handlers receive an AsyncSession."""
 
     handed: AsyncSession
     link: Link | None = None
     watch: _SessionWatch | None = None
 
     async def receive(self, consumer: str, receipts: Sequence[NewReceipt]) -> Known:
-        """Write the receipts of new events; return the known ones by event, and `committed_at`."""
+        """Write receipts for new events; return the existing receipts by event, and `committed_at`."""
         connection = await self.handed.connection()
         driver: Any = (await connection.get_raw_connection()).driver_connection
         if isinstance(driver, psycopg.AsyncConnection):
@@ -203,52 +202,51 @@ class AsyncSessionTransaction:
         return await other_drivers.receive_at(driver, consumer=consumer, receipts=receipts)
 
     async def flush(self) -> None:
-        """Send what the handler left in the Session."""
+        """Flush the handler's pending changes."""
         await self.handed.flush()
         self.note_unsent()
 
     def note_unsent(self) -> None:
-        """Record what the handler left in the Session."""
+        """Record whether the handler left pending changes."""
         if self.watch is not None:
             self.watch.note()
 
     async def committed_at(self) -> datetime:
-        """The time that receipts written by this transaction carry; raises when the transaction is failed."""
+        """Return the timestamp of this transaction's receipts; raise if the transaction is aborted."""
         return (await (await self.handed.connection()).execute(_COMMITTED_AT)).scalar_one()
 
 
 class SessionTransactions(Transactions):
-    """For `Inbox(..., transactions=...)`: handlers are plain functions and get a Session.
+    """Adapter for `Inbox(..., transactions=...)` whose synchronous handlers receive a Session.
 
-    The Session is flushed after every handler and committed after the batch. `session.commit` is refused inside a
-    handler, and `session.rollback` loses the receipt with everything else, so that the event is tried again;
-    `session.begin_nested` is a savepoint.
+    The inbox flushes the Session after each handler and commits it. In a handler, `session.commit` raises an error,
+    `session.rollback` causes the event to be retried, and `session.begin_nested` creates a savepoint.
 
     Args:
-        sessions: makes Sessions, for instance a `sessionmaker`, on an engine over psycopg.
-        threads: how many transactions may run at a time; the engine's pool should have as many connections.
+        sessions: a Session factory, such as a `sessionmaker`, for a psycopg engine.
+        threads: maximum number of concurrent transactions. The engine's pool should be at least this large.
     """
 
     def __init__(self, sessions: Callable[[], Session], *, threads: int = THREADS) -> None:
         if threads < 1:
-            raise InvalidSetting(f"An inbox has at least one thread, not {threads}.")
+            raise InvalidSetting(f"threads: must be at least 1, not {threads}.")
         self._sessions = sessions
         self._threads = threads
 
     @property
     @override
     def threads(self) -> int:
-        """How many transactions may be open at a time, each in a thread of its own."""
+        """Maximum number of concurrent transactions, one per thread."""
         return self._threads
 
     @override
     def open(self) -> AbstractContextManager[SessionTransaction]:
-        """Begin; commit at the end of the block, roll back when it raises."""
+        """Open a transaction that commits when the block ends, or rolls back if it raises."""
         return self._open()
 
     @override
     def close(self) -> None:
-        """Nothing is kept: the engine belongs to the caller."""
+        """Do nothing; the caller disposes of the engine."""
 
     @contextmanager
     def _open(self) -> Generator[SessionTransaction]:
@@ -260,10 +258,10 @@ class SessionTransactions(Transactions):
 
 
 class AsyncSessionTransactions(AsyncTransactions):
-    """For `Inbox(..., transactions=...)`: handlers are `async def` and get an AsyncSession; else `SessionTransactions`.
+    """Like `SessionTransactions`, for `async def` handlers that receive an AsyncSession.
 
     Args:
-        sessions: makes AsyncSessions, for instance an `async_sessionmaker`, on an engine over psycopg or asyncpg.
+        sessions: an AsyncSession factory, such as an `async_sessionmaker`, for a psycopg or asyncpg engine.
     """
 
     def __init__(self, sessions: Callable[[], AsyncSession]) -> None:
@@ -271,7 +269,7 @@ class AsyncSessionTransactions(AsyncTransactions):
 
     @override
     def open(self) -> AbstractAsyncContextManager[AsyncSessionTransaction]:
-        """Begin; commit at the end of the block, roll back when it raises."""
+        """Open a transaction that commits when the block ends, or rolls back if it raises."""
         return self._open()
 
     @asynccontextmanager
@@ -374,12 +372,12 @@ def _kept_open(connection: Connection) -> Generator[None]:
     """
     _require_driver(connection)
     if _commits_by_itself(connection) or isinstance(connection.get_transaction(), TwoPhaseTransaction):
-        raise InvalidSetting("The transactions of an inbox are plain ones: neither AUTOCOMMIT nor two-phase.")
+        raise InvalidSetting("Inbox sessions must not use AUTOCOMMIT or two-phase transactions.")
 
     def refuse(refused: Connection) -> None:
         # SQLAlchemy believes that a commit ends the transaction, and would hand the connection on as it is.
         refused.dialect.do_rollback(refused.connection)
-        raise TransactionLost("A handler does not commit: the inbox does, together with the receipt.")
+        raise TransactionLost("A handler must not commit; the inbox commits its changes together with the receipt.")
 
     events.listen(connection, "commit", refuse)
     try:

@@ -1,1 +1,1 @@
-"""What documents must be: canonical JSON, digests, envelope, delivery set, receipts, acknowledgements; no I/O."""
+"""Document formats and validation: canonical JSON, digests, envelopes, delivery sets and receipts. No I/O."""

@@ -231,7 +231,7 @@ def _decoded(text: bytes | str, limits: Limits) -> str:
             message = f"The text is not UTF-8 (byte {error.start})"
             raise CanonicalError(message, rule="utf8") from None
     if document.startswith("\ufeff"):
-        raise CanonicalError("The text starts with a byte order mark; send none", rule="byte_order_mark")
+        raise CanonicalError("The text must not start with a byte order mark", rule="byte_order_mark")
     return document
 
 

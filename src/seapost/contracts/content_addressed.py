@@ -160,14 +160,14 @@ class ContentAddressed(Contract):
         """
         value = check_canonical(candidate)
         if not isinstance(value, dict):
-            message = "A candidate is a JSON object"
+            message = "The digested content must be a JSON object"
             raise ContractError(message, rule="wrong_type")
         names = {python: wire for wire, python in cls.addressing.python.items()}
         added = {names.get(name, name): item for name, item in outside.items()}
         added[cls.addressing.digest] = sha256_hex(candidate)
         misplaced = (value.keys() & cls.addressing.outside) | (added.keys() - cls.addressing.outside)
         if misplaced:
-            message = f"{cls.__name__}: the field is on the wrong side of the digest"
+            message = f"{cls.__name__}: digested fields must be in `candidate`, and all others in `outside`"
             raise ContractError(message, pointer=f"/{min(misplaced)}", rule="candidate")
         document = {**value, **added}
         return cls._decode_value(document, encode(document))
@@ -202,7 +202,7 @@ class ContentAddressed(Contract):
     @classmethod
     def _compare(cls, stated: str, candidate: bytes) -> None:
         if not hmac.compare_digest(stated, sha256_hex(candidate)):
-            message = f"{cls.__name__}: the digest does not belong to the content"
+            message = f"{cls.__name__}: the digest does not match the content"
             raise DigestMismatch(message, pointer=f"/{cls.addressing.digest}", rule="digest")
 
     @classmethod
@@ -220,5 +220,5 @@ class ContentAddressed(Contract):
         ):
             stated = value.get(name)
             if isinstance(stated, str) and stated != known:
-                message = f"{cls.__name__}: this release reads only version {known} here"
+                message = f"{cls.__name__}: unsupported version; must be {known}"
                 raise UnknownContract(message, pointer=f"/{name}", rule=f"unknown_{what}")

@@ -80,7 +80,7 @@ class StrictModel(_Base):
         """Finish the class and raise `TypeError` when it holds a structure that is not strict."""
         _ = cls.model_rebuild()
         for name in strictness.foreign_structures(cls.__pydantic_core_schema__, StrictModel):
-            message = f"{cls.__name__} holds {name}; derive nested structures from EventPart or Contract"
+            message = f"{cls.__name__} contains {name}; nested structures must derive from EventPart or Contract"
             raise TypeError(message)
 
     @classmethod

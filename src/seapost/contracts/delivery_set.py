@@ -112,7 +112,7 @@ class DeliverySetDefinition(ContentAddressed, prefix="deliverySetDefinition", re
         consumers: dict[tuple[str, str, str], str] = {}
         for index, member in enumerate(self.members):
             if member.event_key() not in applicable:
-                message = "The member's event is not among the applicable events"
+                message = "The member's event must be listed in applicableEvents"
                 raise ContractError(message, pointer=f"/members/{index}", rule="orphan_member")
             consumer = consumers.setdefault(member.key()[:3], member.consumer_name)
             if consumer != member.consumer_name:
@@ -158,7 +158,7 @@ class DeliverySetDefinition(ContentAddressed, prefix="deliverySetDefinition", re
                 pointer = f"/members/{index}/expectedReceiptType"
                 raise UnknownContract(error.message, pointer=pointer, rule=error.rule) from None
             if kind.is_projection != isinstance(member.projection_target, RequiredProjectionTarget):
-                need = "needs" if kind.is_projection else "allows no"
+                need = "needs" if kind.is_projection else "must not have"
                 message = f"{kind.name} {need} a projection target"
                 raise ContractError(message, pointer=f"/members/{index}/projectionTarget", rule="member_branch")
 
@@ -219,15 +219,15 @@ def derive(
 
 def _require_count(stated: int, items: Sequence[Contract], name: str) -> None:
     if stated != len(items):
-        message = f"The count says {stated}, but there are {len(items)}"
+        message = f"The count must equal the number of items, {len(items)}, not {stated}"
         raise ContractError(message, pointer=f"/{name}Count", rule="count")
 
 
 def _require_order(keys: Sequence[tuple[str, ...]], name: str) -> None:
     for index, (before, after) in enumerate(pairwise(keys), start=1):
         if before == after:
-            message = "The list holds this line twice"
+            message = "The list must not contain duplicates"
             raise ContractError(message, pointer=f"/{name}/{index}", rule="duplicate")
         if before > after:
-            message = "The list is not sorted by Unicode code point"
+            message = "The list must be sorted by Unicode code point"
             raise ContractError(message, pointer=f"/{name}/{index}", rule="not_sorted")

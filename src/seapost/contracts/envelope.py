@@ -64,7 +64,7 @@ _CORRELATION_OPTIONAL: Final = frozenset({"causationId", "operationId", "tracepa
 
 @dataclass(frozen=True, slots=True)
 class Aggregate:
-    """The thing an event is about: its kind, its identifier, and its revision, counted from 1."""
+    """The entity that an event is about: its kind, ID and revision. Revisions start at 1."""
 
     kind: str
     id: str
@@ -75,15 +75,16 @@ class Aggregate:
         _ = check_name(self.kind, "/aggregate/kind", AGGREGATE_KIND_LENGTH_MAX)
         _ = check_identifier(self.id, "/aggregate/id")
         if type(self.revision) is not int or not 1 <= self.revision <= INTEGER_MAX:
-            message = "A revision is an integer from 1 to 2^53-1"
+            message = "The revision must be an integer from 1 to 2^53-1"
             raise ContractError(message, pointer="/aggregate/revision", rule="revision")
 
 
 @dataclass(frozen=True, slots=True)
 class Tenant:
-    """Whose event it is (REF-12). Checked when it is made, so one object can serve many events.
+    """The tenant that owns an event (REF-12).
 
-    `kind` is `organization` or `user`; the identifiers are exact, in case as in spelling.
+    `kind` must be `organization` or `user`, and IDs are case-sensitive. An instance is validated on construction and
+    can be reused for many events.
     """
 
     kind: str
@@ -95,7 +96,7 @@ class Tenant:
     def __post_init__(self) -> None:
         """Refuse a kind or identifier that breaks its rule."""
         if self.kind not in TENANT_KINDS:
-            message = "A tenant kind is 'organization' or 'user'"
+            message = "The tenant kind must be 'organization' or 'user'"
             raise ContractError(message, pointer="/tenant/tenantKind", rule="not_in_enumeration")
         document: dict[str, JSONValue] = {
             "tenantKind": self.kind,
@@ -113,7 +114,7 @@ SINGLE_TENANT: Final = Tenant("organization", "default", "default")
 
 @dataclass(frozen=True, slots=True)
 class Correlation:
-    """Which story an event belongs to, and what caused it. Checked when it is made.
+    """Correlation and causation IDs of an event, validated on construction.
 
     `traceparent` carries W3C Trace Context from the producer's transaction to the consumer's handler.
     """
@@ -165,7 +166,7 @@ class Envelope:
 
 
 def new_event_id() -> UUID:
-    """A fresh UUIDv7: events made later sort later, which keeps the database's indexes compact."""
+    """Return a new UUIDv7. The IDs sort by creation time, which keeps indexes compact."""
     return uuid_utils.compat.uuid7()
 
 
@@ -240,7 +241,7 @@ def build_envelope_of(
     identity = new_event_id() if event_id is None else event_id
     id_text = str(identity)
     if getattr(identity, "version", None) != UUID_VERSION or id_text[19] not in "89ab":  # the variant of RFC 9562
-        message = "An event id is a UUID of version 7; use seapost.new_event_id()"
+        message = "The event ID must be a version 7 UUID; use seapost.new_event_id()"
         raise ContractError(message, pointer="/eventId", rule="event_id")
     _require(payload, dict, "/payload")
     _require(tenant, Tenant, "/tenant")
@@ -362,7 +363,7 @@ def _closed(
         return value
     if missing := required - names:
         place = f"{pointer}/{min(missing)}"
-        raise ContractError("The envelope lacks a field", pointer=place, rule="missing_field")
+        raise ContractError("A required envelope field is missing", pointer=place, rule="missing_field")
     if unknown := names - required - optional:
         place = f"{pointer}/{escape(min(unknown))}"
         raise ContractError("The envelope has an unknown field", pointer=place, rule="unknown_field")
@@ -386,4 +387,4 @@ def _require(value: object, kind: type, pointer: str) -> None:
 
 
 def _wrong_type(pointer: str, expected: str) -> ContractError:
-    return ContractError(f"This must be {expected}", pointer=pointer, rule="wrong_type")
+    return ContractError(f"The value must be {expected}", pointer=pointer, rule="wrong_type")

@@ -21,11 +21,11 @@ if TYPE_CHECKING:
 
 
 class EventPart(StrictModel):
-    """A nested structure of an event's payload, as strict as the event itself."""
+    """Base class for nested structures in a payload, validated as strictly as `Event`."""
 
 
 class Event(EventPart):
-    """The payload of one event type.
+    """Base class for event payloads.
 
     ```python
     class OrderPlaced(Event, type="order.placed@1", producer="shop", aggregate="order"):
@@ -33,14 +33,14 @@ class Event(EventPart):
         total: Decimal
     ```
 
-    Class keywords:
-        type: the event type, an exact literal; a class without one is only a base for others.
-        version: the schema version, a string; by default what follows `@` in the type, else `1`.
-        producer: who appends it; may be left to the application.
-        aggregate: kind of the thing it is about; by default the part of the type before its last point.
+    Args:
+        type: the event type. A class without this keyword can only be used as a base class.
+        version: the schema version, as a string. Defaults to the part of `type` after `@`, or `1`.
+        producer: the producing application. Optional; it can be given when appending.
+        aggregate: the aggregate kind. Defaults to the part of `type` before its last dot.
 
     Raises:
-        ContractError: a class keyword breaks its rule.
+        ContractError: a class keyword is invalid.
         TypeError: a nested structure is not an `EventPart`.
     """
 
@@ -50,7 +50,7 @@ class Event(EventPart):
     aggregate_kind: ClassVar[str]
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
-        """Keep the class keywords away from `object`, which knows none."""
+        """Accept the class keywords described in `Event`."""
         for keyword in ("type", "version", "producer", "aggregate"):
             kwargs.pop(keyword, None)
         super().__init_subclass__(**kwargs)
@@ -77,10 +77,10 @@ class Event(EventPart):
 
     @classmethod
     def decode_canonical(cls, payload: dict[str, JSONValue], text: bytes) -> Self:
-        """Read a payload whose canonical text is known, as `decode` does without writing that text again.
+        """Like `decode`, but reuse the payload's canonical JSON instead of serializing it again.
 
         Raises:
-            ContractError: the payload breaks this class, with the pointer and rule of the first problem.
+            ContractError: the payload is invalid. The error has the JSON pointer and rule of the first violation.
         """
         return cls._decode_value(payload, text)
 
@@ -129,7 +129,7 @@ class EventRegistry:
         pair = (event.event_type, event.event_schema_version)
         known = self._classes.setdefault(pair, event)
         if known is not event:
-            message = f"{event.__name__} and {known.__name__} have one event type and schema version: {pair}"
+            message = f"{event.__name__} and {known.__name__} must not share an event type and schema version: {pair}"
             raise ContractError(message, rule="registered_twice")
         _REGISTERED.add(event)
         return event

@@ -116,7 +116,7 @@ class _Examination:
             case list() | tuple():
                 self._array(list(value), pointer, room)  # pyright: ignore[reportUnknownArgumentType]
             case _:
-                message = f"A value of type {type(value).__name__} has no JSON form"
+                message = f"A value of type {type(value).__name__} is not JSON serializable"
                 raise CanonicalError(message, pointer=pointer, rule="unsupported_type")
 
     def _text(self, text: str, pointer: str) -> None:
@@ -136,12 +136,12 @@ class _Examination:
         names: set[str] = set()
         for name, value in members:
             if not isinstance(name, str):
-                message = f"A name of type {type(name).__name__} is not a string"
+                message = f"An object key must be a string, not {type(name).__name__}"
                 raise CanonicalError(message, pointer=pointer, rule="name_not_string")
             place = f"{pointer}/{escape(name)}"
             self._string(name, place)
             if name in names:
-                message = "The object holds this name twice"
+                message = "The object has a duplicate key"
                 raise CanonicalError(message, pointer=place, rule="duplicate_name")
             names.add(name)
             self.visit(value, place, room - 1)
@@ -156,7 +156,7 @@ class _Examination:
             raise _too_deep(pointer, self.limits)
         self.items += count
         if self.items > self.limits.items_max:
-            message = f"The document holds more than {self.limits.items_max} values"
+            message = f"The document must contain at most {self.limits.items_max} values"
             raise LimitExceeded(message, pointer=pointer, rule="items_max")
 
     def _string(self, text: str, pointer: str) -> None:
@@ -164,12 +164,12 @@ class _Examination:
             message = f"The string has {len(text)} characters; at most {self.limits.string_max} are allowed"
             raise LimitExceeded(message, pointer=pointer, rule="string_max")
         if "\x00" in text:
-            message = "The string holds the character U+0000, which PostgreSQL cannot store"
+            message = "The string must not contain U+0000, which PostgreSQL cannot store"
             raise CanonicalError(message, pointer=printable(pointer), rule="nul_character")
         try:
             _ = text.encode()  # refuses exactly the lone surrogates
         except UnicodeEncodeError:
-            message = "The string holds half of a surrogate pair, which is not Unicode text"
+            message = "The string must not contain an unpaired surrogate"
             raise CanonicalError(message, pointer=printable(pointer), rule="lone_surrogate") from None
 
     def _integer_text(self, digits: str, pointer: str) -> None:
@@ -205,5 +205,5 @@ def _not_finite(what: str, pointer: str) -> ContractError:
 
 
 def _out_of_range(pointer: str) -> ContractError:
-    message = "The integer is outside -(2^53-1) to 2^53-1 and would be rounded elsewhere; send it as a string"
+    message = "The integer must be from -(2^53-1) to 2^53-1, or other JSON parsers round it; send it as a string"
     return CanonicalError(message, pointer=pointer, rule="integer_range")

@@ -29,7 +29,7 @@ def _timestamp(value: str) -> str:
 
 def _traceparent(value: str) -> str:
     if not identifiers.is_traceparent(value):
-        raise PydanticCustomError("traceparent", "A traceparent has the form of W3C Trace Context")
+        raise PydanticCustomError("traceparent", "The traceparent must be in W3C Trace Context format")
     return value
 
 

@@ -100,11 +100,11 @@ def _refusal_problem(golden: Golden) -> str | None:
 def _canonical_problem(golden: Golden, contracts: ContractSet) -> str | None:
     published = bytes.fromhex(golden.fields["canonicalBytesHex"])
     if _covered(golden, contracts) != published:
-        return "raw has other canonical bytes"
+        return "the canonical form of raw differs from the published bytes"
     if encode(check_canonical(published)) != published:
-        return "the canonical bytes do not read back"
+        return "the canonical bytes do not round-trip"
     if sha256_hex(published) != golden.fields["digest"]:
-        return "the canonical bytes have another digest"
+        return "the canonical bytes do not match the digest"
     return None
 
 
@@ -119,12 +119,12 @@ def _covered(golden: Golden, contracts: ContractSet) -> bytes:
         raise ValueError(message)
     document = _decode(model, raw)
     if document.canonical() != encode(parse(raw)):
-        message = "the contract writes other bytes than it read"
+        message = "the document does not round-trip through its contract"
         raise ValueError(message)
     if not isinstance(document, ContentAddressed):
         return document.canonical()
     if document.quad().digest != golden.fields["digest"]:
-        message = "the document holds another digest"
+        message = "the document's digest differs from the published digest"
         raise ValueError(message)
     return document.candidate_bytes()
 

@@ -80,22 +80,22 @@ def check_identifier(value: str, pointer: str = "") -> str:
 def identifier_problem(value: str) -> str | None:
     """What keeps `value` from being an identifier, as a sentence; None when nothing does."""
     if not 1 <= len(value) <= IDENTIFIER_LENGTH_MAX:
-        return f"An identifier has 1 to {IDENTIFIER_LENGTH_MAX} characters, not {len(value)}"
+        return f"An identifier must have 1 to {IDENTIFIER_LENGTH_MAX} characters, not {len(value)}"
     if value[0].isspace() or value[-1].isspace():
-        return "An identifier has no white space at either end"
+        return "An identifier must not start or end with whitespace"
     if value.isascii() and value.isprintable():
         return None
     if any(unicodedata.category(character) in _FORBIDDEN_CATEGORIES for character in value):
-        return "An identifier holds no control or format characters"
+        return "An identifier must not contain control or format characters"
     if not unicodedata.is_normalized("NFC", value):
-        return "An identifier is written in Unicode normalisation form C"
+        return "An identifier must be in Unicode normalization form C (NFC)"
     return None
 
 
 def check_event_id(value: str, pointer: str = "/eventId") -> UUID:
     """Return the UUID; raise `ContractError` unless it is a UUIDv7 in canonical lower-case spelling."""
     if not isinstance(value, str) or _event_id(value) is None:  # pyright: ignore[reportUnnecessaryIsInstance]
-        message = "An event id is a UUID of version 7 in lower-case canonical spelling"
+        message = "The event ID must be a version 7 UUID in lower-case hyphenated form"
         raise ContractError(message, pointer=pointer, rule="event_id")
     return UUID(value)
 
@@ -103,7 +103,7 @@ def check_event_id(value: str, pointer: str = "/eventId") -> UUID:
 def check_traceparent(value: str, pointer: str = "/correlation/traceparent") -> str:
     """Return `value`; raise `ContractError` unless it is a W3C Trace Context `traceparent`."""
     if not is_traceparent(value):
-        message = "A traceparent has the form of W3C Trace Context: version-traceid-parentid-flags"
+        message = "The traceparent must be in W3C Trace Context format: version-traceid-parentid-flags"
         raise ContractError(message, pointer=pointer, rule="traceparent")
     return value
 
@@ -123,12 +123,12 @@ def write_timestamp(moment: datetime, pointer: str = "/occurredAt") -> str:
         ContractError: the moment has no zone, or is outside the years 1 to 9999 in UTC.
     """
     if moment.tzinfo is None or moment.utcoffset() is None:
-        message = "A time needs a zone; pass an aware datetime"
+        message = "A timestamp must have a time zone; pass an aware datetime"
         raise ContractError(message, pointer=pointer, rule="time_without_zone")
     try:
         return moment.astimezone(UTC).isoformat(timespec="microseconds").removesuffix("+00:00") + "Z"
     except OverflowError:
-        message = "The time is outside the years 1 to 9999 in UTC"
+        message = "A timestamp must be within the years 1 to 9999 in UTC"
         raise ContractError(message, pointer=pointer, rule="timestamp") from None
 
 
@@ -143,13 +143,13 @@ def read_timestamp(text: str, pointer: str = "/occurredAt") -> datetime:
             return datetime.fromisoformat(text)
         except ValueError:
             pass
-    message = "A time is written as YYYY-MM-DDTHH:MM:SS.ffffffZ, in UTC"
+    message = "A timestamp must have the format YYYY-MM-DDTHH:MM:SS.ffffffZ, in UTC"
     raise ContractError(message, pointer=pointer, rule="timestamp")
 
 
 def _checked(value: str, matches: Callable[[str], object], length_max: int, rule: str, pointer: str) -> str:
     if not isinstance(value, str):  # pyright: ignore[reportUnnecessaryIsInstance] - callers are not all typed
-        message = f"This must be a string, not {type(value).__name__}"
+        message = f"The value must be a string, not {type(value).__name__}"
         raise ContractError(message, pointer=pointer, rule="wrong_type")
     if len(value) > length_max or matches(value) is None:
         message = f"{_FORMS[rule]}; at most {length_max} characters"
@@ -158,7 +158,7 @@ def _checked(value: str, matches: Callable[[str], object], length_max: int, rule
 
 
 _FORMS: Final = {
-    "event_type": "An event type is a lower-case letter, then letters, digits, '.', '_', '-', perhaps '@' and version",
-    "schema_version": "A schema version is digits, perhaps with points between them, as a string",
-    "name": "A name is a lower-case letter, then letters, digits, '_', '.' and '-'",
+    "event_type": "An event type must match [a-z][a-z0-9._-]* with an optional @version",
+    "schema_version": "A schema version must be a string of digits, optionally separated by dots",
+    "name": "A name must match [a-z][a-z0-9_.-]*",
 }

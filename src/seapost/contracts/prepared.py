@@ -19,7 +19,7 @@ class _Marked:
 
 @dataclass(frozen=True, slots=True)
 class PreparedEvent(_Marked):
-    """An event ready to be appended: its exact canonical bytes, and what append's caller wants to know."""
+    """A serialized event, as returned by `prepare` and accepted by `append_many`."""
 
     event_id: UUID
     event_type: str

@@ -51,12 +51,12 @@ class ReceiptRegistry:
         ack_kind: str,
         compare: Callable[[Receipt, Envelope], None] | None = None,
     ) -> ReceiptType:
-        """Add a receipt type; registering the same again changes nothing.
+        """Register a receipt type. Idempotent.
 
         A model derived from `ProjectionReceipt` is a projection receipt.
 
         Raises:
-            ContractError: the registry is closed, or the name or kind already means something else.
+            ContractError: the registry is closed, or the name or kind is already registered differently.
         """
         entry = ReceiptType(
             name=model.__name__,
@@ -71,25 +71,28 @@ class ReceiptRegistry:
         if self._types.get(pair) == entry:
             return entry
         if self._closed:
-            message = "Receipt types are registered before the application starts; the registry is closed"
+            message = "The registry is closed; register receipt types before the application starts"
             raise ContractError(message, rule="registry_closed")
         taken = pair in self._types or any(other.ack_kind == ack_kind for other in self)
         if taken:
-            message = f"{entry.name}@{entry.schema_version} or its kind {ack_kind} is already registered otherwise"
+            message = (
+                f"{entry.name}@{entry.schema_version} or its kind {ack_kind} is already registered with a different "
+                "definition"
+            )
             raise ContractError(message, rule="registered_twice")
         self._types[pair] = entry
         return entry
 
     def close(self) -> ReceiptRegistry:
-        """Refuse every later registration; returns the registry itself."""
+        """Prevent further registrations and return the registry."""
         self._closed = True
         return self
 
     def get(self, name: str, schema_version: str) -> ReceiptType:
-        """The type of an exact name and version.
+        """Return the receipt type with this name and schema version.
 
         Raises:
-            UnknownContract: there is none.
+            UnknownContract: it is not registered.
         """
         try:
             return self._types[name, schema_version]
@@ -111,7 +114,7 @@ class ReceiptRegistry:
 
 
 def kernel_receipts() -> ReceiptRegistry:
-    """A new, open registry that holds what the kernel brings: `ConsumerReceipt@1` and `ProjectionAppliedReceipt@1`."""
+    """Return a new, open registry with the built-in `ConsumerReceipt@1` and `ProjectionAppliedReceipt@1`."""
     registry = ReceiptRegistry()
     _ = registry.register(ConsumerReceipt, ack_kind="consumer_receipt")
     _ = registry.register(ProjectionAppliedReceipt, ack_kind="projection_applied_receipt")

@@ -18,9 +18,9 @@ from seapost.contracts.fields import (
 
 
 class Receipt(ContentAddressed):
-    """What every receipt says, whatever its type: which event, in which form, at which consumer (DLV-19).
+    """Base class for receipts; identifies the event, its digest and the consumer (DLV-19).
 
-    A receipt type of an application derives from this class and adds its quad and its own facts.
+    A subclass adds its identity (reference, schema version, digest algorithm, digest) and any custom fields.
     """
 
     destination: Name
@@ -33,7 +33,7 @@ class Receipt(ContentAddressed):
 
 
 class ProjectionReceipt(Receipt):
-    """A receipt that also says which projection applied the event; only a frozen target may accept it (SET-11)."""
+    """A receipt that also identifies a projection version, which must match the delivery's target (SET-11)."""
 
     projection_name: Name
     projection_version: Version

@@ -131,7 +131,7 @@ def _compare_projection(receipt: Receipt, kind: ReceiptType, claim: Claim) -> No
     """A projection's receipt is from the frozen target, never from a shadow or another version (SET-32)."""
     target = claim.member.projection
     if kind.is_projection != (target is not None):
-        message = "The member's projection target does not fit its expected receipt type"
+        message = "The member's projection target does not match its expected receipt type"
         raise ContractError(message, rule="member_branch")
     if target is not None:
         assert isinstance(receipt, ProjectionReceipt)  # noqa: S101 - what `is_projection` means
@@ -159,4 +159,4 @@ def _require(stated: str, expected: str, name: str, rule: str) -> None:
 
 def _mismatch(name: str, rule: str) -> ContractError:
     what = "acknowledgement" if rule.startswith("ack_") else "receipt"
-    return ContractError(f"The {what} does not belong to this delivery", pointer=f"/{name}", rule=rule)
+    return ContractError(f"The {what} does not match this delivery", pointer=f"/{name}", rule=rule)

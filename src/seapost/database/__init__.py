@@ -1,1 +1,1 @@
-"""The way to PostgreSQL: pools, installer, listener, embedded server and the registry of SQLSTATEs."""
+"""PostgreSQL access: connection pools, migrations, LISTEN, the embedded server and SQLSTATE mapping."""

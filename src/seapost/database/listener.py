@@ -58,9 +58,9 @@ class ListenerTimes:
 
     def __post_init__(self) -> None:
         if min(self.probe_every_seconds, self.probe_timeout_seconds, self.backoff_base_seconds) <= 0:
-            raise InvalidSetting("The times of a listener are greater than 0.")
+            raise InvalidSetting("probe_every_seconds, probe_timeout_seconds and backoff_base_seconds must be above 0.")
         if self.backoff_max_seconds < self.backoff_base_seconds:
-            raise InvalidSetting("The longest delay of a listener is not shorter than its first.")
+            raise InvalidSetting("backoff_max_seconds: must be at least backoff_base_seconds.")
 
     def backoff_seconds(self, failures: int) -> float:
         """Full jitter: anything up to the doubled delay of this failure (1 is the first)."""
@@ -168,7 +168,7 @@ class Listener:
 
     async def _ask(self, question: Declaration | None, destination: str) -> bool:
         if question is None:
-            raise InvalidSetting("This listener was made without declarations.")
+            raise InvalidSetting("This listener was created without sleep and wake declarations.")
         session = self._session
         if session is None:
             return False
@@ -262,7 +262,7 @@ class _Session:
         """Run a query with the socket to itself; a server that does not answer in time has lost the session."""
         async with self._turn:
             if self.lost.is_set():
-                raise psycopg.OperationalError("the listening session is lost")
+                raise psycopg.OperationalError("the listening session was lost")
             self.look_away()
             overdue = self._loop.call_later(self._timeout_seconds, self._hang_up)
             try:

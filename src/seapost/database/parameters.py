@@ -58,7 +58,10 @@ class RoleTimeouts:
     def __post_init__(self) -> None:
         for value in (self.statement_seconds, self.lock_seconds, self.idle_in_transaction_seconds):
             if not 0 <= value <= TIMEOUT_SECONDS_MAX:
-                raise InvalidSetting(f"A time limit of a session is 0 to {TIMEOUT_SECONDS_MAX} seconds, not {value}.")
+                raise InvalidSetting(
+                    f"Statement, lock and idle-in-transaction timeouts must be 0 to {TIMEOUT_SECONDS_MAX} seconds, "
+                    f"not {value}."
+                )
 
 
 DEFAULT_TIMEOUTS: Final = RoleTimeouts()

@@ -68,7 +68,7 @@ def part_dsn(dsn: str, part: str, *, program: str = "seapost") -> str:
         InvalidSetting: `dsn` cannot be read (it is not quoted), or `part` is no short printable name.
     """
     if not part or len(part.encode()) > PART_BYTES_MAX or not part.isprintable():
-        raise InvalidSetting(f"The name of a connection has 1 to {PART_BYTES_MAX} printable bytes, not {part!r}.")
+        raise InvalidSetting(f"A connection name must have 1 to {PART_BYTES_MAX} printable bytes, not {part!r}.")
     own = conninfo.conninfo_to_dict(check_dsn(dsn))
     merged = {**NETWORK_LIMITS, **own, "application_name": f"{program}-{part}"}
     return conninfo.make_conninfo("", **merged)
@@ -90,7 +90,7 @@ def check_dsn(dsn: str) -> str:
         conninfo.conninfo_to_dict(dsn)
     except psycopg.Error:
         raise InvalidSetting(
-            "The connection string cannot be read; write postgresql://user@host:port/database or name=value pairs."
+            "The connection string is invalid; use postgresql://user@host:port/database or name=value pairs."
         ) from None
     return dsn
 
@@ -100,7 +100,7 @@ def refuse_pooler(startup_process_id: int, actual_process_id: int) -> None:
     if startup_process_id != actual_process_id:
         raise UnsupportedDatabase(
             "This connection goes through a connection pooler; session locks and LISTEN need a direct connection. "
-            "Name the server itself in the connection string."
+            "Use the PostgreSQL server's own host and port."
         )
 
 
@@ -138,7 +138,7 @@ def _pool_arguments(
     dsn: str, part: str, size_min: int, size_max: int, wait_seconds: float, program: str = "seapost"
 ) -> _PoolArguments:
     if not 0 <= size_min <= size_max or size_max < 1:
-        raise InvalidSetting(f"A pool holds 0 <= min <= max connections, not {size_min} and {size_max}.")
+        raise InvalidSetting(f"Pool sizes must satisfy 0 <= min <= max and max >= 1, not {size_min} and {size_max}.")
     return _PoolArguments(
         conninfo=part_dsn(dsn, part, program=program),
         max_idle=IDLE_SECONDS,
@@ -166,21 +166,20 @@ def open_pool(
     autocommit: bool = False,
     pin_search_path: bool = False,
 ) -> AsyncPool:
-    """Describe an asynchronous pool; `async with` opens it, in the process and loop that use it.
+    """Create an asynchronous pool. Open it with `async with` in the process and event loop that use it (F79).
 
     Args:
-        part: what the connections are for; they are called `<program>-<part>` in pg_stat_activity.
-        role: role that every session takes on, when the login role is only a member of it.
-        role_timeouts: limits of every session. Behind a pooler they are those of the login role
-            (`alter role … set …`), because a pooled session is not ours to configure.
-        behind_pooler: a transaction-mode pooler stands between: nothing is prepared, no session state, no role.
-        wait_seconds: longest wait for a free connection, then `psycopg_pool.PoolTimeout`.
-        program: what the part belongs to: the sessions' names begin with it.
-        autocommit: each statement is a transaction of its own.
+        part: the component name. Connections appear as `<program>-<part>` in pg_stat_activity.
+        role: the role to set in each session. The login role must be a member of it.
+        role_timeouts: session timeouts. Behind a pooler, set them on the login role with `alter role … set …`.
+        behind_pooler: avoid prepared statements, session state and `role`, for a transaction-mode pooler.
+        wait_seconds: maximum wait for a free connection before `psycopg_pool.PoolTimeout`.
+        program: the prefix of the connection name.
+        autocommit: run each statement in its own transaction.
         pin_search_path: restrict `search_path` to the system catalog; for pools that run no application SQL.
 
-    A refused connection is tried again with a jittered delay that grows to about 2 seconds and no further: after a
-    long outage nobody waits much longer than the server did (F79).
+    Failed connections are retried with jittered backoff of at most about 2 seconds, so the pool recovers quickly after
+    a long outage.
     """
     arguments = _pool_arguments(dsn, part, size_min, size_max, wait_seconds, program)
     connector = Connector(
@@ -208,7 +207,7 @@ def open_sync_pool(
     wait_seconds: float = 30.0,
     pin_search_path: bool = False,
 ) -> SyncPool:
-    """Synchronous twin of `open_pool`; `with` opens it."""
+    """The synchronous form of `open_pool`. Open it with `with`."""
     arguments = _pool_arguments(dsn, part, size_min, size_max, wait_seconds)
     connector = Connector(dsn, SessionOptions(role_timeouts, role, behind_pooler, pin_search_path))
 

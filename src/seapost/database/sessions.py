@@ -36,8 +36,8 @@ def refuse_role(role: str | None) -> None:
     """Raise InvalidSetting when a session behind a pooler shall take on a role: the next transaction has another."""
     if role is not None:
         raise InvalidSetting(
-            f"The role {role} cannot be taken on behind a connection pooler; log in as a member of it, "
-            f"or make it the login role's own: alter role … set role = {role}."
+            f"Cannot set the role {role} behind a connection pooler; log in as a member of it, or make it the login "
+            f"role's default: alter role … set role = {role}."
         )
 
 

@@ -46,8 +46,8 @@ def wheel_user() -> SystemUser:
         else:
             return SystemUser(entry.pw_name, entry.pw_uid, entry.pw_gid)
     raise UnsupportedDatabase(
-        f"PostgreSQL does not run as root and the system user {SYSTEM_USER} could not be made; "
-        "make it, or run as another user."
+        f"PostgreSQL cannot run as root, and the system user {SYSTEM_USER} could not be created; create it, or run as "
+        "another user."
     ) from failure
 
 

@@ -1,1 +1,1 @@
-"""The dispatcher: claims deliveries, calls consumers, believes receipts; one loop or pure piece per file."""
+"""The dispatcher: claims deliveries, calls consumers and verifies their receipts."""

@@ -19,7 +19,7 @@ from seapost.transport.protocol import Transport
 
 @dataclass(frozen=True, slots=True)
 class Destination:
-    """Where to deliver, and how. The transport stays its maker's: the dispatcher does not close it."""
+    """A destination's settings and transport. The caller must close the transport."""
 
     settings: DestinationSettings
     transport: Transport

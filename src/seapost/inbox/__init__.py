@@ -1,1 +1,1 @@
-"""The consumer's side: receipt and effect in one transaction, and targeted receipt reads."""
+"""The consumer side: runs handlers, commits their changes together with a receipt, and looks up receipts."""

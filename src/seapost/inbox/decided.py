@@ -58,16 +58,18 @@ class DecidedReceipts:
         addressing = kind.model.addressing
         names = addressing.python
         if moment not in kind.model.model_fields:
-            raise InvalidSetting(f"{kind.name} has no field {moment} for the time of the commit.")
+            raise InvalidSetting(f"moment: {kind.name} has no field {moment} for the commit timestamp.")
         if kind.is_projection is not (target is not None):
-            raise InvalidSetting(f"{kind.name} and the projection of the inbox {consumer_name} do not belong together.")
+            raise InvalidSetting(
+                f"The inbox {consumer_name} must have a projection if and only if {kind.name} is a projection receipt."
+            )
         if len(key) > KEY_LENGTH_MAX:
-            raise InvalidSetting(f"Receipts are kept under a key of at most {KEY_LENGTH_MAX} characters, not {key}.")
+            raise InvalidSetting(f"The receipt key must have at most {KEY_LENGTH_MAX} characters: {key}.")
         outside = {names[name] for name in addressing.outside}
         self._reference_field = names[addressing.ref]
         self._restored = outside & {self._reference_field, moment}
         if outside - self._restored - {names[addressing.digest]}:
-            raise InvalidSetting(f"The digest of {kind.name} leaves out more than its reference and {moment}.")
+            raise InvalidSetting(f"The digest of {kind.name} must cover every field except its reference and {moment}.")
         self.receipt_type = kind.name
         self.schema_version = kind.schema_version
         self._kind = kind
@@ -103,19 +105,19 @@ class DecidedReceipts:
         """
         model = self._kind.model
         if type(receipt) is not model or not isinstance(receipt, model):
-            message = f"The handler returned {type(receipt).__name__} and not {self._kind.name}"
+            message = f"The handler must return {self._kind.name}, not {type(receipt).__name__}"
             raise ContractError(message, rule="receipt_class")
         addressing = receipt.addressing
         for name, value in expected.items():
             if getattr(receipt, name) != value:
-                message = f"The {self._kind.name} that the handler returned does not belong to its event"
+                message = f"The {self._kind.name} that the handler returned does not match its event"
                 raise ContractError(message, pointer=f"/{name}", rule="receipt_field")
         if self._kind.compare is not None:
             self._kind.compare(receipt, envelope)
         document = receipt.to_json()
         candidate = encode({name: item for name, item in document.items() if name not in addressing.outside})
         if document[addressing.digest] != sha256_hex(candidate):
-            message = f"The digest of the {self._kind.name} that the handler returned is not that of its content"
+            message = f"The digest of the {self._kind.name} that the handler returned does not match its content"
             raise ContractError(message, pointer=f"/{addressing.digest}", rule="digest")
         reference = str(document[addressing.ref])
         return Decided(reference, candidate, Acknowledged(encode(document), ack_bytes(self._kind, receipt)))

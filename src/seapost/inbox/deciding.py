@@ -59,12 +59,12 @@ TRANSACTION_EVENTS_MAX: Final = 128
 
 @dataclass(frozen=True, slots=True)
 class Arrived:
-    """An event on its way to its handler.
+    """An event as passed to the hooks of a `DecidingInbox`, before its handler runs.
 
     Attributes:
-        envelope: the canonical bytes of the complete event.
-        envelope_sha256: their digest, in hexadecimal.
-        prepared: for `begin`, what `prepare` returned; None without one, and where it said the event's outcome.
+        envelope: the canonical JSON of the whole event.
+        envelope_sha256: its digest, in hexadecimal.
+        prepared: in `begin`, the result of `prepare`. None if there is no `prepare` or it decided the outcome.
     """
 
     event: Event
@@ -76,14 +76,14 @@ class Arrived:
 
 @dataclass(frozen=True, slots=True)
 class Deciding:
-    """What a handler of a deciding inbox is given besides transaction and payload.
+    """The `context` argument of a `DecidingInbox` or `Projection` handler.
 
     Attributes:
-        prepared: what `prepare` returned for this event; None without one.
-        common: the fields that the receipt shares with every receipt of this inbox, by Python name: reference,
-            destination, consumer, event and the moment.
-        committed_at: when this transaction commits, as receipts write it.
-        surrounding: what `begin` returned for this transaction.
+        prepared: the result of `prepare` for this event, or None.
+        common: values for the standard receipt fields, by Python name: reference, destination, consumer, event and
+            commit timestamp.
+        committed_at: the commit timestamp recorded in this transaction's receipts.
+        surrounding: the result of `begin` for this transaction.
     """
 
     received: Received
@@ -124,22 +124,22 @@ class Round(Protocol):
 
 
 class DecidingInbox(Inbox):
-    """A consumer whose handlers are plain functions and return the receipt of their event.
+    """An inbox whose synchronous handlers build and return their own receipts (DLV-19, SET-11).
 
     Args:
-        name: consumer name, as in the delivery set.
-        destination: the destination it serves; its own name by default.
-        receipt: the one receipt type of this inbox.
-        moment: Python name of its field that holds the time of the commit.
-        receipts: the application's receipt types; what it compares is compared before the commit, so that no receipt
-            is written which the dispatcher would have to refuse (DLV-19).
-        projection: the exact projection that it applies, for a receipt type that proves one (SET-11).
-        key: what receipts are kept under, if not the name.
-        transaction_per_event, handler_timeout_seconds: as for `Inbox`.
+        name: the consumer's name in the delivery set.
+        destination: the destination to serve. Defaults to `name`.
+        receipt: the receipt type that handlers return.
+        moment: Python name of the receipt's commit timestamp field.
+        receipts: the application's receipt types. Their checks run before commit, so the inbox never stores a receipt
+            that the dispatcher would reject.
+        projection: the projection version, if `receipt` is a projection receipt.
+        key: the key under which receipts are stored. Defaults to `name`.
+        transaction_per_event, handler_timeout_seconds: see `Inbox`.
 
     Raises:
-        ContractError: the name or destination breaks its rule, or the receipt type is not registered.
-        InvalidSetting: receipt type, moment and projection do not belong together.
+        ContractError: the name or destination is invalid, or the receipt type is not registered.
+        InvalidSetting: `moment` or `projection` does not match the receipt type.
     """
 
     def __init__(
@@ -171,20 +171,21 @@ class DecidingInbox(Inbox):
         self._prepared = MappingProxyType(self._prepares)
 
     def consumer(self, event: type[Event], *, prepare: Prepare | None = None) -> Callable[[Function], Function]:
-        """Decorator: the function handles exactly this event type and schema version (SET-39).
+        """Register the decorated function as the handler of one event type and schema version (SET-39).
 
-        It is a plain function, gets a psycopg `Connection` and runs in a thread. Arguments:
-        `(transaction, event, context)`, where the context is a `Deciding`; it returns a receipt or a `Retry`.
+        It must be synchronous, take `(transaction, event, context)` and return a receipt or a `Retry`. It runs in a
+        thread; `transaction` is a psycopg `Connection` and `context` is a `Deciding`. Returning `Retry` commits the
+        handler's writes, while raising it rolls them back.
 
         Raises:
-            InvalidSetting: the event already has a handler, the function is `async def` or takes other arguments, or
+            InvalidSetting: the event already has a handler, the function is `async def` or has the wrong signature, or
                 the inbox has started.
         """
 
         def register(function: Function) -> Function:
             if is_async(function) or count_arguments(function) != ARGUMENTS_MAX:
                 raise InvalidSetting(
-                    "A handler of a deciding inbox is a plain function of (transaction, event, context)."
+                    "A DecidingInbox handler must be a synchronous function of (transaction, event, context)."
                 )
             _ = self._register(event, function)
             if prepare is not None:
@@ -194,16 +195,16 @@ class DecidingInbox(Inbox):
         return register
 
     def effect(self, event: type[Event], **_options: Any) -> NoReturn:
-        """Not available: the receipt of a deciding inbox is made inside a transaction."""
-        raise InvalidSetting(f"{event.event_type}: a deciding inbox has no effect handlers; use a plain Inbox.")
+        """Not supported: this inbox builds its receipts inside a transaction."""
+        raise InvalidSetting(f"{event.event_type}: DecidingInbox does not support effect handlers; use a plain Inbox.")
 
     @property
     def prepares(self) -> Mapping[type[Event], Prepare]:
-        """What is done before the transaction, by event."""
+        """The `prepare` hooks by event type and schema version. They run before the transaction."""
         return self._prepared
 
     def order(self, item: Arrived, /) -> tuple[object, ...]:
-        """Where the event stands among those of one transaction."""
+        """Return the event's sort key within a transaction."""
         return (item.received.event_id.int,)
 
     def partition(self, item: Arrived, /) -> Hashable:
@@ -218,19 +219,19 @@ class DecidingInbox(Inbox):
 
 @dataclass(frozen=True, slots=True)
 class Conflicting:
-    """The stored receipt is another than the caller expects; it is not shown (RCP-07)."""
+    """Returned when the stored receipt differs from the expected one, which is not disclosed (RCP-07)."""
 
 
 def read_decided(
     connection: Connection[Any], inbox: DecidingInbox, *, quad: Quad, event_id: str, event_digest: str
 ) -> Receipt | Conflicting | None:
-    """The targeted read of one receipt: it, None if there is none, or `Conflicting` when anything differs.
+    """Look up one receipt. Return it, None if it does not exist, or `Conflicting` on a mismatch (RCP-09).
 
-    There is no list and no latest (RCP-09). Which further identities must match, beyond the complete quad, the event
-    and its digest (in hexadecimal), the caller compares with the receipt it gets.
+    The receipt's full identity, the event ID and the event digest (hexadecimal) must match. The caller must compare any
+    other fields. Receipts cannot be listed.
 
     Raises:
-        psycopg.Error: the database cannot be asked.
+        psycopg.Error: the query failed.
     """
     receipts = inbox.decisions
     stored = store.read_sync(

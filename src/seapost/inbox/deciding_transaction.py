@@ -111,7 +111,7 @@ def _prepare_group(prepare: Prepare, group: Sequence[tuple[Accepted, Arrived]]) 
     try:
         results = prepare([event for _, event in group])
         if len(results) != len(group):
-            raise InvalidSetting("`prepare` returns one result for each event.")
+            raise InvalidSetting("`prepare` must return one result for each event.")
     except Exception as error:  # noqa: BLE001 - it may raise anything
         if len(group) > 1 and not isinstance(error, Retry):
             middle = len(group) // 2

@@ -106,20 +106,19 @@ def require_finished(result: object) -> None:
 
 
 class Inbox:
-    """A consumer.
+    """An idempotent consumer: runs a handler for each new event and stores a receipt to detect redeliveries.
 
     Args:
-        name: consumer name, as in the delivery set; receipts are kept under it.
-        destination: the destination it serves; its own name by default.
-        receipts: writes the receipts; the kernel's `ConsumerReceipt@1` by default.
-        transactions: opens the transactions of the handlers in another database library (`seapost.adapters`); by
-            default they are psycopg's, from the pool of the inbox.
-        transaction_per_event: never let two events share a transaction. By default quick handlers do, and one may then
-            be called again because another event rolled their transaction back.
-        handler_timeout_seconds: the transaction of a handler that runs longer is rolled back and its event retried.
+        name: the consumer's name in the delivery set. Receipts are stored under it.
+        destination: the destination to serve. Defaults to `name`.
+        receipts: the receipt writer. Defaults to the built-in `ConsumerReceipt@1`.
+        transactions: an adapter from `seapost.adapters`. By default handlers use the inbox's psycopg pool.
+        transaction_per_event: run each event in its own transaction. By default fast handlers share one, so a handler
+            can be called again when another event causes a rollback.
+        handler_timeout_seconds: time after which a handler's transaction is rolled back and its event retried.
 
     Raises:
-        ContractError: the name or destination breaks its rule.
+        ContractError: the name or destination is invalid.
         InvalidSetting: the timeout is out of range.
     """
 
@@ -148,22 +147,24 @@ class Inbox:
         self._is_closed = False
 
     def consumer(self, event: type[Event]) -> Callable[[Function], Function]:
-        """Decorator: the function handles exactly this event type and schema version (SET-39).
+        """Register the decorated function as the handler of one event type and schema version (SET-39).
 
-        A plain function gets a psycopg `Connection` and runs in a thread; an `async def` gets an
-        `AsyncConnection`. With `transactions` of another library it gets what that one hands out, and is of its
-        colour. Arguments: `(transaction, event)` or `(transaction, event, received)`.
+        It takes `(transaction, event)` or `(transaction, event, received)`. A synchronous handler runs in a thread with
+        a psycopg `Connection`; an `async def` handler gets an `AsyncConnection`. With a `transactions` adapter, it gets
+        that library's session or connection, and must be asynchronous exactly if the adapter is.
 
         Raises:
-            InvalidSetting: the event already has a handler, the function takes other arguments or is of another
-                colour than the transactions, or the inbox has started.
+            InvalidSetting: the event already has a handler, the function has the wrong signature or does not match the
+                adapter, or the inbox has started.
         """
 
         def register(function: Function) -> Function:
             wants_async = isinstance(self.transactions, AsyncTransactions)
             if self.transactions is not None and wants_async is not is_async(function):
-                kind = "`async def`" if wants_async else "plain functions"
-                raise InvalidSetting(f"The handlers of the inbox {self.name} are {kind}, as its transactions are.")
+                kind = "`async def`" if wants_async else "synchronous functions"
+                raise InvalidSetting(
+                    f"The handlers of the inbox {self.name} must be {kind}, to match its `transactions` adapter."
+                )
             self._register(event, function)
             return function
 
@@ -204,7 +205,7 @@ class Inbox:
     ) -> Handler:
         """Keep the handler of an event; raises as `consumer` does."""
         if self._is_closed:
-            raise InvalidSetting("Handlers are registered before the inbox starts to receive.")
+            raise InvalidSetting("Handlers must be registered before the inbox starts.")
         pair = (event.event_type, event.event_schema_version)
         if pair in self._handlers:
             raise InvalidSetting(f"The inbox {self.name} already has a handler for {pair[0]} version {pair[1]}.")
@@ -221,16 +222,16 @@ class Inbox:
 
     @property
     def events(self) -> EventRegistry:
-        """The events with a handler, by exact type and schema version."""
+        """The event classes that have a handler, by event type and schema version."""
         return self._events
 
     @property
     def handlers(self) -> Mapping[tuple[str, str], Handler]:
-        """The handlers by exact pair of event type and schema version."""
+        """The handlers by event type and schema version."""
         return MappingProxyType(self._handlers)
 
     def close(self) -> Self:
-        """Refuse later registrations; what the inbox understands is fixed from here on (AMB-38)."""
+        """Prevent further handler registrations (AMB-38)."""
         self._is_closed = True
         return self
 
@@ -258,6 +259,6 @@ def count_arguments(function: Callable[..., object], *, is_effect: bool = False)
     number = is_effect + sum(1 for parameter in taken if parameter.default is inspect.Parameter.empty)
     if unexpected or not ARGUMENTS_MIN <= number <= ARGUMENTS_MAX:
         if is_effect:
-            raise InvalidSetting("An effect handler takes (event) or (event, received).")
-        raise InvalidSetting("A handler takes (transaction, event) or (transaction, event, received).")
+            raise InvalidSetting("An effect handler must take (event) or (event, received).")
+        raise InvalidSetting("A handler must take (transaction, event) or (transaction, event, received).")
     return number

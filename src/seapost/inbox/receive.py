@@ -27,16 +27,16 @@ from seapost.transport.protocol import DeliveryRequest
 
 
 class Receiving:
-    """An inbox with the pools of its database; `receive` is the `Receiver` that transports call.
+    """Runs an inbox on its connection pools. Transports call `receive`.
 
     Args:
-        pool: for the registry, receipt reads and asynchronous handlers. Its sessions carry the time limits
-            of the consumer's role: a handler that waits too long inside the transaction loses it.
-        sync_pool: needed when a transactional handler is a plain function.
-        concurrency: most handler transactions at a time. By default the size of the handlers' pool, the `threads`
-            of a blocking adapter, or 16 for an asynchronous adapter.
+        pool: used for delivery set and receipt lookups and for asynchronous handlers. Its session timeouts also apply
+            to the handlers' transactions.
+        sync_pool: required if any transactional handler is synchronous.
+        concurrency: maximum concurrent handler transactions. Defaults to the size of the handlers' pool, the `threads`
+            of a synchronous adapter, or 16 for an asynchronous adapter.
 
-    Both pools belong to the caller, who opens and closes them.
+    The caller opens and closes both pools.
     """
 
     def __init__(
@@ -77,7 +77,7 @@ class Receiving:
                     raise SeapostError(f"The database of the inbox {self.inbox.name} is read-only.")
 
     async def receive(self, request: DeliveryRequest) -> list[Outcome]:
-        """One outcome for each delivery, in order; a bad event or database never makes it raise."""
+        """Return one outcome per delivery, in order. Invalid events and database errors become outcomes too."""
         deliveries = request.deliveries
         if (request.destination, request.consumer_name) != (self.inbox.destination, self.inbox.name):
             return [NonRetryable(ErrorCode.IDENTITY_CONFLICT)] * len(deliveries)

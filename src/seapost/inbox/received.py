@@ -12,11 +12,11 @@ from seapost.contracts.envelope import Aggregate, Correlation, Envelope, Tenant
 
 @dataclass(frozen=True, slots=True)
 class Received:
-    """The envelope of the event being handled; the optional third parameter of a handler.
+    """Metadata of the event being handled; the optional last parameter of a handler.
 
     Attributes:
-        attempt_number: 1 for the first delivery of this event to this consumer. A higher number does not
-            mean that an earlier attempt had an effect: whatever an attempt did without committing is gone.
+        attempt_number: 1 for the first delivery of this event to this consumer. A higher number does not imply that an
+            earlier attempt committed anything.
         consumer: the name of the inbox.
     """
 
@@ -38,7 +38,7 @@ class Received:
 
     @classmethod
     def of(cls, envelope: Envelope, attempt_number: int, consumer: str = "") -> Self:
-        """What this envelope says, delivered for the n-th time."""
+        """Build the metadata from an envelope and an attempt number."""
         return cls(
             event_id=envelope.event_id,
             event_type=envelope.event_type,

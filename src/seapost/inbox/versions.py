@@ -95,6 +95,8 @@ def by_place(receivings: Iterable[Receiving]) -> dict[tuple[str, str], Versions]
             one is None or inbox.projection is None or one.name != inbox.projection.name or one == inbox.projection
             for one in others
         ):
-            raise InvalidSetting(f"Two inboxes serve {place[0]} as {place[1]}.")
+            raise InvalidSetting(
+                f"Two inboxes serve {place[0]} as {place[1]}; only versions of one projection may share both names."
+            )
         places[place].append(receiving)
     return {place: Versions(found) for place, found in places.items()}

@@ -1,1 +1,1 @@
-"""Frozen values and the one tree of errors; imports nothing of Seapost."""
+"""Immutable value types and the exception hierarchy. Imports no other Seapost package."""

@@ -20,7 +20,7 @@ class DefinitionQuad:
 
 @dataclass(frozen=True, slots=True)
 class ProjectionTarget:
-    """The exact projection whose receipt a member accepts (SET-09)."""
+    """The projection name and version that a delivery's receipt must match (SET-09)."""
 
     name: str
     version: str

@@ -1,1 +1,1 @@
-"""The producer's side: append in the caller's transaction, and the registry of delivery sets."""
+"""The producer side: appends events in the caller's transaction and manages routes."""

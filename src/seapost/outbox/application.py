@@ -31,18 +31,17 @@ USUAL_PROJECTION_RECEIPT: Final = ("ProjectionAppliedReceipt", "1")
 
 @dataclass(frozen=True, slots=True)
 class Destination:
-    """One line of a route, where a name alone does not say everything.
+    """A destination with options, for `Application.route` (AMB-11, F23).
 
     Attributes:
-        name: the destination, such as `billing`.
-        consumer: who receives there; by default the destination's own name.
-        receipt: type and schema version of the only receipt that is believed; by default the kernel's own one, for a
-            consumer or for a projection.
-        projection: the exact projection, for receipt types that prove one.
-        mandatory: whether every event creates a delivery here; others create none (AMB-11).
-        fair_lanes: over how many queues the tenants of this destination are spread, so that one with a long backlog
-            does not postpone the others (F23); 1: one queue. None says nothing: what the database holds stays. It is
-            an operational setting, applied with the routes and part of no delivery set.
+        name: the destination's name, such as `billing`.
+        consumer: the consumer's name. Defaults to `name`.
+        receipt: type and schema version of the accepted receipt. Defaults to the built-in consumer or projection
+            receipt.
+        projection: the projection version, for projection receipts.
+        mandatory: whether events are delivered here. If false, no deliveries are created.
+        fair_lanes: number of tenant shards, so that one tenant's backlog does not delay the others. 1 is a single
+            queue; None keeps the database's value. Applied with the routes, but not part of the delivery set.
     """
 
     name: str
@@ -57,7 +56,7 @@ class Destination:
         lanes = self.fair_lanes
         if lanes is not None and (type(lanes) is not int or not 1 <= lanes <= FAIR_LANES_MAX):
             raise ContractError(
-                f"The fair_lanes of {self.name} are a whole number from 1 to {FAIR_LANES_MAX}", rule="fair_lanes"
+                f"fair_lanes of {self.name} must be an integer from 1 to {FAIR_LANES_MAX}", rule="fair_lanes"
             )
 
 
@@ -79,19 +78,19 @@ class Application:
 
     @property
     def fair_lanes(self) -> Mapping[str, int]:
-        """The fair lanes of each destination that declares them."""
+        """The number of tenant shards of each destination that declares `fair_lanes`."""
         return dict(self._fair_lanes)
 
     def event(self, event: type[Event]) -> type[Event]:
-        """Declare an event; as a decorator it returns the class. An event without a route reaches nobody."""
+        """Declare an event class; usable as a decorator. Without a route, its events are stored but not delivered."""
         return self.events.register(event)
 
     def route(self, event: type[Event], *destinations: str | Destination) -> None:
-        """Declare that every `event` must reach `destinations`.
+        """Route every event of this class to `destinations` (SET-07).
 
         Raises:
-            ContractError: a name breaks its rule, the receipt type is not registered, or this destination of the event
-                already belongs to another consumer (SET-07) or declares other fair lanes.
+            ContractError: a name is invalid, the receipt type is not registered, or the destination is already declared
+                with a different consumer for this event or with different `fair_lanes`.
         """
         _ = self.events.register(event)
         for given in destinations:
@@ -100,15 +99,17 @@ class Application:
             place = (member.event_type, member.event_schema_version, member.destination)
             known = self._members.setdefault(place, member)
             if known != member:
-                message = f"Destination {destination.name} of {member.event_type} is already routed otherwise"
+                message = (
+                    f"Destination {destination.name} of {member.event_type} is already routed with different options"
+                )
                 raise ContractError(message, rule="routed_twice")
             lanes = destination.fair_lanes
             if lanes is not None and self._fair_lanes.setdefault(destination.name, lanes) != lanes:
-                message = f"Destination {destination.name} is declared with other fair_lanes already"
+                message = f"Destination {destination.name} is already declared with different fair_lanes"
                 raise ContractError(message, rule="fair_lanes")
 
     def definition(self, version: str) -> DeliverySetDefinition:
-        """The delivery set of these routes under a version: sorted, counted and digested (SET-01..12)."""
+        """Build the delivery set definition of these routes with the given version (SET-01..12)."""
         pairs = [(event.event_type, event.event_schema_version) for event in self.events]
         return derive(version, self._members.values(), events=pairs, receipts=self.receipts)
 

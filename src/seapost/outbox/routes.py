@@ -27,14 +27,14 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class RoutePlan:
-    """What applying an application's routes to one database would change.
+    """The difference between an application's routes and a database's active delivery set.
 
     Attributes:
-        definition: the definition of the declared routes, under the version it would have or already has.
-        active_version: the version that new events freeze now; None when there is none.
-        added, removed: lines that only the new, only the active definition holds; a changed line is in both.
-        events_added, events_removed: pairs of event type and schema version, likewise.
-        fair_lanes: the number before and after, for each destination whose declared fair lanes differ.
+        definition: the delivery set of the declared routes, with its existing or proposed version.
+        active_version: the version that currently routes new events, or None.
+        added, removed: entries found only in the new or only in the active definition. A changed entry is in both.
+        events_added, events_removed: the same for pairs of event type and schema version.
+        fair_lanes: the old and new value for each destination whose `fair_lanes` changes.
     """
 
     definition: DeliverySetDefinition
@@ -55,14 +55,14 @@ class RoutePlan:
 async def plan(
     connection: psycopg.AsyncConnection[Any], application: Application, *, version: str | None = None
 ) -> RoutePlan:
-    """Compare the declared routes with the active delivery set; changes nothing.
+    """Compare the declared routes with the active delivery set, without changing anything (AMB-03).
 
     Args:
         connection: the database to compare with.
         application: the declared routes.
-        version: version of the definition. Absent, it is the active one when nothing differs, a registered but unused
-            one with the same content, or the next whole number of this database. A definition has one version
-            everywhere (AMB-03), so a database that does not know the earlier ones needs to be told.
+        version: the delivery set version. Defaults to the active version if nothing differs, then to an unused
+            registered version with the same content, then to the next integer. It must be the same in all databases, so
+            pass it for a database that lacks the earlier versions.
     """
     registered = await store.versions(connection)
     active = next((version for version in registered if version.status == "active"), None)
@@ -90,7 +90,7 @@ async def plan(
 async def register(
     connection: psycopg.AsyncConnection[Any], definition: DeliverySetDefinition, *, source_release: str, actor: str
 ) -> None:
-    """Register a definition without activating it: what every consumer's database needs (REF-11, AMB-03).
+    """Register a delivery set without activating it, as each consumer database requires (REF-11, AMB-03).
 
     Raises:
         DeliverySetConflict: the version is registered with another definition.
@@ -108,7 +108,7 @@ async def apply(
     actor: str,
     fair_lanes: Mapping[str, int] | None = None,
 ) -> None:
-    """Register a definition, set the declared fair lanes, and make it the one that new events freeze.
+    """Register a delivery set, apply the declared `fair_lanes`, and activate it for new events.
 
     Raises:
         DeliverySetConflict: the version is registered with another definition.

@@ -1,1 +1,1 @@
-"""Views folded from events: applied once and in order, with a receipt, recorded gaps and a summary."""
+"""Versioned read models that apply each event once, in revision order per aggregate."""

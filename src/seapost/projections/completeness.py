@@ -100,11 +100,11 @@ def prove(connection: Connection[Any], projection: Projection, *, rehash: bool =
     with _snapshot(connection):
         semantic = _semantic(connection, projection)
         if semantic is None:
-            raise InvalidSetting(f"The semantic check of {projection.target.name} cannot be carried out.")
+            raise InvalidSetting(f"The semantic check of {projection.target.name} could not be run.")
         manifest = store.prove(connection, target=projection.target, semantic=semantic, rehash=rehash)
     document = check_canonical(manifest)
     if not isinstance(document, dict):
-        message = "The manifest is no object"
+        message = "The manifest must be a JSON object"
         raise ContractError(message, rule="manifest")
     metrics.receipts_missing(projection.inbox.name, int(str(document["eventReceiptAntiJoin"])))
     return Proof(dict(document), manifest)
@@ -134,7 +134,9 @@ def compare(connection: Connection[Any], projection: Projection) -> Comparison:
 def _snapshot(connection: Connection[Any]) -> Generator[None]:
     """One snapshot for everything inside."""
     if connection.info.transaction_status != connection.info.transaction_status.IDLE:
-        raise InvalidSetting("A proof takes a snapshot of its own; the connection is inside a transaction.")
+        raise InvalidSetting(
+            "The connection must not be inside a transaction; a completeness proof takes its own snapshot."
+        )
     before = connection.isolation_level
     connection.isolation_level = IsolationLevel.REPEATABLE_READ
     try:

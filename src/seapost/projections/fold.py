@@ -119,7 +119,7 @@ class Fold:
             event_ids=[item.event_id for item in passed],
         )
         if without:
-            reason = f"revision was applied from another event than {min(without)}"
+            reason = f"revision was already applied from an event other than {min(without)}"
             raise Reject(reason, code=ErrorCode.IDENTITY_CONFLICT)
 
     def _mutate(
@@ -164,7 +164,7 @@ class Fold:
 
     def _candidate(self, item: Folded, committed_at: str) -> bytes:
         if self._projection.makes_receipts:
-            message = "A receipt with fields of its own is made by a handler of one event"
+            message = "A receipt type with custom fields requires a single-event handler; use `on` instead of `on_many`"
             raise ContractError(message, rule="receipt_template")
         return self._templates.candidate(item.subject, committed_at)
 

@@ -25,13 +25,13 @@ FEEDING_ATTEMPT = 1
 
 
 class Folded:
-    """An event and its place in the projection; what a mutation of many is given.
+    """One item of the batch passed to a `Projection.on_many` handler.
 
     Attributes:
         event: the payload.
-        event_id, key, revision: which event it is, of which aggregate, and which revision.
-        envelope: the canonical bytes.
-        handler: what its pair is handled by.
+        event_id, key, revision: the event ID, aggregate ID and aggregate revision.
+        envelope: the canonical JSON of the whole event.
+        handler: the handler for its event type and schema version.
     """
 
     def __init__(
@@ -55,10 +55,10 @@ class Folded:
 
     @classmethod
     def open(cls, source: SourceEvent, handlers: Mapping[tuple[str, str], Handler]) -> Folded | None:
-        """Read an event of the source; None when no handler knows its pair.
+        """Decode a stored event, or return None if it has no handler.
 
         Raises:
-            ContractError: the envelope or the payload breaks its contract.
+            ContractError: the envelope or payload is invalid.
         """
         opened = open_envelope(source.envelope)
         handler = handlers.get((opened.event_type, opened.event_schema_version))
@@ -70,7 +70,7 @@ class Folded:
 
     @classmethod
     def of(cls, event: Event, context: Deciding, handler: Handler) -> Folded:
-        """The event of a delivery, which was opened already."""
+        """Build an item from a decoded delivery."""
         received = context.received
         folded = cls(
             received.event_id,
@@ -86,7 +86,7 @@ class Folded:
 
     @property
     def subject(self) -> ReceiptSubject:
-        """What its receipt is about."""
+        """The event identity recorded in the receipt."""
         event = self.handler.event
         return ReceiptSubject(str(self.event_id), event.event_type, event.event_schema_version, self.envelope_sha256)
 
@@ -97,12 +97,12 @@ class Folded:
 
     @cached_property
     def received(self) -> Received:
-        """The envelope for a handler that asks for it."""
+        """The `Received` metadata for a handler."""
         return Received.of(self.whole, FEEDING_ATTEMPT)
 
     @property
     def arrived(self) -> Arrived:
-        """The event as a `prepare` is given it."""
+        """The event as passed to `prepare`."""
         return Arrived(self.event, self.received, self.envelope, self.envelope_sha256)
 
 

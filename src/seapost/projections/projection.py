@@ -71,25 +71,25 @@ ManyT = TypeVar("ManyT", bound=Many)
 
 
 class Projection:
-    """One version of a projection, and the inbox that feeds it.
+    """One version of a read model, and the inbox that updates it (ORD-05).
 
     Args:
-        name: of the projection, as in the target that events freeze.
-        version: of the projection.
-        consumer: who receives, as in the delivery set; by default the name of the projection.
-        destination: the destination it serves; the consumer's name by default.
-        receipt: a receipt type derived from `ProjectionReceipt`; the kernel's own by default.
-        moment: Python name of its field that holds the time of the commit.
+        name: the projection's name, as in the route's `ProjectionTarget`.
+        version: the projection's version.
+        consumer: the consumer's name in the delivery set. Defaults to `name`.
+        destination: the destination to serve. Defaults to `consumer`.
+        receipt: a subclass of `ProjectionReceipt`. Defaults to the built-in type.
+        moment: Python name of the receipt's commit timestamp field.
         receipts: the application's receipt types.
-        make_receipt: makes the receipt of an applied event, for a type with fields of its own.
-        tables: what the view stands in, as `schema.table`; a proof of completeness covers their rows.
-        migration: SQL that makes these tables, run once, in the transaction that registers the version.
-        semantic_check: looks at the view inside the snapshot of a proof and says whether it makes sense (ORD-05).
-        transaction_per_event, handler_timeout_seconds: as for `Inbox`; they apply to deliveries, not to rebuilds.
+        make_receipt: builds the receipt of an applied event, for a type with custom fields.
+        tables: the projection's tables, as `schema.table`. Completeness proofs cover their rows.
+        migration: SQL that creates the tables. It runs once, in the transaction that registers the version.
+        semantic_check: checks application invariants in the snapshot of a completeness proof.
+        transaction_per_event, handler_timeout_seconds: see `Inbox`. They apply to deliveries, not to rebuilds.
 
     Raises:
-        ContractError: a name or version breaks its rule, or the receipt type is not registered.
-        InvalidSetting: the receipt type proves no projection, or its digest leaves out too much.
+        ContractError: a name or version is invalid, or the receipt type is not registered.
+        InvalidSetting: `receipt` is not a projection receipt, or its digest omits a required field.
     """
 
     def __init__(
@@ -133,13 +133,13 @@ class Projection:
         )
 
     def on(self, event: type[Event], *, prepare: Prepare | None = None) -> Callable[[MutationT], MutationT]:
-        """Decorator: the mutation for exactly this event type and schema version.
+        """Register the decorated function as the handler of one event type and schema version.
 
-        It is a plain function of `(transaction, event, context)` and changes the view, nothing else. A `Retry` that it
-        returns says that the event has to wait, and keeps what was written.
+        It must be synchronous, take `(transaction, event, context)` and change only the projection's tables. Returning
+        `Retry` commits its writes and retries the event later.
 
         Raises:
-            InvalidSetting: the event already has one, the function takes other arguments, or the inbox has started.
+            InvalidSetting: the event already has a handler, the signature is wrong, or the inbox has started.
         """
 
         def register(mutation: MutationT) -> MutationT:
@@ -148,7 +148,10 @@ class Projection:
                 if isinstance(result, Retry):
                     return result
                 if result is not None:
-                    message = f"The mutation of {event.event_type} returned {type(result).__name__}"
+                    message = (
+                        f"The projection handler of {event.event_type} must return None or Retry, not "
+                        f"{type(result).__name__}"
+                    )
                     raise ContractError(message, rule="mutation_result")
                 return self._applied(context)
 
@@ -158,13 +161,13 @@ class Projection:
         return register
 
     def on_many(self, *events: type[Event]) -> Callable[[ManyT], ManyT]:
-        """Decorator: one mutation for all events of these types in a transaction at once, for set-based folds.
+        """Register the decorated function as the batch handler of these event types, for set-based SQL.
 
-        It is a plain function of `(transaction, items)`; each item is a `Folded`. All revisions of an aggregate stand
-        together and in their order. A delivery brings it one item, a rebuild some thousand.
+        It must be synchronous and take `(transaction, items)`, where each item is a `Folded`. The events of an
+        aggregate are adjacent and in revision order. A delivery passes one item; a rebuild passes thousands.
 
         Raises:
-            InvalidSetting: an event already has a mutation, or the inbox has started.
+            InvalidSetting: an event already has a handler, or the inbox has started.
         """
 
         def register(mutation: ManyT) -> ManyT:
@@ -185,22 +188,22 @@ class Projection:
 
     @property
     def makes_receipts(self) -> bool:
-        """Whether its receipts say more than which event was applied."""
+        """Whether the receipts have custom fields."""
         return self._make_receipt is not None
 
     @property
     def pairs(self) -> list[tuple[str, str]]:
-        """The events that this version folds, as event type and schema version, sorted."""
+        """The sorted pairs of event type and schema version that this version handles."""
         return sorted(self.inbox.handlers)
 
     def register(self, connection: Connection[Any], *, actor: str) -> str:
-        """Make this version known to the consumer's database and return its state; needs the operator's role.
+        """Register this version in the consumer's database and return its state (REF-05).
 
-        The first version of a projection is `active`, a later one `building` (REF-05). Nothing is applied before. Where
-        the version has a migration, its tables are made in the same transaction, and whoever calls this owns them.
+        Requires the operator role. No event is applied before registration. The first version becomes `active`, and
+        later ones `building`. `migration` runs in the same transaction, so the calling role owns the tables.
 
         Raises:
-            ProjectionChanged: the version is registered with other events or tables: a changed projection is a new one.
+            ProjectionChanged: the version is registered with different events or tables; use a new version.
         """
         with connection.transaction():
             if self._migration is not None and not store.is_registered(connection, target=self.target):
@@ -243,6 +246,6 @@ class _ProjectionInbox(DecidingInbox):
 def _table(name: str) -> tuple[str, str]:
     parts = name.split(".")
     if len(parts) != TABLE_PARTS or not all(parts):
-        message = f"tables: {name!r} is no schema.table"
+        message = f"tables: each name must be schema.table, not {name!r}"
         raise InvalidSetting(message)
     return parts[0], parts[1]

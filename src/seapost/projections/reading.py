@@ -33,12 +33,12 @@ def applied(connection: Connection[Any], name: str, event_ids: Sequence[UUID]) -
 
 
 def switching_view(view: str, name: str, tables: Mapping[str, str]) -> sql.Composed:
-    """The statement that makes a view of whichever version is current.
+    """Return the SQL that creates a view over the active version of a projection.
 
     Args:
-        view: `schema.view` to make.
-        name: of the projection.
-        tables: `schema.table` of each version; they must have the same columns.
+        view: the view to create, as `schema.view`.
+        name: the projection's name.
+        tables: the `schema.table` of each version. All must have the same columns.
     """
     check_name(name, "/projectionName")
     branches = [

@@ -47,7 +47,7 @@ class ReceiptTemplates:
         template = self._assembled(sample, committed_at)
         candidate = self._assembled(subject, committed_at)
         if _filled(template, subject) != candidate:
-            message = f"{self._model.__name__} cannot be written from its event alone"
+            message = f"{self._model.__name__} cannot be built from its event alone; pass make_receipt"
             raise ContractError(message, rule="receipt_template")
         self._templates[pair] = template
         return candidate

@@ -9,11 +9,11 @@ if TYPE_CHECKING:
 
 
 class Sense(NamedTuple):
-    """What a semantic check found.
+    """The result of a projection's `semantic_check`.
 
     Attributes:
-        passed: whether the view makes sense.
-        digest: SHA-256 of what was looked at, in hexadecimal; the same view gives the same digest.
+        passed: whether the application's invariants hold.
+        digest: hexadecimal SHA-256 of the checked data. The same data must give the same digest.
     """
 
     passed: bool

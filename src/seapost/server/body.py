@@ -36,7 +36,7 @@ async def read_body(request: Request, *, bytes_max: int, seconds_max: float) -> 
     except TimeoutError:
         raise Refusal(HTTPStatus.REQUEST_TIMEOUT, "request-timeout", headers={"connection": "close"}) from None
     except ClientDisconnect:
-        raise Refusal(HTTPStatus.BAD_REQUEST, "invalid-request", "The body was cut off.") from None
+        raise Refusal(HTTPStatus.BAD_REQUEST, "invalid-request", "The request body is incomplete.") from None
     return bytes(body)
 
 
@@ -44,6 +44,6 @@ def _too_large(bytes_max: int) -> Refusal:
     return Refusal(
         HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
         "content-too-large",
-        f"At most {bytes_max} bytes are taken.",
+        f"The request body must be at most {bytes_max} bytes.",
         headers={"connection": "close"},
     )

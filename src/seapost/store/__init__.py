@@ -1,1 +1,1 @@
-"""One Python function per SQL function; the only room with SQL text, all of it literal."""
+"""Python wrappers for Seapost's SQL functions and views."""

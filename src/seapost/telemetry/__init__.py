@@ -1,1 +1,1 @@
-"""Names of log events and metrics in one catalog, and the logging, metrics and tracing that use them."""
+"""Logging, metrics and tracing, with a catalog of log event and metric names."""

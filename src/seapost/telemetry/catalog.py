@@ -35,84 +35,82 @@ class Metric:
 
 
 PENDING: Final = Metric(
-    "seapost_deliveries_pending", Kind.GAUGE, "Deliveries waiting for their next attempt (MET-01).", ("destination",)
+    "seapost_deliveries_pending", Kind.GAUGE, "Deliveries waiting for their next attempt.", ("destination",)
 )
 OLDEST_PENDING: Final = Metric(
     "seapost_delivery_oldest_pending_seconds",
     Kind.GAUGE,
-    "Age of the oldest delivery that is waiting, in seconds; 0 when none is (MET-01).",
+    "Age of the oldest waiting delivery, in seconds; 0 if there is none.",
     ("destination",),
 )
 STARVED: Final = Metric(
     "seapost_delivery_starved_seconds",
     Kind.GAUGE,
-    "Time for which a due delivery has waited in a fair lane that holds no more than an equal share of what is due.",
+    "Longest wait of a due delivery in tenant shards with at most an equal share of the backlog, in seconds.",
     ("destination",),
 )
 LEASED: Final = Metric(
-    "seapost_deliveries_leased", Kind.GAUGE, "Deliveries that some dispatcher holds at this moment.", ("destination",)
+    "seapost_deliveries_leased", Kind.GAUGE, "Deliveries currently leased by a dispatcher.", ("destination",)
 )
 QUARANTINED: Final = Metric(
     "seapost_deliveries_quarantined_unacknowledged",
     Kind.GAUGE,
-    "Quarantined deliveries that no operator has acknowledged yet (RTY-05).",
+    "Quarantined deliveries that no operator has acknowledged yet.",
     ("destination",),
 )
 SET_ASIDE: Final = Metric(
     "seapost_bootstrap_rows_quarantined",
     Kind.GAUGE,
-    "Rows of an old outbox that were set aside when it was taken over (MET-02).",
+    "Rows of a legacy outbox that were quarantined during import.",
     ("source",),
 )
 BACKPRESSURE: Final = Metric(
     "seapost_backpressure_closed",
     Kind.GAUGE,
-    "1 while appends to the destination are refused or slowed because too many deliveries wait; only with a limit.",
+    "1 while backpressure rejects or delays appends to the destination; reported only if it has a limit.",
     ("destination",),
 )
 RETENTION_EVENTS: Final = Metric(
     "seapost_retention_behind_events",
     Kind.GAUGE,
-    "Events in partitions that are older than they are kept and still here, as estimated by the server.",
+    "Estimated number of events in partitions that are past the retention period.",
     ("source",),
 )
 RETENTION_SECONDS: Final = Metric(
     "seapost_retention_behind_seconds",
     Kind.GAUGE,
-    "Time since the oldest such partition could have left; 0 when none is overdue.",
+    "Time since the oldest partition became due for purging; 0 if none is overdue.",
     ("source",),
 )
 PARTITIONS_AHEAD: Final = Metric(
-    "seapost_partitions_ahead", Kind.GAUGE, "Partitions that lie ready beyond the present one.", ("source",)
+    "seapost_partitions_ahead", Kind.GAUGE, "Partitions created ahead of the current one.", ("source",)
 )
 PARTITIONS: Final = Metric(
-    "seapost_partitions", Kind.GAUGE, "Partitions of the events; more than a dozen make claims slower.", ("source",)
+    "seapost_partitions", Kind.GAUGE, "Number of event partitions; more than about 12 slow down claims.", ("source",)
 )
-CLAIMED: Final = Metric(
-    "seapost_deliveries_claimed_total", Kind.COUNTER, "Deliveries claimed (MET-02).", ("destination",)
-)
+CLAIMED: Final = Metric("seapost_deliveries_claimed_total", Kind.COUNTER, "Deliveries claimed.", ("destination",))
 SETTLED: Final = Metric(
     "seapost_deliveries_settled_total",
     Kind.COUNTER,
-    "Attempts finished, by outcome and normalized error code; code is empty for acknowledged (MET-02, MET-03).",
+    "Attempts finished, by outcome and error code; code is empty for acknowledged attempts.",
     ("destination", "event_type", "schema_version", "outcome", "code"),
 )
 RECOVERED: Final = Metric(
     "seapost_deliveries_recovered_total",
     Kind.COUNTER,
-    "Leases that expired and were recovered (MET-02).",
+    "Leases that expired and were recovered.",
     ("destination",),
 )
 STALE: Final = Metric(
     "seapost_settles_stale_total",
     Kind.COUNTER,
-    "Results refused and dropped because the lease had moved on.",
+    "Results discarded because their fencing token was stale.",
     ("destination",),
 )
 REFUSED: Final = Metric(
     "seapost_settles_invalid_total",
     Kind.COUNTER,
-    "Acknowledgements that did not match the frozen member or event; alert on any (REF-07).",
+    "Acknowledgements that did not match their route or event; alert on any.",
     ("destination",),
 )
 DELIVERY_SECONDS: Final = Metric(
@@ -121,45 +119,46 @@ DELIVERY_SECONDS: Final = Metric(
 APPLY_SECONDS: Final = Metric(
     "seapost_consumer_apply_seconds",
     Kind.HISTOGRAM,
-    "Duration of one handler call inside the consumer's transaction, in seconds (MET-04).",
+    "Duration of one handler call inside the consumer's transaction, in seconds.",
     ("consumer",),
 )
 RECEIVED: Final = Metric(
     "seapost_consumer_received_total",
     Kind.COUNTER,
-    "Deliveries received by this consumer: applied, duplicate, retryable or non_retryable (MET-04).",
+    "Deliveries received by this consumer: applied, duplicate, retryable or non_retryable.",
     ("consumer", "outcome", "code"),
 )
 SCHEMA_REJECTS: Final = Metric(
     "seapost_consumer_schema_rejects_total",
     Kind.COUNTER,
-    "Events refused because their type, version or payload is unknown or invalid here (MET-04).",
+    "Events rejected because their type, version or payload is unknown or invalid.",
     ("consumer", "event_type", "schema_version", "code"),
 )
 NOT_APPLIED: Final = Metric(
     "seapost_consumer_receipts_missing",
     Kind.GAUGE,
-    "Events in the source without a receipt of this consumer, as last counted (MET-04).",
+    "Source events for which this consumer has no receipt, as last counted.",
     ("consumer",),
 )
 REVISION_GAPS: Final = Metric(
-    "seapost_consumer_revision_gaps", Kind.GAUGE, "Open revision gaps of this consumer (MET-04).", ("consumer",)
+    "seapost_consumer_revision_gaps", Kind.GAUGE, "Open revision gaps of this consumer.", ("consumer",)
 )
 LISTENER: Final = Metric(
-    "seapost_listener_connected", Kind.GAUGE, "1 while the wake-up connection is up; polling goes on without it."
+    "seapost_listener_connected", Kind.GAUGE, "1 while the LISTEN connection is up; polling continues without it."
 )
 BREAKER: Final = Metric(
     "seapost_breaker_state",
     Kind.GAUGE,
-    "1 for the state the destination's circuit breaker is in, 0 for the others.",
+    "1 for the current state of the destination's circuit breaker, 0 for the others.",
     ("destination", "state"),
 )
 WORKER: Final = Metric(
-    "seapost_worker_info", Kind.GAUGE, "1; says which release runs where (MET-05).", ("version", "region", "part")
+    "seapost_worker_info",
+    Kind.GAUGE,
+    "Always 1; the labels identify the running release.",
+    ("version", "region", "part"),
 )
-HEALTHY: Final = Metric(
-    "seapost_worker_healthy", Kind.GAUGE, "1 while this part of the process makes progress (MET-05).", ("part",)
-)
+HEALTHY: Final = Metric("seapost_worker_healthy", Kind.GAUGE, "1 while this component is making progress.", ("part",))
 
 METRICS: Final = (
     PENDING,

@@ -96,7 +96,7 @@ def configure(level: str = "info", stream: TextIO | None = None) -> None:
         ValueError: the level has another name.
     """
     if level not in LEVELS:
-        raise ValueError(f"A log level is one of {', '.join(LEVELS)}, not {level!r}")
+        raise ValueError(f"The log level must be one of {', '.join(LEVELS)}, not {level!r}")
     SINK.flush()
     _OUTPUT.sink = _Sink(LEVELS[level], stream)
 

@@ -1,6 +1,6 @@
-"""For tests of applications that use Seapost: real databases, a drain in the test's own process, fakes and builders.
+"""Test support for applications: temporary databases, in-process delivery, fake consumers and event builders.
 
-The fixtures are in `seapost.testing.plugin`; the rest needs no pytest.
+Only the fixtures in `seapost.testing.plugin` require pytest.
 """
 
 from __future__ import annotations

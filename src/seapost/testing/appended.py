@@ -22,11 +22,11 @@ EventT = TypeVar("EventT", bound=Event)
 
 @dataclass(frozen=True, slots=True)
 class AppendedEvent(Generic[EventT]):
-    """One stored event.
+    """A stored event.
 
     Attributes:
-        event: its payload, read by its class.
-        envelope: everything else that it says: id, aggregate, tenant, correlation, time.
+        event: the decoded payload.
+        envelope: its metadata: ID, aggregate, tenant, correlation and timestamp.
         deliveries: status by destination, such as `{"billing": "pending"}`.
     """
 
@@ -41,21 +41,20 @@ class AppendedEvent(Generic[EventT]):
 
     @property
     def revision(self) -> int:
-        """Revision of the aggregate that this event made."""
+        """The aggregate's revision after this event."""
         return self.envelope.aggregate.revision
 
 
 def appended(target: object, event: type[EventT]) -> list[AppendedEvent[EventT]]:
-    """Every stored event of one class, oldest first.
+    """Return all stored events of one class, oldest first.
 
     Args:
-        target: a `TestDatabase`, which shows what is committed; or the session that appended, which shows its own
-            open transaction: a psycopg connection, a SQLAlchemy Session or Connection over psycopg, or Django's
-            connection.
-        event: the class; its exact pair of type and schema version is looked for.
+        target: a `TestDatabase` to see committed events, or the appending session to see uncommitted ones too: a
+            psycopg connection, a SQLAlchemy Session or Connection on psycopg, or a Django connection.
+        event: the event class. Both its type and schema version must match.
 
     Raises:
-        TypeError: `target` leads to no psycopg connection.
+        TypeError: `target` has no psycopg connection.
     """
     with _connection(target) as connection:
         rows = store.events(connection, event_type=event.event_type, schema_version=event.event_schema_version)
@@ -72,13 +71,13 @@ def assert_appended(
     to: set[str] | None = None,
     **fields: object,
 ) -> AppendedEvent[EventT]:
-    """Fail unless exactly one stored event matches; return it.
+    """Assert that exactly one stored event matches, and return it.
 
     Args:
         target, event: see `appended`.
-        key, revision: of its aggregate, when given.
-        to: the destinations it owes a delivery, when given.
-        fields: values of its payload.
+        key, revision: the expected aggregate ID and revision, if given.
+        to: the expected destinations, if given.
+        fields: expected payload values.
     """
     found = appended(target, event)
     matches = [one for one in found if _matches(one, key, revision, to, fields)]
@@ -88,7 +87,7 @@ def assert_appended(
 
 
 def refute_appended(target: object, event: type[EventT], *, key: str | None = None, **fields: object) -> None:
-    """Fail when a stored event matches; the arguments are those of `assert_appended`."""
+    """Assert that no stored event matches. Takes the arguments of `assert_appended`."""
     found = appended(target, event)
     matches = [one for one in found if _matches(one, key, None, None, fields)]
     if matches:
@@ -137,5 +136,5 @@ def _connection(target: object) -> Generator[psycopg.Connection[Any]]:
         inner = getattr(inner, "driver_connection", None) or getattr(inner, "connection", None)
         if callable(inner) and not isinstance(inner, psycopg.Connection):
             inner = inner()
-    message = f"{type(target).__name__} leads to no psycopg connection; give the TestDatabase, after the commit"
+    message = f"{type(target).__name__} has no psycopg connection; commit, then pass the TestDatabase"
     raise TypeError(message)

@@ -21,12 +21,12 @@ EventT = TypeVar("EventT", bound=EventPart)
 
 
 def build(event: type[EventT], **fields: object) -> EventT:
-    """An event whose fields are those given, and plausible values of their types for all others.
+    """Build an event from the given fields, generating values for the rest.
 
-    The same call builds the same event, but for identifiers of type `UUID`, which are fresh.
+    Generated values are deterministic, except for UUIDs.
 
     Raises:
-        ContractError: a made-up value would break a rule of the class, or its type is not known here; give the field.
+        ContractError: no valid value can be generated for a field; pass it explicitly.
     """
     missing = {
         name: _example(event, name, info.annotation)
@@ -46,7 +46,7 @@ def received(
     correlation: Correlation | None = None,
     event_id: UUID | None = None,
 ) -> Received:
-    """What a handler would be told about this event; for calling a handler directly."""
+    """Build the `Received` argument for calling a handler directly."""
     prepared = build_envelope(
         event, key=key, revision=revision, tenant=tenant, producer=event.event_producer or "testing",
         correlation=correlation, occurred_at=MOMENT, event_id=event_id or new_event_id(),
@@ -85,5 +85,5 @@ def _example(owner: type[EventPart], name: str, annotation: Any) -> object:  # n
         return ()
     if isinstance(kind, type) and issubclass(kind, Sequence | Mapping):
         return [] if issubclass(kind, Sequence) else {}
-    message = f"No value can be made up for {owner.__name__}.{name}; give it"
+    message = f"Cannot generate a value for {owner.__name__}.{name}; pass it as a keyword argument"
     raise ContractError(message, pointer=f"/{name}", rule="no_example")

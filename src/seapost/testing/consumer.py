@@ -21,19 +21,18 @@ EventT = TypeVar("EventT", bound=Event)
 
 
 class FakeConsumer:
-    """Stands where a real consumer would: it has an inbox, in memory, and writes receipts that verify.
+    """An in-memory consumer that returns valid receipts.
 
-    Like a real one it applies each event once, however often it is delivered, and answers a redelivery with the first
-    receipt.
+    Like a real inbox, it applies each event once and returns the original receipt for a redelivery.
 
     Args:
-        destination: the destination it serves.
-        consumer: its name in the delivery set; by default the destination's.
-        receipts: writes its receipts; by default `ConsumerReceipt@1`.
+        destination: the destination to serve.
+        consumer: the consumer's name in the delivery set. Defaults to `destination`.
+        receipts: the receipt writer. Defaults to `ConsumerReceipt@1`.
 
     Attributes:
-        received: the events it has applied, each once, in order.
-        calls: deliveries it was called with, redeliveries included.
+        received: the applied events, in order and without duplicates.
+        calls: deliveries received, including redeliveries.
     """
 
     def __init__(self, destination: str, *, consumer: str | None = None, receipts: ReceiptWriter | None = None) -> None:
@@ -55,19 +54,19 @@ class FakeConsumer:
         ]
 
     def retry_next(self, times: int = 1, *, code: ErrorCode = ErrorCode.DEPENDENCY_UNAVAILABLE) -> None:
-        """Answer the next deliveries with "try again later", without any effect."""
+        """Request a retry of the next deliveries without applying them."""
         self._script.extend(Retryable(code) for _ in range(times))
 
     def reject_next(self, times: int = 1, *, code: ErrorCode = ErrorCode.SCHEMA_INVALID) -> None:
-        """Answer the next deliveries with "never", so that they end in quarantine."""
+        """Reject the next deliveries, so that they are quarantined."""
         self._script.extend(NonRetryable(code) for _ in range(times))
 
     def lose_next(self, times: int = 1) -> None:
-        """Apply the next deliveries, and lose the answer on the way: the redelivery must find the first receipt."""
+        """Apply the next deliveries but drop their responses, to test redelivery."""
         self._script.extend(Retryable(ErrorCode.TIMEOUT, answered=False) for _ in range(times))
 
     async def receive(self, request: DeliveryRequest) -> Sequence[Outcome]:
-        """Answer each delivery of a call, in order; what an in-process transport calls."""
+        """Return one outcome per delivery, in order. Called by the in-process transport."""
         return [self._answer(delivery) for delivery in request.deliveries]
 
     def _answer(self, delivery: IncomingDelivery) -> Outcome:

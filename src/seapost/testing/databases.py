@@ -35,12 +35,12 @@ DEFECTS_SHOWN: Final = 3
 
 @dataclass
 class TestDatabase:
-    """One database of its own for one test; connections made here are closed with it.
+    """An isolated database for one test. Closing it closes the connections that it opened.
 
     Attributes:
-        name: of the database on its server.
-        dsn: connection string, as a superuser.
-        guards: level that it was migrated to; None when it holds no schema of ours.
+        name: the database name.
+        dsn: a superuser connection string.
+        guards: the guard level, or None if the Seapost schema is not installed.
     """
 
     __test__ = False
@@ -52,7 +52,7 @@ class TestDatabase:
     _async_connections: list[AsyncConnection] = field(default_factory=list[AsyncConnection], repr=False)
 
     def connect(self, role: str | None = None, *, autocommit: bool = False) -> Connection:
-        """Open a connection, as `role` when one is named (`producer` is short for `seapost_producer`)."""
+        """Open a connection, optionally as `role` (`producer` is short for `seapost_producer`)."""
         connection = psycopg.connect(self.dsn, autocommit=autocommit)
         self._connections.callback(connection.close)
         if role is not None:
@@ -62,7 +62,7 @@ class TestDatabase:
         return connection
 
     async def connect_async(self, role: str | None = None, *, autocommit: bool = False) -> AsyncConnection:
-        """Asynchronous twin of `connect`."""
+        """The asynchronous form of `connect`."""
         connection = await AsyncConnection.connect(self.dsn, autocommit=autocommit)
         self._async_connections.append(connection)
         if role is not None:
@@ -72,23 +72,23 @@ class TestDatabase:
         return connection
 
     def route(self, application: Application) -> None:
-        """Register the application's routes and make them the ones that new events freeze."""
+        """Register and activate the application's routes."""
         with ThreadPoolExecutor(1) as thread:  # not in the caller's event loop, if there is one
             thread.submit(asyncio.run, self._route(application)).result()
 
     def assert_places(self) -> None:
-        """Fail unless every delivery is in exactly one place and every fact has its partners (view `audit_places`)."""
+        """Assert that each delivery has exactly one state and no related row is missing (view `audit_places`)."""
         with ThreadPoolExecutor(1) as thread:
             defects = thread.submit(asyncio.run, self._defects()).result()
         assert not defects, f"audit_places reports {defects[:DEFECTS_SHOWN]}"  # noqa: S101 - what a test calls it for
 
     def kill(self, process_id: int) -> None:
-        """Terminate one backend of this database and return when it is gone."""
+        """Terminate a backend of this database and wait for it to exit."""
         with psycopg.connect(self.dsn, autocommit=True) as connection:
             connection.execute("select pg_terminate_backend(%s, 10000)", (process_id,))
 
     def close(self) -> None:
-        """Close every connection; asynchronous ones by hand, since their event loop has ended."""
+        """Close all connections, including asynchronous ones whose event loop has ended."""
         self._connections.close()
         for connection in self._async_connections:
             connection.pgconn.finish()
@@ -115,7 +115,7 @@ def _set_role(role: str) -> sql.Composed:
 
 
 class DatabaseServer:
-    """Makes and drops databases on one server; templates are migrated on first use."""
+    """Creates and drops test databases on one server. Templates are migrated on first use."""
 
     def __init__(self, dsn: str, embedded: EmbeddedServer | None = None) -> None:
         self.embedded = embedded
@@ -139,7 +139,7 @@ class DatabaseServer:
         return conninfo.make_conninfo("", **parameters)
 
     def create(self, template: GuardLevel | None = None) -> TestDatabase:
-        """Make an empty database, or a clone of the migrated template of a guard level."""
+        """Create an empty database, or a migrated one with the given guard level."""
         name = f"seapost_test_{uuid.uuid4().hex[:12]}"
         self._create(name, "template0" if template is None else self._kernel(template))
         return TestDatabase(name, self.dsn(name), template)
@@ -147,11 +147,11 @@ class DatabaseServer:
     def clone(
         self, template: str, migrated: Callable[[str], object], *, base: GuardLevel | None = None
     ) -> TestDatabase:
-        """Make a clone of the template called `template`.
+        """Create a database from the named template.
 
         Args:
-            migrated: fills the template on its first use, given its DSN.
-            base: the guard level of a migrated database to fill; without it an empty one.
+            migrated: called with the template's DSN to populate it on first use.
+            base: the guard level of a migrated database to start from. By default the template starts empty.
         """
         name = f"seapost_test_{uuid.uuid4().hex[:12]}"
         source = "template0" if base is None else self._kernel(base)
@@ -159,13 +159,13 @@ class DatabaseServer:
         return TestDatabase(name, self.dsn(name))
 
     def copy(self, database: TestDatabase) -> TestDatabase:
-        """Make a copy of a database, as a backup would be; nobody may be connected to it."""
+        """Copy a database, as a backup would. It must have no open connections."""
         name = f"seapost_test_{uuid.uuid4().hex[:12]}"
         self._create(name, database.name)
         return TestDatabase(name, self.dsn(name), database.guards)
 
     def drop(self, database: TestDatabase) -> None:
-        """Close what the test opened and drop the database, whoever is still connected."""
+        """Close the test's connections and drop the database, terminating any other sessions."""
         database.close()
         self._drop(database.name)
 
@@ -198,7 +198,7 @@ class DatabaseServer:
 
 @contextmanager
 def serve_databases(dsn: str | None = None) -> Generator[DatabaseServer]:
-    """A server for one test process: the one that `dsn` names as a superuser, else a throw-away one from the wheel."""
+    """Provide a `DatabaseServer` for the superuser `dsn`, or for a temporary embedded server."""
     if dsn:
         with DatabaseServer(dsn) as databases:
             yield databases
@@ -212,7 +212,7 @@ def serve_databases(dsn: str | None = None) -> Generator[DatabaseServer]:
 
 
 def open_directory() -> Path:
-    """Make a short temporary folder that the server's own user can enter, which pytest's are not for root."""
+    """Create a temporary directory with a short path that the server's user can access, even under root."""
     directory = Path(tempfile.mkdtemp(prefix="seapost-"))
     directory.chmod(0o755)
     return directory

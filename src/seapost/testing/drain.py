@@ -44,13 +44,13 @@ CONNECTIONS: Final = 4
 
 @dataclass(slots=True)
 class Drained:
-    """What a drain did, in deliveries.
+    """Counts returned by `run_until_idle`.
 
     Attributes:
-        acknowledged: a receipt came back and was believed.
-        retried: attempts that ended with "try again".
-        quarantined: given up for good.
-        waiting: distinct deliveries left for later, because a consumer used up its attempts or asked for time.
+        acknowledged: deliveries with a verified receipt.
+        retried: attempts that ended in a retry.
+        quarantined: deliveries that failed permanently.
+        waiting: deliveries still pending because they reached `attempts_max` or the consumer requested a delay.
     """
 
     acknowledged: int = 0
@@ -66,15 +66,14 @@ def run_until_idle(
     attempts_max: int = ATTEMPTS_MAX,
     receipts: ReceiptRegistry = DEFAULT_RECEIPTS,
 ) -> Drained:
-    """Deliver all that is due in `database` to the given consumers; return when nothing more is due.
+    """Deliver events to the given consumers until none is due.
 
     Args:
-        database: the producer's.
-        consumers: real inboxes, whose handlers run in their own transactions, or fakes. A destination of none of
-            them is left alone.
-        consumer_database: where the inboxes keep receipts and effects; by default the producer's.
-        attempts_max: how often a delivery that wants to be tried again is tried here.
-        receipts: the receipt types that acknowledgements may name.
+        database: the producer's database.
+        consumers: inboxes, whose handlers run in their own transactions, or fakes. Other destinations are skipped.
+        consumer_database: the database for receipts and handlers. Defaults to `database`.
+        attempts_max: maximum attempts per delivery in this call.
+        receipts: the accepted receipt types.
     """
     return asyncio.run(
         run_until_idle_async(
@@ -112,7 +111,7 @@ async def run_until_idle_async(
 
 
 def drain_context(pool: AsyncPool, receipts: ReceiptRegistry) -> Context:
-    """What the claims, calls and settles of a drain share."""
+    """Build the dispatcher context for `run_until_idle`."""
     settings = DispatcherSettings()
     stopping = Stopping(give_back_seconds=settings.give_back_seconds, clock=time.monotonic)
     return Context(
@@ -136,11 +135,11 @@ async def _receiver(stack: AsyncExitStack, consumer: Inbox | FakeConsumer, datab
 
 @dataclass(slots=True)
 class Line:
-    """One destination: one batch at a time through claim, call and settle.
+    """Delivers to one destination, one batch at a time.
 
     Attributes:
-        soon: deliveries that come back at once.
-        later: deliveries that do not.
+        soon: deliveries that are retried immediately.
+        later: deliveries left pending.
     """
 
     context: Context
@@ -167,7 +166,7 @@ class Line:
         self._settler = Settler(self.context, settings, Pulse("testing", self.context.clock))
 
     async def turn(self, drained: Drained, attempts_max: int) -> bool:
-        """Work on one batch; False when nothing is due."""
+        """Process one batch; return False if nothing is due."""
         self._claimer.sweep()
         batch = await self._claimer.run_once(self._batch_size)
         if batch is None:

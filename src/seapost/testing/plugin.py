@@ -1,6 +1,6 @@
-"""The pytest plugin; switch it on in your outermost conftest with `pytest_plugins = ["seapost.testing.plugin"]`.
+"""Pytest fixtures. Enable them in your root conftest with `pytest_plugins = ["seapost.testing.plugin"]`.
 
-It is not switched on by being installed: a test run that has nothing to do with events should not pay for it.
+The plugin is not loaded automatically, so it does not slow down unrelated test suites.
 """
 
 from __future__ import annotations
@@ -27,26 +27,26 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--seapost-dsn",
         default=os.environ.get(DSN_VARIABLE),
         metavar="DSN",
-        help=f"server to make test databases on, as a superuser; by default ${DSN_VARIABLE}, else an embedded one",
+        help=f"superuser DSN of the server for test databases; default: ${DSN_VARIABLE}, or else an embedded server",
     )
 
 
 @pytest.fixture(scope="session")
 def seapost_server(pytestconfig: pytest.Config) -> Iterator[DatabaseServer]:
-    """Serve the whole test process with databases."""
+    """Provide the database server for the test session."""
     with serve_databases(pytestconfig.getoption("--seapost-dsn")) as databases:
         yield databases
 
 
 @pytest.fixture
 def seapost_application() -> Application | None:
-    """Name the application whose routes `seapost_database` gets; override it in your conftest."""
+    """Override this in your conftest to return the application whose routes `seapost_database` activates."""
     return None
 
 
 @pytest.fixture
 def make_seapost_database(seapost_server: DatabaseServer) -> Iterator[MakeDatabase]:
-    """Make further databases: `make_seapost_database(application=None, guards=GuardLevel.LEAN)`."""
+    """Provide a database factory: `make_seapost_database(application=None, guards=GuardLevel.LEAN)`."""
     with ExitStack() as stack:
 
         def make(application: Application | None = None, *, guards: GuardLevel = GuardLevel.LEAN) -> TestDatabase:
@@ -61,5 +61,5 @@ def make_seapost_database(seapost_server: DatabaseServer) -> Iterator[MakeDataba
 
 @pytest.fixture
 def seapost_database(make_seapost_database: MakeDatabase, seapost_application: Application | None) -> TestDatabase:
-    """Give a migrated database of its own, with the routes of `seapost_application` active."""
+    """Provide an isolated, migrated database with the routes of `seapost_application` active."""
     return make_seapost_database(seapost_application)

@@ -1,1 +1,1 @@
-"""Carries claimed deliveries to a consumer and brings back one outcome for each."""
+"""HTTP and in-process transports, which send deliveries to a consumer and return one outcome for each."""

@@ -64,18 +64,21 @@ class AddressPolicy:
             AddressRefused: it is no http or https URL with a host, or has a user, password or fragment.
         """
         if len(url) > URL_LENGTH_MAX or not _PRINTABLE.fullmatch(url):
-            raise AddressRefused("A destination's URL is printable ASCII without spaces; write the name's ASCII form")
+            raise AddressRefused(
+                f"The destination URL must be at most {URL_LENGTH_MAX} printable ASCII characters without spaces; use "
+                "Punycode for international host names"
+            )
         try:
             parts = urlsplit(url)
             port = parts.port
         except ValueError:
-            raise AddressRefused("The destination's URL cannot be read") from None
+            raise AddressRefused("The destination URL is malformed") from None
         if parts.scheme not in SCHEMES:
-            raise AddressRefused("A destination's URL starts with https:// or http://")
+            raise AddressRefused("The destination URL must start with https:// or http://")
         if parts.username is not None or parts.password is not None:
-            raise AddressRefused("A destination's URL holds no user name and no password")
+            raise AddressRefused("The destination URL must not contain a user name or password")
         if not parts.hostname or parts.fragment or port == 0:
-            raise AddressRefused("A destination's URL has a host, perhaps a port, and no fragment")
+            raise AddressRefused("The destination URL must have a host, and must not have a fragment or port 0")
         return url
 
     def check_address(self, host: str, address: str) -> None:
@@ -85,10 +88,11 @@ class AddressPolicy:
         try:
             candidate = ip_address(address.partition("%")[0])
         except ValueError:
-            raise AddressRefused("The destination's address cannot be read") from None
+            raise AddressRefused("The destination's IP address is malformed") from None
         if not self._is_allowed(candidate):
             raise AddressRefused(
-                "The destination's name leads to an address inside a private network; list it to allow it"
+                "The destination resolves to an address in a private network; add it to the allowed networks to "
+                "permit it"
             )
 
     def _is_allowed(self, address: IPAddress) -> bool:
@@ -113,7 +117,7 @@ class AddressPolicy:
         found = await asyncio.get_running_loop().run_in_executor(threads, ask)
         addresses = list(dict.fromkeys(str(entry[4][0]) for entry in found))
         if not addresses:
-            raise OSError("the name has no address")
+            raise OSError("the host name has no address")
         for address in addresses:
             self.check_address(host, address)
         return addresses

@@ -63,9 +63,9 @@ class TokenClaims:
             ("purpose", self.purpose, purpose),
         ):
             if not _equal(stated, expected):
-                raise InvalidToken(f"The workload token has another {name}")
+                raise InvalidToken(f"The workload token has the wrong {name}")
         if self.bindings.keys() != bindings.keys():
-            raise InvalidToken("The workload token does not bind exactly the arguments of this call")
+            raise InvalidToken("The workload token's bindings do not match this request")
         for name, expected in bindings.items():
             self.require_binding(name, expected)
 
@@ -110,7 +110,7 @@ class TokenSigner:
             now: seconds since 1970; the clock by default.
         """
         if not 1 <= lifetime_seconds <= LIFETIME_SECONDS_MAX:
-            raise InvalidSetting(f"A workload token lives 1 to {LIFETIME_SECONDS_MAX} seconds, not {lifetime_seconds}.")
+            raise InvalidSetting(f"lifetime_seconds: must be 1 to {LIFETIME_SECONDS_MAX}, not {lifetime_seconds}.")
         issued_at = int(time.time() if now is None else now)
         claims = {
             "iss": self.issuer,
@@ -145,10 +145,10 @@ class TokenVerifier:
         self._known = KnownHeads(issuer=issuer, names=frozenset(_REQUIRED), leeway=LEEWAY_SECONDS)
 
     def verify(self, token: str) -> TokenClaims:
-        """The claims of an authentic, unexpired token.
+        """Verify a token's signature and expiry, and return its claims.
 
         Raises:
-            InvalidToken: with the reason, never with the token.
+            InvalidToken: verification failed. The message never contains the token.
         """
         if len(token) > TOKEN_LENGTH_MAX:
             raise InvalidToken("The workload token is too long")
@@ -163,9 +163,9 @@ class TokenVerifier:
                 raise InvalidToken(f"The workload token has no valid {name}")
         issued_at, expires_at = claims["iat"], claims["exp"]
         if type(issued_at) is not int or type(expires_at) is not int:
-            raise InvalidToken("The workload token's times are not whole seconds")
+            raise InvalidToken("The workload token's iat and exp must be integers")
         if not 0 < expires_at - issued_at <= LIFETIME_SECONDS_MAX:
-            raise InvalidToken(f"The workload token lives longer than {LIFETIME_SECONDS_MAX} seconds")
+            raise InvalidToken(f"The workload token's lifetime must be 1 to {LIFETIME_SECONDS_MAX} seconds")
         if self._workloads is not None and claims["sub"] not in self._workloads:
             raise InvalidToken("The workload may not call this receiver")
         return TokenClaims(
@@ -185,7 +185,7 @@ class TokenVerifier:
             raise InvalidToken("The workload token is malformed") from None
         key = self._keys.get(str(header.get("kid")))
         if key is None:
-            raise InvalidToken("The workload token is signed with a key unknown here")
+            raise InvalidToken("The workload token is signed with an unknown key")
         return key
 
 
@@ -205,11 +205,11 @@ def _read_claims(token: str, key: Ed25519PublicKey, issuer: str) -> dict[str, An
     except jwt.ImmatureSignatureError:
         reason = "The workload token is not valid yet"
     except jwt.InvalidIssuerError:
-        reason = "The workload token has another issuer"
+        reason = "The workload token has the wrong issuer"
     except jwt.MissingRequiredClaimError as error:
         reason = f"The workload token lacks {error.claim}"
     except jwt.InvalidSignatureError:
-        reason = "The workload token's signature is wrong"
+        reason = "The workload token's signature is invalid"
     except (jwt.PyJWTError, ValueError, TypeError):
         reason = "The workload token is malformed"
     raise InvalidToken(reason)
@@ -217,10 +217,10 @@ def _read_claims(token: str, key: Ed25519PublicKey, issuer: str) -> dict[str, An
 
 def _read_bindings(value: object) -> Bindings:
     if not isinstance(value, dict):
-        raise InvalidToken("The workload token's bindings are no object")
+        raise InvalidToken("The workload token's bindings must be an object")
     bindings = cast("dict[str, object]", value)
     if not all(type(item) in {str, int} for item in bindings.values()):
-        raise InvalidToken("The workload token's bindings are not all strings and integers")
+        raise InvalidToken("The workload token's bindings must be strings or integers")
     return MappingProxyType(cast("dict[str, str | int]", bindings))
 
 
@@ -251,18 +251,18 @@ def load_private_key(pem: bytes, password: bytes | None = None) -> Ed25519Privat
     try:
         key = serialization.load_pem_private_key(pem, password)
     except (ValueError, TypeError):
-        raise InvalidSetting("The signing key cannot be read; it is an Ed25519 key in PEM form.") from None
+        raise InvalidSetting("The signing key cannot be read; it must be an Ed25519 key in PEM format.") from None
     if not isinstance(key, Ed25519PrivateKey):
-        raise InvalidSetting("The signing key is no Ed25519 key.")
+        raise InvalidSetting("The signing key must be an Ed25519 key.")
     return key
 
 
 def load_public_key(pem: bytes) -> Ed25519PublicKey:
-    """Read an Ed25519 public key (SubjectPublicKeyInfo, PEM); raise InvalidSetting when it is none."""
+    """Load an Ed25519 public key (SubjectPublicKeyInfo, PEM), or raise `InvalidSetting`."""
     try:
         key = serialization.load_pem_public_key(pem)
     except ValueError:
-        raise InvalidSetting("The public key cannot be read; it is an Ed25519 key in PEM form.") from None
+        raise InvalidSetting("The public key cannot be read; it must be an Ed25519 key in PEM format.") from None
     if not isinstance(key, Ed25519PublicKey):
-        raise InvalidSetting("The public key is no Ed25519 key.")
+        raise InvalidSetting("The public key must be an Ed25519 key.")
     return key

@@ -171,7 +171,7 @@ def decode_request(body: bytes, *, body_bytes_max: int, deliveries_max: int = DE
     except ValidationError as error:
         raise refusal(error, value) from None
     if len(request.deliveries) > deliveries_max:
-        message = f"A request carries at most {deliveries_max} deliveries"
+        message = f"A request must contain at most {deliveries_max} deliveries"
         raise ContractError(message, pointer="/deliveries", rule="deliveries_max")
     members = [
         DefinitionQuad(
@@ -185,7 +185,7 @@ def decode_request(body: bytes, *, body_bytes_max: int, deliveries_max: int = DE
     deliveries: list[IncomingDelivery] = []
     for position, item in enumerate(request.deliveries):
         if item.member >= len(members):
-            message = "The delivery names a member that the request does not list"
+            message = "The delivery's member must be an index into members"
             raise ContractError(message, pointer=f"/deliveries/{position}/member", rule="member")
         member = request.members[item.member]
         deliveries.append(
@@ -257,7 +257,7 @@ def decode_response(body: bytes, request: DeliveryRequest, *, body_bytes_max: in
     outcomes: list[Outcome] = []
     for position, (result, delivery) in enumerate(zip(response.results, request.deliveries, strict=True)):
         if result.event_id != str(delivery.event_id):
-            message = "The result belongs to another event than the delivery at its place"
+            message = "The result's event ID must match the delivery at the same position"
             raise ContractError(message, pointer=f"/results/{position}/eventId", rule="event_id")
         outcomes.append(_outcome(result))
     return outcomes

@@ -1,1 +1,1 @@
-"""Upkeep of a database that runs for years: what comes in from before, what leaves, and the proofs of both."""
+"""Database maintenance: legacy outbox import, archives and retention."""

@@ -56,7 +56,7 @@ class RetentionSettings:
 
     def __post_init__(self) -> None:
         if not 1 <= self.wait_milliseconds <= 5_000:  # noqa: PLR2004 - said in the message
-            raise InvalidSetting(f"wait_milliseconds is 1 to 5000, not {self.wait_milliseconds}.")
+            raise InvalidSetting(f"wait_milliseconds: must be 1 to 5000, not {self.wait_milliseconds}.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +115,7 @@ class Retention:
         wait = self._settings.wait_milliseconds
         for source in SOURCES:
             while not self._patiently(lambda kind=source: store.extend(self._connection, kind, wait_milliseconds=wait)):
-                self._told(f"{source}: a step towards the next partition is done")
+                self._told(f"{source}: preparing the next partition")
 
     def remove(self, source_kind: str) -> Removal | None:
         """Let the oldest partition of a source leave, or finish what was begun; None when none is old enough.

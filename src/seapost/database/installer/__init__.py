@@ -1,4 +1,4 @@
-"""The installer: migrations, functions, views, privileges and roles, from files into a database."""
+"""Installs migrations, functions, views, privileges and roles from SQL files."""
 
 from __future__ import annotations
 

@@ -59,7 +59,7 @@ def advisory_holders(connection: Connection, key: int) -> tuple[Blocker, ...]:
 
 def describe(blockers: tuple[Blocker, ...]) -> str:
     """The blockers in one line, for a message."""
-    return "; ".join(map(str, blockers)) or "a session that has gone meanwhile"
+    return "; ".join(map(str, blockers)) or "a session that has since ended"
 
 
 class BlockerWatch:

@@ -43,14 +43,14 @@ def _shipment(tree: SqlTree | Shipment | None) -> Shipment:
 
 
 def check_schema(connection: Connection, *, tree: SqlTree | Shipment | None = None) -> None:
-    """Refuse to work on another schema than this release knows; any of our roles may ask.
+    """Check that the database schema matches this release. Any Seapost role can call this (F62).
 
-    `tree` is the kernel's by default; who asks often passes one that was read already (`read_tree`).
+    `tree` defaults to Seapost's own SQL. For repeated checks, pass the result of `read_tree`.
 
     Raises:
-        SchemaMissing: nothing is installed, or a `pre` migration or a function of this release is missing.
-        SchemaNewer: a newer release has migrated the database (F62).
-        MigrationChanged: the database has another history.
+        SchemaMissing: the schema, a `pre` migration or a function of this release is missing.
+        SchemaNewer: a newer release has migrated the database.
+        MigrationChanged: the migration history differs from this release's.
     """
     shipment = _shipment(tree)
     schema = shipment.tree.schema
@@ -63,7 +63,7 @@ def check_schema(connection: Connection, *, tree: SqlTree | Shipment | None = No
 
 
 async def check_schema_async(connection: AsyncConnection, *, tree: SqlTree | Shipment | None = None) -> None:
-    """Asynchronous twin of `check_schema`."""
+    """The asynchronous form of `check_schema`."""
     shipment = _shipment(tree)
     schema = shipment.tree.schema
     row = await (await connection.execute(_VIEW_EXISTS, (schema,))).fetchone()

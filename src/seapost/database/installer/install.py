@@ -50,14 +50,14 @@ where n.nspname = %s and p.proname = %s and l.lanname in ('plpgsql', 'sql')"""
 
 @dataclass(frozen=True, slots=True)
 class MigrationReport:
-    """What one run of `migrate` did, or would do.
+    """The result of `migrate`.
 
     Attributes:
-        plan: the steps; empty when the database was current already.
-        dry_run: nothing was changed.
-        waited: another installer ran first.
-        number_before, number_after: newest migration before and after; 0 is none.
-        guard_level: guard level of the database afterwards, None where the schema has none.
+        plan: the steps; empty if the schema was up to date.
+        dry_run: whether the steps were only planned.
+        waited: whether a concurrent migration ran first.
+        number_before, number_after: the latest migration before and after the run; 0 if none.
+        guard_level: the resulting guard level, or None if the schema has none.
     """
 
     plan: Plan
@@ -73,7 +73,7 @@ class MigrationReport:
         return not self.dry_run and not self.plan.is_empty
 
     def to_text(self) -> str:
-        """A report for a person: the plan for a dry run, one line per step otherwise."""
+        """Return the plan of a dry run, or one line per applied step."""
         if self.dry_run:
             return self.plan.to_text()
         if self.plan.is_empty:
@@ -83,7 +83,7 @@ class MigrationReport:
         return "".join(lines) + f"schema is at {self.number_after:04d}\n"
 
     def to_json(self) -> dict[str, object]:
-        """The report for a program."""
+        """Return the report in machine-readable form."""
         return {
             "changed": self.changed,
             "dryRun": self.dry_run,
@@ -110,27 +110,28 @@ def migrate(
     lock_timeout_seconds: float = LOCK_TIMEOUT_SECONDS,
     wait_seconds: float = WAIT_SECONDS,
 ) -> MigrationReport:
-    """Bring the database behind `dsn` to this release; running it again changes nothing.
+    """Migrate a database to this release. Idempotent.
 
     Args:
-        dsn: a direct connection; the user is a member of the owner role and may create schemas, or is a superuser.
-        tree: SQL files to install; the kernel's own by default.
-        dry_run: only compare; the session is read-only.
-        post: also run what removes the leavings of the last release.
-        guards: guard level to set, `lean` or `strict`; None leaves it.
-        on_dirty: how to go on with a migration that stopped half-way: `refuse`, `again` or `done`.
-        lock_timeout_seconds: longest wait for one lock; queries of others queue behind us that long.
-        wait_seconds: longest wait for another installer.
+        dsn: a direct connection, as a superuser or as a member of the owner role that can create schemas.
+        tree: the SQL files to install. Defaults to Seapost's own.
+        dry_run: only plan, in a read-only session.
+        post: also run post-deployment migrations, which remove objects that only the previous release uses.
+        guards: the guard level, `lean` or `strict`. None keeps the current level.
+        on_dirty: how to handle a partially applied migration: `refuse`, `again` or `done`.
+        lock_timeout_seconds: maximum wait for each lock. Other queries can be blocked for this long.
+        wait_seconds: maximum wait for a concurrent migration.
 
     Raises:
-        UnsupportedDatabase, SchemaNewer, MigrationChanged, MigrationDirty: refused, nothing was changed.
-        MigrationBlocked: a lock was not free in time; the detail names who holds it.
+        UnsupportedDatabase, SchemaNewer, MigrationChanged, MigrationDirty: a check failed; nothing was changed.
+        MigrationBlocked: a lock wait timed out. The detail identifies the blocking session.
     """
     level = _choice(GuardLevel, guards, "guards") if guards is not None else None
     dirty_choice = _choice(OnDirty, on_dirty, "on_dirty")
     if not 0 < lock_timeout_seconds <= LOCK_TIMEOUT_SECONDS_MAX:
         raise InvalidSetting(
-            f"The lock timeout is above 0 and at most {LOCK_TIMEOUT_SECONDS_MAX} seconds, not {lock_timeout_seconds}."
+            f"The lock timeout must be above 0 and at most {LOCK_TIMEOUT_SECONDS_MAX} seconds, not "
+            f"{lock_timeout_seconds}."
         )
     shipment = read_tree(tree or packaged_tree())
     with connect_directly(dsn) as connection:
@@ -158,7 +159,7 @@ def _choice(kind: type[ChoiceT], value: str, name: str) -> ChoiceT:
     try:
         return kind(value)
     except ValueError:
-        raise InvalidSetting(f"{name} is one of {', '.join(kind)}, not {value!r}.") from None
+        raise InvalidSetting(f"{name} must be one of {', '.join(kind)}, not {value!r}.") from None
 
 
 @contextmanager
@@ -222,8 +223,8 @@ class _Installation:
                 yield
             except (psycopg.errors.LockNotAvailable, psycopg.errors.DeadlockDetected) as error:
                 raise MigrationBlocked(
-                    f"The migration gave up after waiting {self._lock_timeout_seconds:g} s for a lock; "
-                    "what was begun is undone. Run it again when the blocking session has ended.",
+                    f"The migration timed out after waiting {self._lock_timeout_seconds:g} s for a lock and was "
+                    "rolled back. Run it again when the blocking session has ended.",
                     detail=f"blocked by {describe(watch.last)}",
                 ) from error
 
@@ -276,9 +277,9 @@ class _Installation:
                 for position, statement in enumerate(split(migration.text), start=1):
                     execute_text(self._connection, statement, f"{migration.label}, statement {position}")
         except MigrationBlocked as error:
-            how = "run it again" if migration.repeatable else "the migration is marked as half-way"
+            how = "run it again" if migration.repeatable else "the migration is marked dirty"
             raise MigrationBlocked(
-                f"Migration {migration.label}, which runs outside a transaction, gave up waiting for a lock; {how}.",
+                f"Migration {migration.label}, which runs outside a transaction, timed out waiting for a lock; {how}.",
                 detail=error.detail,
             ) from error
         finally:

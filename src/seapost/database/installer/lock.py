@@ -44,7 +44,8 @@ def installer_lock(connection: Connection, schema: str, *, wait_seconds: float) 
         waited = True
         if time.monotonic() >= deadline:
             raise MigrationBlocked(
-                f"Another migration of this database has not ended within {wait_seconds:.0f} s; nothing was changed.",
+                f"Another migration of this database is still running after {wait_seconds:.0f} s; nothing was "
+                "changed. Try again when it has finished.",
                 detail=describe(advisory_holders(connection, key)),
             )
         threading.Event().wait(pause_seconds)

@@ -102,7 +102,7 @@ def discover_migrations(root: Traversable) -> tuple[Migration, ...]:
 def _read_migration(file: Traversable) -> Migration:
     match = _FILE_NAME.fullmatch(file.name)
     if match is None:
-        raise ValueError(f"{file.name} is not named NNNN_name.pre.sql or NNNN_name.post.sql")
+        raise ValueError(f"{file.name} must be named NNNN_name.pre.sql or NNNN_name.post.sql")
     text = read_sql(file)
     headers: dict[str, str] = {}
     for line in text.splitlines():

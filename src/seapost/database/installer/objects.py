@@ -104,7 +104,7 @@ def discover_objects(root: Traversable, schema: str) -> tuple[SqlObject, ...]:
     seen: set[ObjectKey] = set()
     for one in found:
         if one.key in seen:
-            raise ValueError(f"two files make the {one.label}")
+            raise ValueError(f"two files define the {one.label}")
         seen.add(one.key)
     return found
 
@@ -142,7 +142,7 @@ def in_dependency_order(views: Iterable[SqlObject], schema: str) -> tuple[SqlObj
     while remaining:
         free = [one for name, one in remaining.items() if not (_names(one, remaining, schema) - {name})]
         if not free:
-            raise ValueError(f"the views {', '.join(remaining)} name each other in a circle")
+            raise ValueError(f"the views {', '.join(remaining)} have a circular dependency")
         for one in free:
             ordered.append(one)
             del remaining[one.key.name]
@@ -183,7 +183,7 @@ def _files(folder: Traversable) -> list[Traversable]:
 def _stem(file: Traversable) -> str:
     match = _FILE_NAME.fullmatch(file.name)
     if match is None:
-        raise ValueError(f"{file.name} is not named like an SQL object: small letters, digits, underscores")
+        raise ValueError(f"{file.name} must be named like an SQL object: lower-case letters, digits and underscores")
     return match.group(1)
 
 

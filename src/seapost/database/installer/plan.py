@@ -18,14 +18,14 @@ HEADLINE_MAX: Final = 90
 
 
 class GuardLevel(StrEnum):
-    """How much the database itself proves at every write; recorded in the database."""
+    """How many integrity checks the database runs on each write. Stored in the database."""
 
     LEAN = "lean"
     STRICT = "strict"
 
 
 class OnDirty(StrEnum):
-    """What to do with a migration that stopped half-way outside a transaction."""
+    """How to handle a partially applied non-transactional migration."""
 
     REFUSE = "refuse"
     AGAIN = "again"
@@ -68,7 +68,7 @@ class Plan:
 
     @property
     def is_empty(self) -> bool:
-        """Whether the database is as this release wants it (leaving post migrations that were not asked for)."""
+        """Whether the schema is up to date, ignoring post-deployment migrations that were not requested."""
         return not (
             self.roles
             or self.bootstrap
@@ -80,7 +80,7 @@ class Plan:
         )
 
     def steps(self) -> Iterator[PlanStep]:
-        """Every step in order; tables that the plan itself creates need no lock that anybody could hold."""
+        """The steps in order. Locks on tables that the plan itself creates are omitted."""
         tree = self.shipment.tree
         created: set[str] = set()
         if self.roles:
@@ -110,7 +110,7 @@ class Plan:
             yield _migration_step(migration, created)
 
     def to_text(self) -> str:
-        """The plan as text: per step the locks, then the SQL; readable by psql, locks stand in comments."""
+        """Return the plan as a psql script, with each step's locks in comments."""
         if self.is_empty:
             return "-- nothing to do\n"
         parts: list[str] = []
@@ -186,8 +186,8 @@ def refuse_changed(shipment: Shipment, state: SchemaState) -> None:
             raise MigrationChanged(f"Migration {applied.label} was applied here; this release ships {ours.label}.")
         if ours.checksum != applied.checksum:
             raise MigrationChanged(
-                f"Migration {applied.label} was applied by release {applied.release} with other content than this "
-                "release ships; released migrations are never edited."
+                f"Migration {applied.label}, applied by release {applied.release}, has a different checksum in this "
+                "release; released migrations must not be edited."
             )
 
 
@@ -201,7 +201,7 @@ def refuse_gap(shipment: Shipment, state: SchemaState) -> None:
     earlier = [one for one in shipment.migrations if one.key not in state.migrations and one.phase is Phase.PRE]
     if earlier and earlier[0].number < state.number:
         raise MigrationChanged(
-            f"Migration {earlier[0].label} is missing here, though {state.number:04d} was applied: there is a gap."
+            f"The migration history has a gap: {earlier[0].label} is missing, but {state.number:04d} was applied."
         )
 
 
@@ -215,9 +215,9 @@ def _dirty(shipment: Shipment, state: SchemaState, on_dirty: OnDirty) -> tuple[M
         ours = shipped.get(key)
         if ours is None or (on_dirty is OnDirty.REFUSE and not ours.repeatable):
             raise MigrationDirty(
-                f"Migration {applied.label} of release {applied.release} stopped half-way. Look at what it left, then "
-                "run `seapost migrate --dirty again` to run it again from its start, or "
-                "`seapost migrate --dirty done` when its work is complete."
+                f"Migration {applied.label} of release {applied.release} stopped half-way. Inspect the database, then "
+                "run `seapost migrate --dirty again` to rerun it, or `seapost migrate --dirty done` if its changes "
+                "are complete."
             )
         found.append(ours)
     return tuple(found)

@@ -43,9 +43,9 @@ def resolve(
         MigrationBlocked: another installer did not end in time.
     """
     if not tree.stepwise:
-        raise InvalidSetting("Only the migrations of a stepwise tree are resolved.")
+        raise InvalidSetting("Only migrations of a tree with stepwise=True can be resolved.")
     if not 1 <= len(reason.strip()) <= REASON_LENGTH_MAX:
-        raise InvalidSetting(f"A reason of 1 to {REASON_LENGTH_MAX} characters is needed.")
+        raise InvalidSetting(f"The reason must have 1 to {REASON_LENGTH_MAX} characters.")
     with connect_directly(dsn) as connection:
         check_server(connection)
         with installer_lock(connection, tree.schema, wait_seconds=wait_seconds):

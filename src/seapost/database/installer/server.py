@@ -27,7 +27,7 @@ def check_server(connection: Connection) -> None:
     """Raise UnsupportedDatabase unless the server is PostgreSQL 15 or newer, UTF8, and takes writes."""
     row = connection.execute(_SERVER).fetchone()
     if row is None:
-        raise UnsupportedDatabase("The server did not answer with its version.")
+        raise UnsupportedDatabase("The server did not report its version.")
     number, version, encoding, in_recovery = row
     if number < SERVER_VERSION_MIN:
         raise UnsupportedDatabase(f"Seapost needs PostgreSQL 15 or newer; this server is {version}.")
@@ -37,7 +37,7 @@ def check_server(connection: Connection) -> None:
             "Create it with: create database … encoding 'UTF8' template template0"
         )
     if in_recovery:
-        raise UnsupportedDatabase("This server is a read-only replica; name the primary in the connection string.")
+        raise UnsupportedDatabase("This server is a read-only replica; connect to the primary.")
 
 
 def ensure_roles(connection: Connection, roles: Roles, missing: frozenset[str]) -> None:
@@ -88,8 +88,8 @@ def take_ownership(connection: Connection, tree: SqlTree) -> None:
     except psycopg.errors.InsufficientPrivilege as error:
         statement = sql.SQL("grant {} to {}").format(owner, sql.Identifier(user.name)).as_string(connection)
         raise UnsupportedDatabase(
-            f"The user {user.name} is no member of {tree.owner}, who owns the schema. "
-            f"Have an administrator run: {statement};"
+            f"The user {user.name} must be a member of {tree.owner}, which owns the schema. Have an administrator "
+            f"run: {statement};"
         ) from error
     schema_owner = _schema_owner(connection, tree)
     if schema_owner is not None and schema_owner != tree.owner:
@@ -130,7 +130,7 @@ class _User:
 def _user(connection: Connection) -> _User:
     row = connection.execute(_USER).fetchone()
     if row is None:
-        raise UnsupportedDatabase("The server does not know the current user.")
+        raise UnsupportedDatabase("The current user was not found on the server.")
     return _User(row)
 
 

@@ -17,14 +17,14 @@ _COMMENT: Final = re.compile(r"--[^\n]*")
 
 @dataclass(frozen=True, slots=True)
 class SqlTree:
-    """Where SQL files lie, and which schema and NOLOGIN role own what they make.
+    """A directory of SQL files, with the schema and NOLOGIN role that own their objects.
 
-    `root` holds `roles/roles.sql`, `migrations/`, `functions/<area>/`, `views/` and `privileges/`; each may
-    be missing. Every name in the files carries its schema.
+    `root` can contain `roles/roles.sql`, `migrations/`, `functions/<area>/`, `views/` and `privileges/`. All names in
+    the files must be schema-qualified.
 
     Attributes:
-        stepwise: each migration commits a dirty marker of its own first and then runs in one transaction that also
-            ends it; one that stopped is refused until an operator decides (`resolve`). Else all share one transaction.
+        stepwise: mark each migration dirty, then run it in its own transaction, which clears the mark. An interrupted
+            migration must be resolved with `resolve`. By default all migrations share one transaction.
     """
 
     root: Traversable
@@ -68,7 +68,7 @@ class Shipment:
 
 
 def packaged_tree() -> SqlTree:
-    """The kernel's own SQL, as installed with the package."""
+    """Return the SQL tree that ships with Seapost."""
     return SqlTree(files("seapost").joinpath("sql"))
 
 

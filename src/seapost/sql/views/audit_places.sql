@@ -1,5 +1,5 @@
--- Purpose: what no foreign key proves on the way, in one snapshot: every row is a defect. For tests, doctor and restore
--- drills; it reads everything.
+-- Purpose: integrity violations that no foreign key prevents, one per row, from one snapshot. Scans all data; meant for tests,
+-- `seapost doctor` and restore drills.
 create view seapost.audit_places as
 with places as (
     select r.event_id, r.destination from seapost.delivery_ready as r

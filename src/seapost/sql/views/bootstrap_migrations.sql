@@ -1,4 +1,4 @@
--- Purpose: the old outboxes that this database takes over, each with its definition and the last evidence, if it has one.
+-- Purpose: legacy outbox imports, each with its delivery set and latest evidence, if any.
 create view seapost.bootstrap_migrations as
 select b.migration_id, b.source_name, b.source_table, v.delivery_set_version, b.started_at, c.legacy_key as cursor_key, c.moved_at,
        e.evidence, encode(e.evidence_digest, 'hex') as evidence_sha256, e.recorded_at as evidence_at

@@ -1,4 +1,4 @@
--- Purpose: the lines of every definition (STO-07), with the quad each belongs to.
+-- Purpose: the entries of each delivery set, with the set's version and digest (STO-07).
 create view seapost.delivery_set_members as
 select v.delivery_set_version, m.event_type, m.schema_version, m.destination, m.consumer_name, m.mandatory,
        m.expected_receipt_type, m.expected_receipt_schema_version,

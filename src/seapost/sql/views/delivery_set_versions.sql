@@ -1,4 +1,4 @@
--- Purpose: the registered delivery set definitions with their complete quad (STO-06).
+-- Purpose: registered delivery sets, with version, schema version, digest algorithm and digest (STO-06).
 create view seapost.delivery_set_versions as
 select v.delivery_set_version,
        v.definition_schema_version as delivery_set_definition_schema_version,

@@ -1,8 +1,7 @@
--- Purpose: what metrics and the status command show about each destination of any registered definition. Counts stop at
--- 100,000 (a larger queue reads as 100,000), so that looking never costs the database more than a moment (MET-01).
--- starved_since is the oldest due delivery among the fair lanes that hold no more than an equal share of what is due: how
--- long tenants wait who did not cause the queue (F23). With one lane it is the oldest due delivery of all. Its counts stop
--- earlier, by a number: an expression as the limit lets the planner sort the whole backlog.
+-- Purpose: queue statistics per registered destination, for metrics and `seapost status`. Counts are capped at 100,000 to keep
+-- the query cheap. `starved_since` is the oldest due time among tenant shards with at most an equal share of the backlog, so it
+-- shows the wait of tenants that did not cause it. With one shard it is the oldest due time overall. Shard counts have a lower,
+-- constant cap, because a computed LIMIT lets the planner sort the whole backlog (MET-01, F23).
 create view seapost.destination_status as
 select n.destination, r.pending, r.due, r.oldest_created_at, r.next_available_at, s.suspects,
        l.leased, l.oldest_expiry_at, q.quarantined, q.unacknowledged as quarantined_unacknowledged,

@@ -1,4 +1,4 @@
--- Purpose: every legal hold that was ever placed, and whether it binds now.
+-- Purpose: all legal holds, and whether each is in effect.
 create view seapost.legal_holds as
 select h.hold_id, h.scope, h.event_type, h.aggregate_kind, h.aggregate_id, h.event_id, h.reason, h.placed_by, h.placed_at, h.hold_until,
        h.released_by, h.released_at,

@@ -1,5 +1,5 @@
--- Purpose: the deliveries as the specification describes them (STO-08, AMB-01, AMB-32): every column is readable in every
--- state. The status is the one place that holds the delivery; counts and last errors come from the attempt facts.
+-- Purpose: all deliveries, with the same columns in every state. The status comes from the table that holds the delivery;
+-- counts and last errors come from its attempts (STO-08, AMB-01, AMB-32).
 create view seapost.outbox_deliveries as
 select d.event_id, v.delivery_set_version, d.destination, m.consumer_name,
        m.expected_receipt_type, m.expected_receipt_schema_version,

@@ -1,4 +1,4 @@
--- Purpose: the immutable finishes of attempts, at most one per start (STO-10, REF-06).
+-- Purpose: the immutable outcome of each finished attempt (STO-10, REF-06).
 create view seapost.outbox_delivery_attempt_finishes as
 select f.attempt_id, f.event_id, f.finished_at,
        (array['acknowledged', 'retryable', 'non_retryable', 'lease_expired_unknown'])[f.outcome] as outcome,

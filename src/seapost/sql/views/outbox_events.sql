@@ -1,5 +1,4 @@
--- Purpose: the events as the specification describes them (STO-05), with published_at (PUB-01). What is not a column of
--- the table is read from the envelope itself.
+-- Purpose: all stored events, with `published_at` and fields extracted from the envelope (STO-05, PUB-01).
 create view seapost.outbox_events as
 select e.event_id, e.event_type, e.schema_version,
        v.delivery_set_version,

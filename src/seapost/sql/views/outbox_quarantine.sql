@@ -1,4 +1,4 @@
--- Purpose: what could not be processed, in sight (STO-11).
+-- Purpose: quarantined deliveries (the dead-letter queue) (STO-11).
 create view seapost.outbox_quarantine as
 select q.destination, q.event_id, q.reason, q.error_ref as sanitized_error_ref,
        'jcs-sha256-v1'::text as event_envelope_digest_algorithm_version,

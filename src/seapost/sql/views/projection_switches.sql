@@ -1,4 +1,4 @@
--- Purpose: the switch that is under way, if any, and those that ended, of every projection.
+-- Purpose: running and finished cutovers of all projections.
 create view seapost.projection_switches as
 select c.projection_name, c.token, c.from_version, c.to_version, c.phase, c.started_at, c.phase_at as moved_at, c.actor,
        c.delivery_set_version, c.producers, c.activated, encode(sha256(c.candidate), 'hex') as candidate_sha256

@@ -1,6 +1,5 @@
--- Purpose: the source of every projection of this database, without the envelopes: events appended here, events of other
--- databases that were accepted here (AMB-39), and those of both that have left for an archive: they are a part of it for ever
--- (RET-05, RET-12).
+-- Purpose: all input events of projections, without envelopes: those appended here and those accepted from other databases,
+-- including events that were purged after archiving (AMB-39, RET-05, RET-12).
 create view seapost.source_events as
 select e.event_id, e.event_type, e.schema_version, e.aggregate_kind, e.aggregate_id, e.aggregate_revision, e.digest,
        'event' as source_kind

@@ -1,13 +1,12 @@
-"""The restore archive: canonical events with their facts, outside of any database.
+"""Archives of events and their delivery history, stored outside the database.
 
 ```
-ROOT/<source id>/events-000001-<digest>.jsonl.zst …   one line for each event
-                 definitions.jsonl.zst                 the delivery set definitions that they froze
-                 manifest.json                         written last: without it there is no archive
+ROOT/<source id>/events-000001-<digest>.jsonl.zst …   one line per event
+                 definitions.jsonl.zst                 the delivery sets that routed them
+                 manifest.json                         written last; completes the archive
 ```
 
-Authority: the database says which events are in which archive, the manifest says what the archive is. An event may
-leave the database when both agree, the archive was restored somewhere else, and somebody approved of it
-(`recovery_baseline`). Whatever is killed leaves an archive that is not sealed; nothing rests on it, and the next run
-goes on with it.
+The database records which archive contains each event, and the manifest describes the archive. An event can be purged
+once both agree and an operator has approved a test restore (`recovery_baseline`). An interrupted export leaves an
+unsealed archive, which permits no purge and is resumed by the next export.
 """

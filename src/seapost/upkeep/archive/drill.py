@@ -54,13 +54,13 @@ FOLDER: Final = "seapost-drill-"
 
 
 class Drill:
-    """One restore of some archives into an empty database.
+    """A test restore of archives into an empty database.
 
     Args:
-        dsn: of the empty database, as a login that may install the schema.
-        runtime: name and version of this release, for the evidence.
-        projections: versions to build from the archives.
-        running: what the same versions hold in the running database, by name and version; None was not asked.
+        dsn: the empty database, with a user that can install the schema.
+        runtime: name and version of this release, recorded in the evidence.
+        projections: the projection versions to build from the archives.
+        running: the state of those versions in the live database, by name and version. None skips the comparison.
     """
 
     def __init__(

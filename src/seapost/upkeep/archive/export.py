@@ -81,13 +81,13 @@ class _Draft:
 
 
 class Export:
-    """Writes the archives of one kind of source.
+    """Exports either appended or accepted events to archives.
 
     Args:
-        connection: in autocommit mode, as a role that is a keeper.
-        root: where archives are kept, each in a folder of its own.
-        before: what is older, and finished, goes into them.
-        progress: is told how many events a file took in.
+        connection: in autocommit mode, with the `seapost_keeper` role.
+        root: the parent location. Each archive gets its own directory.
+        before: only fully delivered events older than this are exported.
+        progress: called with the event count of each file written.
     """
 
     def __init__(
@@ -108,11 +108,11 @@ class Export:
         self._progress = progress
 
     def run(self) -> list[Sealed]:
-        """Write until nothing is left that is old enough and finished.
+        """Export all eligible events.
 
         Raises:
-            ArchiveClosed: another run writes the same archive.
-            ArchiveDiffers: what was written is not what stands in the database.
+            ArchiveClosed: another export is writing the same archive.
+            ArchiveDiffers: the written data does not match the database.
         """
         done: list[Sealed] = []
         while (sealed := self._next()) is not None:

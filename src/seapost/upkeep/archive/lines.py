@@ -42,7 +42,7 @@ def parts_of(line: bytes) -> tuple[bytes, bytes]:
     """
     middle = line.rfind(_MIDDLE)
     if middle < 0 or not line.startswith(_HEAD) or not line.endswith(b"}"):
-        raise ArchiveUnreadable("The line is not an envelope with its facts.")
+        raise ArchiveUnreadable("The line must contain an envelope and its delivery history.")
     return line[len(_HEAD) : middle], line[middle + len(_MIDDLE) : -1]
 
 
@@ -68,10 +68,10 @@ def decompressed(data: bytes) -> Iterator[bytes]:
         with zstandard.ZstdDecompressor().stream_reader(data) as reader, io.BufferedReader(reader, 1_048_576) as lines:  # pyright: ignore[reportArgumentType]
             while line := lines.readline(LINE_BYTES_MAX + 1):
                 if not line.endswith(b"\n"):
-                    raise ArchiveUnreadable("A line has no end, or is longer than any can be.")
+                    raise ArchiveUnreadable("A line is truncated or too long.")
                 yield line[:-1]
     except zstandard.ZstdError as error:
-        raise ArchiveUnreadable(f"The compression is damaged: {error}.") from None
+        raise ArchiveUnreadable(f"The compressed data is corrupt: {error}.") from None
 
 
 class MemberDigest:
@@ -102,5 +102,5 @@ def _zstandard():  # noqa: ANN202 - the module itself
     try:
         import zstandard  # noqa: PLC0415 - an extra, needed only here
     except ImportError as error:
-        raise InvalidSetting("Archives need the extra: pip install 'seapost[archive]'.") from error
+        raise InvalidSetting("Archive support is not installed; run pip install 'seapost[archive]'.") from error
     return zstandard

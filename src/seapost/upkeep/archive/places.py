@@ -53,7 +53,7 @@ class Place(Protocol):
 
 
 class Folder(Place):
-    """A folder of this machine."""
+    """An archive location in the local file system."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -175,17 +175,19 @@ def open_place(address: str) -> Place:
     if "://" not in address:
         return Folder(Path(address).absolute())
     if parts.username or parts.password or parts.query or parts.fragment:
-        raise InvalidSetting("An address of an archive holds no credentials and no options; the environment does.")
+        raise InvalidSetting(
+            "An archive URL must not contain credentials or options; set them in environment variables."
+        )
     if parts.scheme == "file" and not parts.netloc:
         return Folder(Path(parts.path).absolute())
     if parts.scheme not in OBJECT_STORES or not parts.netloc:
         raise InvalidSetting(
-            f"An archive is kept in a folder or behind {', '.join(OBJECT_STORES)}://, not {address!r}."
+            f"The archive location must be a directory or a bucket URL ({', '.join(OBJECT_STORES)}), not {address!r}."
         )
     try:
         from obstore.store import from_url  # noqa: PLC0415 - an extra, needed only here
     except ImportError as error:
-        raise InvalidSetting("Object stores need the extra: pip install 'seapost[archive]'.") from error
+        raise InvalidSetting("Object store support is not installed; run pip install 'seapost[archive]'.") from error
     bucket = f"{parts.scheme}://{parts.netloc}"
     with explained(bucket):
         return Bucket(from_url(bucket), bucket, parts.path.strip("/"))

@@ -18,14 +18,14 @@ ARCHIVES_MAX: Final = 10_000
 
 
 class Archive:
-    """An archive whose manifest was read.
+    """An archive opened for reading.
 
     Attributes:
-        place: its folder.
-        manifest_sha256: the digest that a recovery baseline names.
+        place: its location.
+        manifest_sha256: the manifest's digest, which an approval refers to.
 
     Raises:
-        ArchiveUnreadable: there is no manifest, so there is no archive; or it breaks its contract.
+        ArchiveUnreadable: the manifest is missing or invalid.
     """
 
     def __init__(self, place: Place) -> None:
@@ -34,30 +34,30 @@ class Archive:
         try:
             self.manifest = ArchiveManifest.read(text)
         except ContractError as error:
-            raise ArchiveUnreadable(f"{place.location}: {MANIFEST} breaks its contract: {error}") from None
+            raise ArchiveUnreadable(f"{place.location}: {MANIFEST} is invalid: {error}") from None
         if self.manifest.canonical() != text:
             raise ArchiveUnreadable(f"{place.location}: {MANIFEST} is not in canonical form.")
         self.manifest_sha256 = sha256(text).hexdigest()
 
     @property
     def event_files(self) -> list[ArchiveFile]:
-        """The files with events, in their order."""
+        """The event files, in order."""
         return [file for file in self.manifest.files if file.name != DEFINITIONS]
 
     def definitions(self) -> list[bytes]:
-        """The canonical candidates of the definitions that the events froze."""
+        """The canonical JSON of the delivery sets that routed the events."""
         return [line for file in self.manifest.files if file.name == DEFINITIONS for line in self.lines(file)]
 
     def lines(self, file: ArchiveFile) -> Iterator[bytes]:
         """The lines of one file.
 
         Raises:
-            ArchiveUnreadable: the file is missing, or is not what the manifest says.
+            ArchiveUnreadable: the file is missing or does not match the manifest.
         """
         return lines_of(self.place, file)
 
     def envelopes(self) -> Iterator[bytes]:
-        """Every envelope, in the order of the identifiers."""
+        """All envelopes, in event ID order."""
         for file in self.event_files:
             for line in self.lines(file):
                 yield parts_of(line)[0]
@@ -67,7 +67,7 @@ def lines_of(place: Place, file: ArchiveFile) -> Iterator[bytes]:
     """The lines of a file that is what was said of it; errors as in `Archive.lines`."""
     data = place.read(file.name)
     if len(data) != file.bytes or sha256(data).hexdigest() != file.sha256:
-        raise ArchiveUnreadable(f"{file.name} is not the file that was written: size or digest differ.")
+        raise ArchiveUnreadable(f"{file.name} does not match the size or digest in the manifest.")
     count = 0
     for line in decompressed(data):
         count += 1
@@ -77,7 +77,7 @@ def lines_of(place: Place, file: ArchiveFile) -> Iterator[bytes]:
 
 
 def places_at(root: Place) -> Sequence[Place]:
-    """The archives at an address: the one that it is, or those in the folders of it, complete or not."""
+    """Return the archive at an address, or those in its subdirectories, including incomplete ones."""
     if root.size(MANIFEST) is not None:
         return [root]
     inside = [root.inside(name) for name in root.folders()[:ARCHIVES_MAX]]

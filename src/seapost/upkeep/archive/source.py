@@ -55,7 +55,7 @@ def registered_archives(connection: psycopg.Connection[Any]) -> list[Archive]:
             continue
         archive = Archive(open_place(record.location))
         if archive.manifest_sha256 != record.manifest_sha256:
-            raise ArchiveUnreadable(f"{record.location} is not the archive {record.source_id} that was sealed.")
+            raise ArchiveUnreadable(f"{record.location} does not match the sealed archive {record.source_id}.")
         found.append(archive)
     return found
 

@@ -87,11 +87,11 @@ def compare(verdict: Verdict, records: list[ArchiveRecord]) -> None:
     """Add what the database says otherwise: the archive must be sealed there with this very manifest."""
     record = next((one for one in records if one.source_id == verdict.source_id), None)
     if record is None:
-        verdict.faults.append(Fault(MANIFEST, 0, "the database does not know this archive"))
+        verdict.faults.append(Fault(MANIFEST, 0, "this archive is not registered in the database"))
     elif record.sealed_at is None:
         verdict.faults.append(Fault(MANIFEST, 0, "the database has not sealed this archive"))
     elif record.manifest_sha256 != verdict.manifest_sha256:
-        verdict.faults.append(Fault(MANIFEST, 0, "the database has sealed another manifest"))
+        verdict.faults.append(Fault(MANIFEST, 0, "the manifest differs from the one sealed in the database"))
 
 
 class _Verification:
@@ -114,16 +114,16 @@ class _Verification:
                 self._each(file, self._definition)
         stated = {quad.delivery_set_definition_digest for quad in manifest.definition_quads}
         if stated != self._definitions.keys():
-            self._fault(DEFINITIONS, 0, "the definitions are not those that the manifest names")
+            self._fault(DEFINITIONS, 0, "the delivery set definitions do not match the manifest")
         if [quad for quad in manifest.definition_quads if not self._is_quad(quad)]:
-            self._fault(DEFINITIONS, 0, "the manifest names a definition by another version than its own")
+            self._fault(DEFINITIONS, 0, "the manifest has the wrong version for a delivery set definition")
         check = self._event if manifest.source_kind == "event" else self._accepted
         for file in self._archive.event_files:
             self._each(file, check)
         if self._members.count != manifest.count:
             self._fault(MANIFEST, 0, f"there are {self._members.count} events, not {manifest.count}")
         if self._members.hexdigest() != manifest.source_digest.sha256:
-            self._fault(MANIFEST, 0, "the digest of the set of events is another one")
+            self._fault(MANIFEST, 0, "the digest of the events does not match the manifest")
         if self._used != stated and not self._verdict.faults:
             self._fault(DEFINITIONS, 0, "a definition is not used by any event")
 
@@ -160,7 +160,7 @@ class _Verification:
     def _member(self, text: bytes) -> Envelope:
         envelope = read_envelope(text)
         if envelope.event_id <= self._last:
-            raise ArchiveUnreadable("The event stands twice, or not in the order of identifiers.")
+            raise ArchiveUnreadable("The event is a duplicate or is not in event ID order.")
         self._last = envelope.event_id
         self._members.add(envelope.event_id, sha256(text).digest())
         self._verdict.events += 1
@@ -179,13 +179,13 @@ class _Verification:
         self._used.add(digest)
         owed = self._destinations(digest, envelope)
         if len(facts.deliveries) != len(owed) or {one.destination for one in facts.deliveries} != owed:
-            raise ArchiveUnreadable("The deliveries are not those that the event's definition owes it.")
+            raise ArchiveUnreadable("The event's deliveries do not match its delivery set.")
         for delivery in facts.deliveries:
             receipt = delivery.acknowledgement.receipt
             if receipt is None:
                 continue
             if sha256(receipt.encode()).hexdigest() != delivery.acknowledgement.receipt_digest:
-                raise ArchiveUnreadable(f"The receipt of {delivery.destination} has another digest.")
+                raise ArchiveUnreadable(f"The receipt of {delivery.destination} does not match its digest.")
             self._verdict.receipts += 1
 
     def _destinations(self, digest: str, envelope: Envelope) -> Owed:

@@ -1,1 +1,1 @@
-"""Takes over a database that already holds events in an outbox of its own."""
+"""Imports events from an application's existing outbox table."""

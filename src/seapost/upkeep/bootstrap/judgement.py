@@ -238,7 +238,7 @@ def _check_definition(fields: LegacyFields, definitions: Mapping[str, str]) -> N
 
 def _check_digest(fields: LegacyFields, envelope: bytes) -> None:
     if fields.digest is not None and _hexadecimal(fields.digest) != sha256(envelope).hexdigest():
-        raise _Refused(Classification.DIGEST_CONFLICT, "the old digest is not that of the canonical envelope")
+        raise _Refused(Classification.DIGEST_CONFLICT, "the legacy digest does not match the canonical envelope")
 
 
 def _hexadecimal(text: str | None) -> str | None:
@@ -255,7 +255,9 @@ def _given(value: str | None, name: str) -> str:
 def _revision(text: str | None) -> int:
     digits = _given(text, "revision")
     if not (digits.isascii() and digits.isdecimal() and len(digits) <= REVISION_DIGITS_MAX):
-        raise ContractError("A revision is an integer from 1 to 2^53-1", pointer="/aggregate/revision", rule="revision")
+        raise ContractError(
+            "The revision must be an integer from 1 to 2^53-1", pointer="/aggregate/revision", rule="revision"
+        )
     return int(digits)
 
 
@@ -268,8 +270,8 @@ def _time(source: LegacyOutbox, text: str | None, name: str) -> datetime:
         if moment.tzinfo is not None:
             return moment.astimezone(UTC)
     except (ValueError, OverflowError):
-        raise ContractError(f"{name} is no time", rule="timestamp") from None
-    raise ContractError(f"{name} has no time zone, and the outbox declares none", rule="time_without_zone")
+        raise ContractError(f"{name} must be a timestamp", rule="timestamp") from None
+    raise ContractError(f"{name} has no time zone; set time_zone on the LegacyOutbox", rule="time_without_zone")
 
 
 def _tenant(source: LegacyOutbox, fields: LegacyFields) -> Tenant:

@@ -39,14 +39,14 @@ BOOTSTRAP_VERSION: Final = "bootstrap-1"
 
 @dataclass(frozen=True, slots=True)
 class LegacyFields:
-    """One old row by meaning, each value as text; None is null, or that no column has this meaning.
+    """The mapped fields of a legacy row, as text. A null or unmapped field is None.
 
     Attributes:
-        event_id: what the old outbox calls the event; the key of the row where there is nothing else.
-        revision: of the aggregate, from 1 without holes.
-        published_at: when the old outbox had published it.
-        digest: SHA-256 that the old outbox kept of the canonical envelope, in hexadecimal, with its `digest_algorithm`.
-        definition_version: delivery set version that the old row names, with the other three parts of its identity.
+        event_id: the legacy event ID. Defaults to the row's key.
+        revision: the aggregate's revision, from 1 without gaps.
+        published_at: when the legacy outbox published the event.
+        digest: the stored hexadecimal SHA-256 of the canonical envelope; see also `digest_algorithm`.
+        definition_version: the row's delivery set version. The other `definition_` fields complete its identity.
     """
 
     event_type: str | None = None
@@ -76,20 +76,20 @@ FIELDS: Final = frozenset(field.name for field in dataclasses.fields(LegacyField
 
 
 class LegacyOutbox:
-    """An old outbox; subclass it, name what you have, and give the class to `seapost bootstrap`.
+    """Describes an existing outbox table. Subclass it and pass the class to `seapost bootstrap`.
 
     Attributes:
-        name: of this take-over, for ever: new identifiers are made from it.
-        table: table or view, with its schema.
-        key: its unique column; a run goes through the table in this order.
-        columns: meaning → column; the meanings are the fields of `LegacyFields`.
-        events: old name → event class. The name is the old event type, or the pair of type and version where a column
-            has the version. A row with another name is set aside as `schema_unsupported`.
-        destinations: who the old outbox served. Each must be in the active delivery set; nobody else gets old events.
-        producer: of the events whose class names none.
-        tenant: whose events they are, where no column says it.
-        time_zone: of times that were stored without one, such as `Europe/Berlin`.
-        delivery_set_version: under which the old events stand; a second old outbox needs another one.
+        name: the name of this import. Never change it: new event IDs are derived from it.
+        table: a schema-qualified table or view.
+        key: a unique column. Rows are imported in its order.
+        columns: maps field names of `LegacyFields` to columns.
+        events: maps legacy event types to event classes; use `(type, version)` keys if a column has the version. Rows
+            of other types are quarantined as `schema_unsupported`.
+        destinations: the only destinations that receive imported events. Each must be in the active delivery set.
+        producer: the producer name for event classes that declare none.
+        tenant: the tenant, if no column provides it.
+        time_zone: the zone of timestamps stored without one, such as `Europe/Berlin`.
+        delivery_set_version: the delivery set version for imported events. Each legacy outbox needs its own.
     """
 
     name: ClassVar[str]
@@ -111,7 +111,7 @@ class LegacyOutbox:
         """
         for attribute in ("name", "table", "columns", "events", "destinations"):
             if not hasattr(self, attribute):
-                raise self._wrong(attribute, "it is missing")
+                raise self._wrong(attribute, "must be set")
         try:
             _ = check_name(self.name)
             _ = check_name(self.producer)
@@ -119,47 +119,46 @@ class LegacyOutbox:
             raise self._wrong("name or producer", error.message) from None
         unknown = self.columns.keys() - FIELDS
         if unknown:
-            raise self._wrong("columns", f"{min(unknown)!r} is no meaning; there are {', '.join(sorted(FIELDS))}")
+            raise self._wrong("columns", f"unknown field {min(unknown)!r}; must be one of {', '.join(sorted(FIELDS))}")
         needed = {"event_type", "aggregate_id", "revision", "occurred_at", "payload"} - self.columns.keys()
         if needed and not self.converts:
-            raise self._wrong("columns", f"no column is named for {min(needed)}, and there is no `convert` to say it")
+            raise self._wrong("columns", f"must map {min(needed)} to a column, unless `convert` supplies it")
         if isinstance(self.destinations, str):
-            raise self._wrong("destinations", "it is a tuple of names, such as ('billing',)")
+            raise self._wrong("destinations", "must be a tuple of names, such as ('billing',)")
         self.registry = EventRegistry(*self.events.values())
         self._zone = self._read_zone()
 
     @property
     def converts(self) -> bool:
-        """Whether the subclass has a `convert` of its own."""
+        """Whether the subclass overrides `convert`."""
         return type(self).convert is not LegacyOutbox.convert
 
     @property
     def zone(self) -> ZoneInfo | None:
-        """Zone of times that were stored without one."""
+        """The time zone of timestamps stored without one."""
         return self._zone
 
     def convert(self, fields: LegacyFields, row: Mapping[str, str | None]) -> LegacyFields:
-        """Say what a mapping cannot: return the fields, changed by `dataclasses.replace`.
+        """Override to transform a row; return the fields, modified with `dataclasses.replace`.
 
-        Must answer the same for the same row, always. Raise `ValueError` for a row that is no event: it is set aside
-        with your words as the reason, so let them hold no secret. Any other exception is taken for a mistake in this
-        method and ends the run.
+        It must be deterministic. Raise `ValueError` to quarantine the row; the message is stored as the reason, so it
+        must not contain secrets. Any other exception aborts the import.
 
         Args:
-            fields: what `columns` found.
-            row: every column of the old row.
+            fields: the values mapped by `columns`.
+            row: all columns of the legacy row.
         """
         _ = row
         return fields
 
     def event_of(self, fields: LegacyFields) -> type[Event] | None:
-        """The event class of a row; None when its name is not declared."""
+        """Return the event class of a row, or None if its type is not in `events`."""
         return self.events.get((fields.event_type, fields.schema_version)) or self.events.get(fields.event_type)
 
     def definition(
         self, active: DeliverySetDefinition | None, pairs: frozenset[tuple[str, str]]
     ) -> DeliverySetDefinition:
-        """The one definition of the old events: the pairs found, for destinations that existed (AMB-40, SET-40).
+        """Build the delivery set for the imported event types and `destinations` (AMB-40, SET-40).
 
         Raises:
             InvalidSetting: a destination is not in the active delivery set.
@@ -175,7 +174,7 @@ class LegacyOutbox:
         try:
             return None if self.time_zone is None else ZoneInfo(self.time_zone)
         except (ZoneInfoNotFoundError, ValueError):
-            raise self._wrong("time_zone", f"{self.time_zone!r} is no time zone") from None
+            raise self._wrong("time_zone", f"must be an IANA time zone, not {self.time_zone!r}") from None
 
     def _wrong(self, attribute: str, why: str) -> InvalidSetting:
         return InvalidSetting(f"{type(self).__name__}.{attribute}: {why}.")

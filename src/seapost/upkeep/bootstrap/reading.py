@@ -40,13 +40,15 @@ class Reading:
         self.table = LegacyTable(source.table, source.key)
         self.table.open(connection)
         if not self.table.columns:
-            raise InvalidSetting(f"{source.table} does not exist in this database, or its schema may not be used.")
+            raise InvalidSetting(
+                f"{source.table} does not exist in this database, or the user lacks USAGE on its schema."
+            )
         missing = {source.key, *source.columns.values()} - {*self.table.columns}
         if missing:
             raise InvalidSetting(f"{source.table} has no column {min(missing)}.")
         if not self.table.has_unique_key(connection):
             raise InvalidSetting(
-                f"{source.table}.{source.key} is null or the same in several rows; name a unique column."
+                f"{source.table}.{source.key} has null or duplicate values; key must be a unique column."
             )
         registered = store.definitions(connection)
         self._definitions = {one.version: one.digest for one in registered}

@@ -66,9 +66,9 @@ class TakeOverSettings:
 
     def __post_init__(self) -> None:
         if not 1 <= self.batch <= BATCH_MAX:
-            raise InvalidSetting(f"batch: 1 to {BATCH_MAX}, not {self.batch}")
+            raise InvalidSetting(f"batch: must be 1 to {BATCH_MAX}, not {self.batch}")
         if self.rate is not None and self.rate <= 0:
-            raise InvalidSetting(f"rate: above 0 rows a second, not {self.rate}")
+            raise InvalidSetting(f"rate: must be above 0 rows per second, not {self.rate}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,7 +134,7 @@ class TakeOver:
         """The migration: the one that began earlier, or a new one with the pairs that the table holds now."""
         reading, source = self._reading, self._reading.source
         if not store.claim(self._connection, source_name=source.name):
-            raise InvalidSetting(f"{source.name} is being taken over by another session; there can be one at a time.")
+            raise InvalidSetting(f"{source.name} is being imported by another session; wait for it to finish.")
         found = reading.migration()
         if found is None:
             definition = reading.definition(reading.pairs())
@@ -150,7 +150,7 @@ class TakeOver:
         assert found is not None  # noqa: S101 - it has just begun
         if found.source_table != source.table:
             raise InvalidSetting(
-                f"{source.name} began as the take-over of {found.source_table}, not of {source.table}."
+                f"{source.name} already imports {found.source_table}; use a different name for {source.table}."
             )
         return found
 
@@ -195,8 +195,8 @@ class TakeOver:
         number, limit = self._aside_before + self._set_aside + faults, self._settings.set_aside_max
         if faults and number > limit:
             raise InvalidSetting(
-                f"set_aside_max: {number} rows would be set aside for good, and the limit is {limit}; see what"
-                " `seapost bootstrap plan` says of them, correct the declaration or raise the limit."
+                f"set_aside_max: {number} rows would be quarantined permanently, and the limit is {limit}; run "
+                "`seapost bootstrap plan` to see why, then correct the declaration or raise the limit."
             )
 
     def _take(self, events: Sequence[Historical]) -> list[Fault]:

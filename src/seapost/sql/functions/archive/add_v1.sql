@@ -1,8 +1,8 @@
--- Purpose: registers a file that is written and durable, with its events, after comparing each with what stands here: the same
--- digest, every delivery acknowledged, no other archive. Files and their events follow in the order of identifiers.
+-- Purpose: registers a durably written archive file and its events. Each event must match its stored digest, be fully
+-- acknowledged and be in no other archive. Files and events must be in event ID order.
 -- Locks: the archive's row; the advisory lock "archive kind"; the rows inserted, in event order.
--- Errors: SP013 argument; SP050 an event differs, is unfinished or stands in another archive; SP051 the archive is sealed, or
---   another run has gone on with it.
+-- Errors: SP013 invalid argument; SP050 an event differs, is unfinished or is in another archive; SP051 the archive is sealed,
+-- or another export has advanced it.
 create or replace function seapost.archive_add_v1(
     p_archive_id int, p_number int, p_name text, p_bytes bigint, p_digest bytea, p_event_ids uuid[], p_event_digests bytea[]
 )
@@ -22,7 +22,8 @@ declare
 begin
     if v_size is null or v_size not between 1 and 10000 or cardinality(p_event_digests) is distinct from v_size
        or p_event_ids is distinct from (select array_agg(distinct u.id order by u.id) from unnest(p_event_ids) as u (id)) then
-        raise exception using errcode = 'SP013', message = 'a file has 1 to 10000 events in the order of their identifiers, each with a digest';
+        raise exception using errcode = 'SP013', message = 'p_event_ids must have 1 to 10000 IDs in ascending order, and '
+            'p_event_digests one digest for each';
     end if;
     select a.* into v_archive from seapost.archive as a where a.archive_id = p_archive_id for update;
     if v_archive.sealed_at is not null or v_archive.archive_id is null or exists (
@@ -30,7 +31,7 @@ begin
               and (f.file_number >= p_number or f.last_event_id >= p_event_ids[1]))
        or (p_number > 1 and not exists (select from seapost.archive_file as f
               where f.archive_id = p_archive_id and f.file_number = p_number - 1)) then
-        raise exception using errcode = 'SP051', message = 'the archive is sealed, or another run has gone on with it';
+        raise exception using errcode = 'SP051', message = 'the archive is sealed, or another export has advanced it';
     end if;
     perform pg_advisory_xact_lock(hashtextextended('seapost.archive.kind', 0));
     with found as materialized (
@@ -58,7 +59,8 @@ begin
     if v_right <> v_size or v_new < v_size and v_size <> (
             select count(*) from unnest(p_event_ids, p_event_digests) as g (event_id, digest)
             join seapost.archived_event as m on m.event_id = g.event_id and m.digest = g.digest and m.archive_id = p_archive_id) then
-        raise exception using errcode = 'SP050', message = 'an event of the file differs from the stored one, is unfinished or stands in another archive',
+        raise exception using errcode = 'SP050', message = 'an event in the file differs from the stored one, has unfinished '
+            'deliveries or is in another archive',
             detail = format('file %s of archive %s', p_name, v_archive.source_id);
     end if;
     insert into seapost.archive_file (archive_id, file_number, name, byte_count, file_digest, member_count, first_event_id,

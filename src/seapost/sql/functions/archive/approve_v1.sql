@@ -1,8 +1,8 @@
--- Purpose: records that a sealed archive was restored somewhere else, compared and approved: its recovery baseline (RET-07). The
--- evidence must be of a drill that passed, and speak of this very archive: manifest, count and digest.
+-- Purpose: approves a sealed archive after a test restore, which allows its events to be purged. The evidence must come from a
+-- passed drill and match the archive's manifest, count and digest (RET-07).
 -- Locks: the row it inserts.
--- Errors: SP013 argument; SP050 the evidence does not fit the archive, or says that the drill failed; SP051 the archive is not
---   sealed or not known.
+-- Errors: SP013 invalid argument; SP050 the evidence does not match, or the drill failed; SP051 the archive is unsealed or does
+-- not exist.
 create or replace function seapost.archive_approve_v1(p_source_id text, p_evidence bytea, p_approved_by text)
 returns void
 language plpgsql
@@ -16,14 +16,14 @@ begin
     perform seapost.audit_check_actor(p_approved_by);
     select a.* into v_archive from seapost.archive as a where a.source_id = p_source_id and a.sealed_at is not null;
     if not found then
-        raise exception using errcode = 'SP051', message = format('the archive %s is not sealed or not known', left(p_source_id, 100));
+        raise exception using errcode = 'SP051', message = format('archive %s does not exist or is not sealed', left(p_source_id, 100));
     end if;
     v_evidence := convert_from(p_evidence, 'UTF8')::jsonb;
     if seapost.canonical_json_v1(v_evidence) <> p_evidence then
-        raise exception using errcode = 'SP050', message = 'the evidence is not in canonical form (RFC 8785)';
+        raise exception using errcode = 'SP050', message = 'p_evidence must be in canonical form (RFC 8785)';
     end if;
     if v_evidence ->> 'outcome' is distinct from 'passed' then
-        raise exception using errcode = 'SP050', message = 'the evidence does not say that the drill passed';
+        raise exception using errcode = 'SP050', message = 'p_evidence must come from a restore drill that passed';
     end if;
     if not exists (
             select from jsonb_array_elements(v_evidence -> 'archives') as d
@@ -31,7 +31,7 @@ begin
               and d ->> 'manifestSha256' = encode(v_archive.manifest_digest, 'hex')
               and d #>> '{sourceDigest,sha256}' = encode(v_archive.source_digest, 'hex')
               and d -> 'restored' = to_jsonb(v_archive.member_count)) then
-        raise exception using errcode = 'SP050', message = 'the evidence speaks of another archive than the sealed one',
+        raise exception using errcode = 'SP050', message = 'p_evidence does not match the sealed archive',
             detail = format('archive %s', v_archive.source_id);
     end if;
     insert into seapost.recovery_baseline (archive_id, manifest_digest, runtime_version, evidence, approved_by, approved_at)

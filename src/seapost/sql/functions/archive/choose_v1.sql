@@ -1,9 +1,8 @@
--- Purpose: looks at the next events of the hot table, in the order of their identifiers, and names those that belong into an
--- archive: older than its border, every delivery acknowledged, in no other archive. What is unfinished or in quarantine is left
--- for a later one. Looks at no more than `p_limit` events and chooses no more than `p_bytes` of envelopes, but always one.
--- `last_seen` is where to go on; null at the end.
+-- Purpose: selects the next events to archive, in ID order: those older than the cutoff, fully acknowledged and in no other
+-- archive. Unfinished and quarantined events are left for a later archive. Scans at most `p_limit` events and selects at most
+-- `p_bytes` of envelopes; the first may exceed that. `last_seen` is the next cursor, or null at the end.
 -- Locks: none.
--- Errors: SP013 argument; SP051 the archive is sealed or not known.
+-- Errors: SP013 invalid argument; SP051 the archive is sealed or does not exist.
 create or replace function seapost.archive_choose_v1(
     p_archive_id int, p_after uuid, p_limit int, p_bytes bigint
 )
@@ -20,11 +19,11 @@ declare
     v_border uuid;
 begin
     if p_limit not between 1 and 10000 or p_bytes < 1 or p_after is null then
-        raise exception using errcode = 'SP013', message = 'p_limit must be 1 to 10000, p_bytes at least 1, p_after an identifier';
+        raise exception using errcode = 'SP013', message = 'p_limit must be 1 to 10000, p_bytes at least 1, and p_after not null';
     end if;
     select a.* into v_archive from seapost.archive as a where a.archive_id = p_archive_id and a.sealed_at is null;
     if not found then
-        raise exception using errcode = 'SP051', message = 'the archive is sealed or not known';
+        raise exception using errcode = 'SP051', message = 'the archive is sealed or does not exist';
     end if;
     v_border := seapost.archive_border(v_archive.archived_before);
     if v_archive.source_kind = 'event' then

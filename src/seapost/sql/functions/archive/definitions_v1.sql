@@ -1,4 +1,4 @@
--- Purpose: the delivery set definitions that the events of an archive froze, with the canonical bytes that their digests cover.
+-- Purpose: returns the delivery set definitions used by an archive's events, with their canonical JSON.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.archive_definitions_v1(p_archive_id int)

@@ -1,4 +1,4 @@
--- Purpose: the files of an archive as they were registered, in their order.
+-- Purpose: returns the registered files of an archive, in order.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.archive_files_v1(p_archive_id int)

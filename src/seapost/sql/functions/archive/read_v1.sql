@@ -1,8 +1,7 @@
--- Purpose: events as an archive keeps them: the envelope as it is, the digest of the definition it froze, and its facts as JSON:
--- deliveries with every attempt and its end, acknowledgements with the exact text of their receipts where this database knows
--- it, the publication.
+-- Purpose: returns events in archive format: the envelope, the delivery set digest and the history as JSON. The history has
+-- deliveries, attempts, acknowledgements, publication and any receipts stored in this database.
 -- Locks: none.
--- Errors: SP013 argument.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.archive_read_v1(p_kind text, p_event_ids uuid[])
 returns table (event_id uuid, digest bytea, envelope bytea, facts text)
 language plpgsql
@@ -14,7 +13,8 @@ as $$
 #variable_conflict use_column
 begin
     if cardinality(p_event_ids) > 10000 or p_kind not in ('event', 'accepted_event') then
-        raise exception using errcode = 'SP013', message = 'p_kind must be event or accepted_event, p_event_ids at most 10000';
+        raise exception using errcode = 'SP013', message = 'p_kind must be event or accepted_event, and p_event_ids must have at '
+            'most 10000 items';
     end if;
     if p_kind = 'accepted_event' then
         return query

@@ -1,7 +1,7 @@
--- Purpose: forgets the files of an archive that is not sealed, because they are lost or another place is wanted. Its events stay
--- registered, so the next files must hold every one of them again.
+-- Purpose: discards the file list of an unsealed archive, after files were lost or to change its location. Its events stay
+-- registered, so the new files must contain all of them.
 -- Locks: the archive's row.
--- Errors: SP013 argument; SP051 there is no such archive, or it is sealed.
+-- Errors: SP013 invalid argument; SP051 there is no such archive, or it is sealed.
 create or replace function seapost.archive_restart_v1(p_archive_id int, p_location text, p_actor text)
 returns void
 language plpgsql
@@ -15,7 +15,7 @@ begin
     update seapost.archive as a set location = p_location || '/' || a.source_id
     where a.archive_id = p_archive_id and a.sealed_at is null returning a.source_id into v_source_id;
     if not found then
-        raise exception using errcode = 'SP051', message = 'only an archive that is not sealed is written again';
+        raise exception using errcode = 'SP051', message = 'only an unsealed archive can be restarted';
     end if;
     delete from seapost.archive_file as f where f.archive_id = p_archive_id;
     perform seapost.audit_append(p_actor, 'archive.restart', v_source_id, null);

@@ -1,7 +1,8 @@
--- Purpose: puts archived events back with all their facts, under the identifiers and moments they had. Their definitions are
--- registered already. Returns how many.
+-- Purpose: restores archived events and their history with the original IDs and timestamps, and returns the count. Their
+-- delivery sets must already be registered.
 -- Locks: the rows inserted.
--- Errors: SP006 invalid envelope; SP008 a definition is missing; SP013 argument; SP052 the database is not marked as a restored one.
+-- Errors: SP006 invalid envelope; SP008 a definition is missing; SP013 invalid argument; SP052 the database is not a restore
+-- target.
 create or replace function seapost.archive_restore_v1(p_kind text, p_event_ids uuid[], p_envelopes bytea[], p_facts text[])
 returns bigint
 language plpgsql
@@ -12,11 +13,12 @@ declare
     v_stored bigint;
 begin
     if not exists (select from seapost.restored_database) then
-        raise exception using errcode = 'SP052', message = 'this database is not marked as one that archives are restored into';
+        raise exception using errcode = 'SP052', message = 'this database is not a restore target; call archive_restore_begin_v1 first';
     end if;
     if cardinality(p_event_ids) not between 1 and 10000 or cardinality(p_envelopes) <> cardinality(p_event_ids)
        or cardinality(p_facts) <> cardinality(p_event_ids) or p_kind not in ('event', 'accepted_event') then
-        raise exception using errcode = 'SP013', message = 'p_kind must be event or accepted_event, the arrays parallel with 1 to 10000 items';
+        raise exception using errcode = 'SP013', message = 'p_kind must be event or accepted_event, and the arrays must have the '
+            'same length, 1 to 10000';
     end if;
     if p_kind = 'accepted_event' then
         insert into seapost.accepted_event (event_id, accepted_at, aggregate_revision, producer, event_type, schema_version,

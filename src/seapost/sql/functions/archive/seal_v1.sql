@@ -1,8 +1,8 @@
--- Purpose: ends an archive whose manifest is written: from now on something may rest on it. The manifest must say what was
--- registered here: its name, the count and the digest of its events, its files and the definitions that its events froze.
--- Sealing it again with the same manifest changes nothing.
+-- Purpose: marks an archive complete after its manifest is written. The manifest must match the registered name, event count,
+-- digest, files and delivery sets. Idempotent.
 -- Locks: the archive's row.
--- Errors: SP013 argument; SP050 the manifest says something else; SP051 the archive is sealed with another manifest, or not known.
+-- Errors: SP013 invalid argument; SP050 the manifest does not match; SP051 the archive is sealed with a different manifest or
+-- does not exist.
 create or replace function seapost.archive_seal_v1(p_archive_id int, p_manifest bytea, p_actor text)
 returns void
 language plpgsql
@@ -23,11 +23,11 @@ begin
         if v_archive.manifest = p_manifest then
             return;
         end if;
-        raise exception using errcode = 'SP051', message = 'the archive is sealed with another manifest, or not known';
+        raise exception using errcode = 'SP051', message = 'the archive is sealed with a different manifest or does not exist';
     end if;
     v_manifest := convert_from(p_manifest, 'UTF8')::jsonb;
     if seapost.canonical_json_v1(v_manifest) <> p_manifest then
-        raise exception using errcode = 'SP050', message = 'the manifest is not in canonical form (RFC 8785)';
+        raise exception using errcode = 'SP050', message = 'the manifest must be in canonical form (RFC 8785)';
     end if;
     select d.* into v_set from seapost.archive_digest(p_archive_id) as d;
     select jsonb_agg(jsonb_build_object('name', f.name, 'bytes', f.byte_count, 'sha256', encode(f.file_digest, 'hex'), 'lines', f.member_count)
@@ -46,7 +46,7 @@ begin
             is distinct from v_definitions then 'definitionQuads'
     end;
     if v_wrong is not null then
-        raise exception using errcode = 'SP050', message = format('the manifest says something else than what was registered: %s', v_wrong),
+        raise exception using errcode = 'SP050', message = format('the manifest does not match the registered archive: %s', v_wrong),
             detail = format('archive %s', v_archive.source_id);
     end if;
     update seapost.archive as a set sealed_at = seapost.clock_now(), member_count = v_set.member_count, source_digest = v_set.digest,

@@ -1,7 +1,7 @@
--- Purpose: what a version of a projection has applied, and the digest of each table of its view, in one snapshot: to compare a
--- view that was built from archives with the one that is read.
+-- Purpose: returns a summary of a projection version's applied events and a digest of each table, from one snapshot. Used to
+-- compare a projection rebuilt from archives with the live one.
 -- Locks: none.
--- Errors: SP013 a table of the view is gone.
+-- Errors: SP013 a projection table is missing.
 create or replace function seapost.archive_view_v1(p_name text, p_version text)
 returns table (applied bigint, tables jsonb)
 language sql

@@ -24,7 +24,7 @@ begin
         raise exception using errcode = 'SP024',
             message = format('one call appends %s deliveries to destination %s, whose watermark is %s',
                 p_count, p_destination, v_limit.watermark),
-            detail = 'append them in smaller calls';
+            detail = 'append them in smaller batches';
     end if;
     loop
         v_value := pg_sequence_last_value(v_limit.gate);
@@ -52,7 +52,7 @@ begin
             raise exception using errcode = 'SP024',
                 message = format('destination %s has %s deliveries waiting, and its watermark is %s',
                     p_destination, v_waiting, v_limit.watermark),
-                detail = format('%s refused; the gate is closed for %s ms more', p_count,
+                detail = format('%s rejected; backpressure applies for another %s ms', p_count,
                     ceil(extract(epoch from v_closed_for) * 1000));
         end if;
         perform pg_sleep_for(v_pause);

@@ -1,8 +1,8 @@
--- Purpose: decides how many deliveries may wait for a destination before append refuses more (refuse), waits for room up
--- to p_wait_seconds and then refuses (slow), or lets everything in (off, the default). Appends that run now keep to what
--- they have read. Each change is audited; no delivery set and no stored event is touched.
+-- Purpose: sets a destination's backlog limit and what append does at the limit: fail (`refuse`), wait up to `p_wait_seconds`
+-- and then fail (`slow`), or continue (`off`, the default). Running appends keep the previous setting. Changes are audited and
+-- do not affect delivery sets or stored events.
 -- Locks: the advisory lock "backpressure" to the end of the transaction; the backpressure_limit row.
--- Errors: SP013 argument, or a destination of no registered delivery set.
+-- Errors: SP013 invalid argument or unknown destination.
 create or replace function seapost.backpressure_set_v1(
     p_destination text, p_watermark int, p_action text, p_wait_seconds int, p_actor text
 )
@@ -18,8 +18,9 @@ begin
        or p_action is null or p_action not in ('refuse', 'slow', 'off')
        or p_watermark is null or p_watermark not between 1 and 1000000
        or p_wait_seconds is null or p_wait_seconds not between 0 and 60 or (p_action = 'slow') <> (p_wait_seconds > 0) then
-        raise exception using errcode = 'SP013', message = 'p_watermark must be 1 to 1000000, p_action refuse, slow or off, '
-            'p_wait_seconds 1 to 60 for slow and else 0, and p_actor have 1 to 200 characters';
+        raise exception using errcode = 'SP013', message = 'p_watermark must be 1 to 1000000; p_action refuse, slow or off; '
+            'p_wait_seconds 1 to 60 for slow, otherwise 0; p_actor 1 to 200 '
+            'characters';
     end if;
     if not exists (select from seapost.delivery_set_member as m where m.destination = p_destination) then
         raise exception using errcode = 'SP013', message = 'p_destination must be in a registered delivery set';

@@ -1,5 +1,6 @@
--- Purpose: every limit of a destination with the state of its gate. closed_for is zero when the gate is open; credit is
--- how many deliveries may be appended before somebody counts again; waiting is what the last closure saw, null when open.
+-- Purpose: returns each destination's backlog limit and state. `closed_for` is the remaining backpressure time, or zero.
+-- `credit` is how many deliveries can be appended before the backlog is recounted. `waiting` is the backlog when backpressure
+-- began, or null without backpressure.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.backpressure_show_v1()

@@ -1,6 +1,6 @@
--- Purpose: the golden run: compares digests that were computed anew from the old rows with those of the stored events (BOOT-04,
--- TST-36). An empty digest says that no envelope could be made. Returns how many are right, and the keys of those that are not: a
--- row that nobody has taken yet, or one that has changed since.
+-- Purpose: verifies an import by comparing digests recomputed from legacy rows with the stored events. An empty digest means
+-- that the row could not be converted. Returns the number of matches and the keys of rows that are not imported yet or have
+-- changed (BOOT-04, TST-36).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.bootstrap_compare_v1(p_migration_id int, p_keys text[], p_digests bytea[])

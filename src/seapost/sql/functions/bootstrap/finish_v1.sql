@@ -1,7 +1,7 @@
--- Purpose: writes the evidence of a bootstrap, once everything was verified (BOOT-04, BOOT-08, REF-56); returns its canonical bytes.
--- Where nothing has come since the last evidence, that one is returned and nothing is written.
+-- Purpose: stores the evidence of a verified import and returns it as canonical JSON. If nothing was imported since the last
+-- call, returns the existing evidence (BOOT-04, BOOT-08, REF-56).
 -- Locks: the bootstrap_cursor row, to the end of the transaction.
--- Errors: SP013 argument, or the golden run did not pass for every event.
+-- Errors: SP013 invalid argument, or not every event passed verification.
 create or replace function seapost.bootstrap_finish_v1(
     p_migration_id int, p_golden_version text, p_passed bigint, p_failed bigint, p_actor text)
 returns bytea
@@ -19,11 +19,12 @@ begin
     perform seapost.audit_check_actor(p_actor);
     perform from seapost.bootstrap_cursor as c where c.migration_id = p_migration_id for update;
     if not found or p_golden_version is distinct from 'jcs-sha256-v1' then
-        raise exception using errcode = 'SP013', message = 'the bootstrap must be known, and p_golden_version must be jcs-sha256-v1';
+        raise exception using errcode = 'SP013', message = 'p_migration_id must identify a bootstrap, and p_golden_version must be '
+            'jcs-sha256-v1';
     end if;
     v_counts := seapost.bootstrap_counts(p_migration_id);
     if p_failed is distinct from 0 or p_passed is distinct from (v_counts ->> 'taken')::bigint + (v_counts ->> 'repeated')::bigint then
-        raise exception using errcode = 'SP013', message = 'the golden run has not passed for every event of this bootstrap',
+        raise exception using errcode = 'SP013', message = 'digest verification has not passed for every event of this bootstrap',
             detail = format('passed %s, failed %s, events %s, repeated %s', p_passed, p_failed, v_counts ->> 'taken', v_counts ->> 'repeated');
     end if;
     select jsonb_build_object(

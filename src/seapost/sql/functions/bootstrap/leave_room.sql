@@ -21,7 +21,7 @@ begin
         if v_waiting >= v_limit.share then
             raise exception using errcode = 'SP024',
                 message = format('destination %s has %s deliveries waiting, half of its watermark', v_limit.destination, v_waiting),
-                detail = 'a bootstrap leaves the other half to new events';
+                detail = 'the other half is reserved for new events';
         end if;
     end loop;
 end $$;

@@ -1,6 +1,7 @@
--- Purpose: remembers where a run of a bootstrap goes on after a restart; null is the start. A hint: what is done stands in the rows.
+-- Purpose: saves the position at which an import resumes; null is the start. This is only a hint, because each imported row is
+-- recorded separately.
 -- Locks: the bootstrap_cursor row.
--- Errors: SP013 argument.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.bootstrap_move_v1(p_migration_id int, p_legacy_key text)
 returns void
 language plpgsql
@@ -11,6 +12,6 @@ begin
     update seapost.bootstrap_cursor as c set legacy_key = p_legacy_key, moved_at = seapost.clock_now()
     where c.migration_id = p_migration_id;
     if not found then
-        raise exception using errcode = 'SP013', message = 'the bootstrap is not known';
+        raise exception using errcode = 'SP013', message = 'p_migration_id must identify a bootstrap';
     end if;
 end $$;

@@ -1,4 +1,4 @@
--- Purpose: the stored envelopes of these old rows, for the golden run over rows that the old outbox has deleted since.
+-- Purpose: returns the stored envelopes of legacy rows, to verify rows that were deleted from the legacy outbox after import.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.bootstrap_stored_v1(p_migration_id int, p_keys text[])

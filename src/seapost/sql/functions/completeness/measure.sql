@@ -18,12 +18,12 @@ declare
     v_is_same_set boolean;
 begin
     if current_setting('transaction_isolation') not in ('repeatable read', 'serializable') then
-        raise exception using errcode = 'SP012', message = 'a proof needs one snapshot: REPEATABLE READ';
+        raise exception using errcode = 'SP012', message = 'a completeness proof must run in a REPEATABLE READ transaction';
     end if;
     select v.receipt_key, v.declared_digest into v_version from seapost.projection_version as v
     where v.projection_name = p_name and v.projection_version = p_version and v.receipt_key is not null;
     if not found then
-        raise exception using errcode = 'SP013', message = 'the projection version is not registered here with its receipts',
+        raise exception using errcode = 'SP013', message = 'the projection version is not registered with a receipt key',
             detail = format('%s version %s', p_name, p_version);
     end if;
     v_is_bound := seapost.completeness_candidate(p_name, p_version) is not null;

@@ -1,8 +1,8 @@
--- Purpose: proves, in the caller's one snapshot, how complete a version of a projection is, and keeps the manifest (ORD-05,
--- ORD-10, SEC-19). `p_semantic` is what the semantic check found in the same snapshot: {id, version, digest, state,
--- resultDigest}. `p_rehash` reads every byte again. While a switch has frozen a candidate, the proof speaks of exactly that.
+-- Purpose: checks the completeness of a projection version in the caller's snapshot and stores the proof. `p_semantic` is the
+-- semantic check's result from the same snapshot: {id, version, digest, state, resultDigest}. `p_rehash` recomputes all digests
+-- from the data. During a cutover, the proof covers exactly the cutover snapshot (ORD-05, ORD-10, SEC-19).
 -- Locks: none.
--- Errors: SP012 not REPEATABLE READ; SP013 argument.
+-- Errors: SP012 not REPEATABLE READ; SP013 invalid argument.
 create or replace function seapost.completeness_prove_v1(p_name text, p_version text, p_semantic jsonb, p_rehash boolean)
 returns bytea
 language plpgsql

@@ -1,7 +1,7 @@
--- Purpose: whether the last proof of a version still holds: in the caller's one snapshot, compares every input with those of the
--- manifest, and answers as ORD-11 to ORD-14 say. Reads only; says complete only where nothing changed.
+-- Purpose: checks whether a projection version's last completeness proof still holds in the caller's snapshot. Read-only.
+-- Reports complete only if no input of the proof has changed (ORD-11..14).
 -- Locks: none.
--- Errors: SP012 not REPEATABLE READ; SP013 argument.
+-- Errors: SP012 not REPEATABLE READ; SP013 invalid argument.
 create or replace function seapost.completeness_query_v1(p_name text, p_version text, p_semantic jsonb)
 returns jsonb
 language plpgsql

@@ -1,12 +1,12 @@
--- Purpose: acknowledges deliveries of one destination on behalf of the claims that hold them (DLV-07, DLV-12): the
--- successful finish, the frozen receipt, and the publication when the last mandatory delivery of an event is confirmed.
--- Trusts nobody: attempt, token, event digest, member and the coordinates inside the receipt's own bytes must agree; the
--- receipt digest is computed here. Returns only what was refused: 'stale' (somebody else or nobody holds it) or
--- 'invalid' (the lease is ours but the receipt does not match; nothing of that delivery changes, AMB-52).
--- Locks: for events with several mandatory members an advisory lock each, in key order, so that of two last
---   acknowledgements the second sees the first (AMB-47); then the delivery_lease rows in event order.
--- Errors: SP011 a lease moved twice, SP012 isolation, SP013 argument, 23505 a delivery stands twice in the call, 22P02 when
---   the receipt of a held delivery is no JSON (the dispatcher has decoded it before); all roll the whole call back.
+-- Purpose: acknowledges leased deliveries of one destination. Finishes the attempt, records the receipt, and marks the event
+-- published after its last mandatory delivery. The attempt, fencing token, event digest, route and receipt contents must all
+-- match; the function computes the receipt digest itself. Returns only rejected deliveries: 'stale' if the caller no longer
+-- holds the lease, or 'invalid' if the receipt does not match, which leaves the delivery unchanged (AMB-52) (DLV-07, DLV-12,
+-- AMB-47).
+-- Locks: an advisory lock per event with several mandatory destinations, in key order, so that concurrent final
+-- acknowledgements see each other; then the delivery_lease rows in event order.
+-- Errors: SP011 a lease was settled twice, SP012 wrong isolation level, SP013 invalid argument, 23505 duplicate delivery in the
+-- call, 22P02 the receipt of a leased delivery is not JSON; each rolls back the whole call.
 create or replace function seapost.delivery_acknowledge_v1(
     p_destination text, p_event_ids uuid[], p_attempt_ids bigint[], p_tokens uuid[], p_event_digests bytea[],
     p_receipt_type text, p_receipt_schema_version text, p_receipt_algorithm text,
@@ -34,7 +34,7 @@ declare
     v_held int;
 begin
     if current_setting('transaction_isolation') <> 'read committed' then
-        raise exception using errcode = 'SP012', message = 'deliveries are settled in READ COMMITTED transactions only';
+        raise exception using errcode = 'SP012', message = 'deliveries must be acknowledged in a READ COMMITTED transaction';
     end if;
     perform seapost.delivery_check_arguments(p_destination, p_event_ids, cardinality(p_attempt_ids),
         cardinality(p_tokens), cardinality(p_event_digests), cardinality(p_receipt_refs), cardinality(p_receipt_candidates));
@@ -93,7 +93,7 @@ begin
         select h.event_id, v_moment from held as h where h.member_id = any (v_alone))
     select array_agg(m.attempt_id), (select count(*) from held) into v_done, v_held from moved as m;
     if coalesce(cardinality(v_done), 0) <> v_held then
-        raise exception using errcode = 'SP011', message = 'a lease moved twice', detail = 'destination ' || p_destination;
+        raise exception using errcode = 'SP011', message = 'a lease was settled more than once', detail = 'destination ' || p_destination;
     end if;
     if v_shared is not null then
         perform seapost.delivery_publish(v_shared);

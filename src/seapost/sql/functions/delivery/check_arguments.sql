@@ -10,6 +10,6 @@ as $$
 begin
     if p_destination is null or p_event_ids is null or cardinality(p_event_ids) > 10000
        or exists (select from unnest(p_lengths) as l (n) where n is distinct from cardinality(p_event_ids)) then
-        raise exception using errcode = 'SP013', message = 'the arrays of a call must be parallel, with at most 10000 items';
+        raise exception using errcode = 'SP013', message = 'array arguments must have the same length, at most 10000';
     end if;
 end $$;

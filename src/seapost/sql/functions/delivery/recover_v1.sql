@@ -1,8 +1,7 @@
--- Purpose: ends attempts whose lease has expired by the database's clock with the finish lease_expired_unknown and makes
--- their deliveries due again, in one transaction (CLM-07, AMB-25). The only way to recover (SEC-04).
--- Locks: the expired delivery_lease rows, SKIP LOCKED: an acknowledgement that holds the row wins; one that comes later
---   finds nothing and is stale.
--- Errors: SP013 argument.
+-- Purpose: atomically requeues deliveries whose lease has expired by the database clock, and finishes their attempts as
+-- lease_expired_unknown. No other function recovers leases (CLM-07, AMB-25, SEC-04).
+-- Locks: the expired delivery_lease rows, SKIP LOCKED. An acknowledgement that has locked its row wins; a later one is stale.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.delivery_recover_v1(p_limit int, p_delay interval default interval '0')
 returns table (destination text, recovered bigint)
 language plpgsql

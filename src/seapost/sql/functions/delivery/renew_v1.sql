@@ -1,7 +1,7 @@
--- Purpose: lengthens the lease of what still runs (CLM-05). Equality of attempt and token decides, not time: a lease that
--- has expired but is not recovered yet may still be renewed (AMB-06). Returns the renewed events; the rest is lost.
+-- Purpose: extends leases whose attempt ID and fencing token match. An expired lease can be renewed until it is recovered.
+-- Returns the renewed events; the caller has lost the other leases (CLM-05, AMB-06).
 -- Locks: the delivery_lease rows in event order.
--- Errors: SP013 argument.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.delivery_renew_v1(
     p_destination text, p_event_ids uuid[], p_attempt_ids bigint[], p_tokens uuid[], p_lease interval
 )

@@ -29,7 +29,7 @@ begin
         return 0;
     end if;
     if current_setting('transaction_isolation') <> 'read committed' then
-        raise exception using errcode = 'SP012', message = 'suspects are claimed in READ COMMITTED transactions only';
+        raise exception using errcode = 'SP012', message = 'p_suspects requires a READ COMMITTED transaction';
     end if;
     if not pg_try_advisory_xact_lock(hashtextextended('seapost.suspects/' || p_destination, 0)) then
         return 0;

@@ -26,7 +26,7 @@ begin
         when jsonb_typeof(p_document -> 'applicableEvents') is distinct from 'array' then 'applicableEvents must be an array'
         when jsonb_typeof(p_document -> 'members') is distinct from 'array' then 'members must be an array'
         when jsonb_array_length(p_document -> 'applicableEvents') > 1000
-            or jsonb_array_length(p_document -> 'members') > 5000 then 'at most 1000 events and 5000 members'
+            or jsonb_array_length(p_document -> 'members') > 5000 then 'there must be at most 1000 events and 5000 members'
         when p_document -> 'applicableEventCount' is distinct from to_jsonb(jsonb_array_length(p_document -> 'applicableEvents'))
             then 'applicableEventCount must equal the number of applicableEvents'
         when p_document -> 'memberCount' is distinct from to_jsonb(jsonb_array_length(p_document -> 'members'))
@@ -34,6 +34,6 @@ begin
     end;
     v_rule := coalesce(v_rule, seapost.delivery_set_items_rule(p_document -> 'applicableEvents', p_document -> 'members'));
     if v_rule is not null then
-        raise exception using errcode = 'SP005', message = 'the definition breaks a rule: ' || v_rule;
+        raise exception using errcode = 'SP005', message = 'invalid delivery set definition: ' || v_rule;
     end if;
 end $$;

@@ -16,7 +16,7 @@ begin
     if exists (select from jsonb_array_elements(p_events) as e
                where jsonb_typeof(e) <> 'object' or not e ?& c_event or e - c_event <> '{}'
                   or jsonb_typeof(e -> 'eventType') <> 'string' or jsonb_typeof(e -> 'eventSchemaVersion') <> 'string') then
-        return 'each applicableEvents item has exactly eventType and eventSchemaVersion, both strings';
+        return 'each applicableEvents item must have exactly eventType and eventSchemaVersion, both strings';
     end if;
     if exists (select from jsonb_array_elements(p_members) as m
                where jsonb_typeof(m) <> 'object' or not m ?& c_member or m - c_member <> '{}'

@@ -1,8 +1,8 @@
--- Purpose: decides over how many fair lanes new events of a destination are spread by their tenant (F23); 1 keeps one
--- queue. Events that wait keep their lane: claims go on looking at as many lanes as there ever were, because an append
--- in flight, or one with an old snapshot, may still fill them. No part of any delivery set; each change is audited.
+-- Purpose: sets the number of tenant shards (fair lanes) for a destination's new events; 1 is a single queue. Waiting
+-- deliveries keep their shard. Claims keep scanning every shard ever used, because a running append or an old snapshot can
+-- still write to them. The setting is audited and is not part of a delivery set (F23).
 -- Locks: the destination_setting row.
--- Errors: SP013 argument, or a destination of no registered delivery set.
+-- Errors: SP013 invalid argument or unknown destination.
 create or replace function seapost.destination_set_fair_lanes_v1(p_destination text, p_fair_lanes int, p_actor text)
 returns void
 language plpgsql
@@ -11,7 +11,7 @@ set search_path = pg_catalog, pg_temp
 as $$
 begin
     if p_actor is null or length(p_actor) not between 1 and 200 or p_fair_lanes is null or p_fair_lanes not between 1 and 256 then
-        raise exception using errcode = 'SP013', message = 'p_fair_lanes must be 1 to 256 and p_actor have 1 to 200 characters';
+        raise exception using errcode = 'SP013', message = 'p_fair_lanes must be 1 to 256, and p_actor 1 to 200 characters';
     end if;
     if not exists (select from seapost.delivery_set_member as m where m.destination = p_destination) then
         raise exception using errcode = 'SP013', message = 'p_destination must be in a registered delivery set';

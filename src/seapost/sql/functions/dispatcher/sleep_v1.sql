@@ -1,5 +1,5 @@
--- Purpose: declares on this session that a dispatcher of the destination sleeps, so that appends notify it.
--- The declaration dies with the connection. The answer must be read: false means not declared, claim again.
+-- Purpose: marks this session as an idle dispatcher of the destination, so that appends send NOTIFY. The mark ends with the
+-- session. If it returns false, no mark was set: claim again instead of waiting.
 -- Locks: a session advisory lock on the destination, tried once.
 -- Errors: none.
 create or replace function seapost.dispatcher_sleep_v1(p_destination text)

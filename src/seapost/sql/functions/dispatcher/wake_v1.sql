@@ -1,6 +1,6 @@
--- Purpose: withdraws the declaration that a dispatcher of the destination sleeps on this session.
+-- Purpose: removes the idle mark set by dispatcher_sleep_v1.
 -- Locks: releases the session advisory lock on the destination.
--- Errors: none; false (with a server warning) when the session had not declared it.
+-- Errors: none; returns false, with a server warning, if the session had no mark.
 create or replace function seapost.dispatcher_wake_v1(p_destination text)
 returns boolean
 language sql

@@ -24,7 +24,7 @@ begin
     from seapost.delivery as d where d.event_id = new.event_id;
     if v_owed is distinct from v_present then
         raise exception using errcode = 'SP007',
-            message = 'the deliveries of an event are not exactly its mandatory members', detail = 'event ' || new.event_id;
+            message = 'an event must have exactly one delivery per mandatory destination', detail = 'event ' || new.event_id;
     end if;
     return null;
 end $$;

@@ -1,4 +1,4 @@
--- Purpose: the committed_at that receipts written by this transaction carry.
+-- Purpose: returns the committed_at timestamp of receipts written by this transaction.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.inbox_committed_at_v1()

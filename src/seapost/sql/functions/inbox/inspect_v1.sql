@@ -1,6 +1,6 @@
--- Purpose: what the application's functions and triggers can do to a handler transaction without the client seeing it: the
--- custom parameters they set (pg_settings does not list those), and whether any has an EXCEPTION block, which is a
--- subtransaction. Reads function bodies as text, so it can report too much.
+-- Purpose: reports hidden effects that the application's functions and triggers can have on a handler transaction: custom
+-- parameters that they set (absent from pg_settings), and EXCEPTION blocks, which start subtransactions. It searches function
+-- bodies as text, so false positives are possible.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.inbox_inspect_v1()

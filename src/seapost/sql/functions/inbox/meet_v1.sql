@@ -1,10 +1,8 @@
--- Purpose: in the consumer's database and transaction, for an inbox whose handlers make their own receipts: takes the
--- events for this transaction and answers with the first receipt of those seen before, as inbox_receive_v1 does (DLV-14,
--- DLV-20). An event absent from the answer is new and nobody else's: whatever is decided about it is committed here, or not
--- at all. The receipt follows by inbox_record_v1.
--- Locks: an advisory lock for each consumer and event, in key order, to the end of the transaction; a concurrent copy waits
--- for our commit and then sees our receipt, because the answer is read by a statement of its own.
--- Errors: SP013 argument.
+-- Purpose: locks events for the consumer's transaction and returns the original receipts of duplicates, like inbox_receive_v1.
+-- Events absent from the result are new: apply them and call inbox_record_v1 in the same transaction (DLV-14, DLV-20).
+-- Locks: an advisory lock per consumer and event, in key order, to the end of the transaction. A concurrent duplicate waits for
+-- the commit and then sees the receipt, because a separate statement reads it.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.inbox_meet_v1(p_consumer text, p_event_ids uuid[], p_event_digests bytea[])
 returns table (
     event_id uuid, result text, receipt_ref text, receipt_candidate bytea, committed_at timestamptz, event_digest bytea

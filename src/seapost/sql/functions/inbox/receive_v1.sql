@@ -1,8 +1,8 @@
--- Purpose: in the consumer's database and transaction, writes a receipt for every event not seen before and answers with
--- the first receipt of those seen before (DLV-14, DLV-20). An event absent from the answer is new, and its effect belongs
--- into this same transaction. 'conflict': the event is known with other content; nothing is written for it.
--- Locks: the receipts it inserts, in event order; a concurrent duplicate waits for our commit.
--- Errors: SP013 argument.
+-- Purpose: writes a receipt for each new event in the consumer's transaction, and returns the original receipts of duplicates.
+-- Events absent from the result are new and must be applied in the same transaction. 'conflict' means that the event ID is
+-- stored with different content; nothing is written for it (DLV-14, DLV-20).
+-- Locks: the inserted receipts, in event order; a concurrent duplicate waits for the commit.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.inbox_receive_v1(
     p_consumer text, p_event_ids uuid[], p_event_digests bytea[], p_receipt_refs text[], p_receipt_candidates bytea[]
 )
@@ -31,7 +31,7 @@ begin
     select array_agg(w.event_id) into v_new from written as w;
     if coalesce(cardinality(v_new), 0) < cardinality(p_event_ids) then
         if (select count(distinct e) from unnest(p_event_ids) as e) < cardinality(p_event_ids) then
-            raise exception using errcode = 'SP013', message = 'an event stands twice in one call';
+            raise exception using errcode = 'SP013', message = 'p_event_ids must not contain duplicates';
         end if;
         perform seapost.durability_barrier();
         return query

@@ -1,8 +1,7 @@
--- Purpose: writes the receipts that handlers made for events taken by inbox_meet_v1 in this transaction, and returns the
--- committed_at they carry. An event that has a receipt already was not taken: the call fails as a whole.
--- Of the receipts of a projection it also keeps the sums that a proof of completeness compares them with.
--- Locks: the receipts it inserts, in event order; the sum row of this session's slot.
--- Errors: SP013 argument; 23505 when an event already has a receipt.
+-- Purpose: writes the receipts of events that inbox_meet_v1 locked in this transaction, and returns their committed_at. The
+-- whole call fails if an event already has a receipt. For projections, also updates the checksums that completeness proofs use.
+-- Locks: the inserted receipts, in event order; this session's checksum row.
+-- Errors: SP013 invalid argument; 23505 when an event already has a receipt.
 create or replace function seapost.inbox_record_v1(
     p_consumer text, p_event_ids uuid[], p_event_digests bytea[], p_receipt_refs text[], p_receipt_candidates bytea[]
 )

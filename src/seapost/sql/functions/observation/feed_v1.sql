@@ -1,6 +1,6 @@
--- Purpose: the observations that a version has no receipt of, oldest first.
+-- Purpose: returns the observations that a projection version has not applied, oldest first.
 -- Locks: none.
--- Errors: SP013 argument.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.observation_feed_v1(p_name text, p_version text, p_limit int)
 returns table (observation_id uuid, envelope bytea, digest bytea)
 language plpgsql

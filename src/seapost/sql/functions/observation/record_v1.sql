@@ -1,4 +1,5 @@
--- Purpose: in the transaction that applies observations to a version, passes the gate of the version and writes their receipts.
+-- Purpose: checks that a projection version accepts writes and records receipts for observations. Call it in the transaction
+-- that applies them.
 -- Locks: those of projection_enter; the receipts, in order.
 -- Errors: those of projection_enter; SP013 an observation is not known with this digest; 23505 it has a receipt.
 create or replace function seapost.observation_record_v1(p_name text, p_version text, p_observation_ids uuid[], p_digests bytea[])
@@ -18,6 +19,6 @@ begin
     order by u.observation_id;
     get diagnostics v_rows = row_count;
     if v_rows <> cardinality(p_observation_ids) then
-        raise exception using errcode = 'SP013', message = 'an observation is not known here with this digest';
+        raise exception using errcode = 'SP013', message = 'no observation is stored with this ID and digest';
     end if;
 end $$;

@@ -98,7 +98,7 @@ begin
     get diagnostics v_owing = row_count;
     if v_owing <> v_mandatory_count then
         raise exception using errcode = 'SP007',
-            message = 'the deliveries of an event are not exactly its mandatory members';
+            message = 'an event must have exactly one delivery per mandatory destination';
     end if;
     if v_owing > 0 and seapost.outbox_notify_sleepers(v_destinations) is null then
         null;  -- never: an expression costs a third of PERFORM, which starts an executor

@@ -1,13 +1,12 @@
--- Purpose: outbox_append_v1 for a client library that has validated its envelopes in full: at guard level lean only their
--- header fields are checked again. p_generated is null, or has a bit mask for each envelope of the fields that the library
--- filled in (1 occurredAt, 2 correlation.traceparent); a repeated append may differ from the stored event in those.
--- The statement that writes the deliveries counts them: the functions are the only writers and rows never change, so a
--- set that is right here stays right.
--- Locks: the transaction-level advisory lock "delivery set", shared, to the end of the caller's transaction, so that an
---   activation waits for appends in flight and none freezes the retired definition (SET-31, REF-04); the rows inserted.
--- Errors: SP001 no active delivery set, SP002 other content under a known id, SP003 event not in the active delivery set,
---   SP006 invalid envelope, SP007 incomplete set, SP013 argument, SP024 back-pressure; 40001 when a
---   REPEATABLE READ caller's snapshot is older than an activation.
+-- Purpose: like outbox_append_v1, for client libraries that fully validate their envelopes: guard level lean rechecks only the
+-- header fields. `p_generated` is null, or has a bit mask per envelope of the fields that the library generated (1 occurredAt,
+-- 2 correlation.traceparent); a repeated append may differ in those. Deliveries are counted once, on insert, which suffices
+-- because they are immutable (SET-31, REF-04).
+-- Locks: the advisory lock "delivery set", shared, to the end of the caller's transaction, so that an activation waits for
+-- running appends and none uses a retired delivery set; the inserted rows.
+-- Errors: SP001 no active delivery set, SP002 event ID stored with different content, SP003 event not in the active delivery
+-- set, SP006 invalid envelope, SP007 incomplete set, SP013 invalid argument, SP024 backpressure; 40001 when a REPEATABLE READ
+-- caller's snapshot is older than an activation.
 create or replace function seapost.outbox_append_prepared_v1(p_envelopes bytea[], p_generated int[] default null)
 returns int
 language plpgsql
@@ -45,7 +44,7 @@ begin
     into v_active, v_fair, v_limited
     from seapost.delivery_set_version as v where v.status = 'active';
     if not found then
-        raise exception using errcode = 'SP001', message = 'no delivery set is active in this database';
+        raise exception using errcode = 'SP001', message = 'no delivery set is active in this database; run `seapost routes apply`';
     end if;
     if current_setting('transaction_isolation') <> 'read committed' then
         perform from seapost.delivery_set_version as v where v.definition_id = v_active for share;
@@ -94,11 +93,11 @@ begin
 
     if v_owing <> v_expected then
         raise exception using errcode = 'SP007',
-            message = 'the deliveries of an event are not exactly its mandatory members';
+            message = 'an event must have exactly one delivery per mandatory destination';
     end if;
     if v_read < cardinality(p_envelopes) then
         perform seapost.outbox_explain_envelopes(p_envelopes);
-        raise exception using errcode = 'SP006', message = 'an envelope breaks a rule';
+        raise exception using errcode = 'SP006', message = 'invalid envelope';
     end if;
     if v_new < v_read then
         perform seapost.outbox_compare(seapost.outbox_as_stored(p_envelopes, p_generated), v_active);

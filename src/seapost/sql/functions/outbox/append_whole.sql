@@ -45,7 +45,7 @@ begin
     end if;
     if v_owing <> p_mandatory_count then
         raise exception using errcode = 'SP007',
-            message = 'the deliveries of an event are not exactly its mandatory members';
+            message = 'an event must have exactly one delivery per mandatory destination';
     end if;
     if v_owing > 0 and seapost.outbox_notify_sleepers(v_destinations) is null then
         null;  -- never: an expression costs a third of PERFORM, which starts an executor

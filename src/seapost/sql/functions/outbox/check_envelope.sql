@@ -13,7 +13,7 @@ begin
     end if;
     perform seapost.outbox_explain_envelopes(array[p_envelope]);
     if seapost.canonical_json_v1(p_document) <> p_envelope then
-        raise exception using errcode = 'SP006', message = 'an envelope is not in canonical form (RFC 8785)',
+        raise exception using errcode = 'SP006', message = 'an envelope must be in canonical form (RFC 8785)',
             detail = 'eventId ' || (p_document ->> 'eventId');
     end if;
 end $$;

@@ -21,7 +21,7 @@ begin
         v_rule := 'makes the envelope more than 64 levels deep';
     elsif v_payload @? c_too_large then
         v_broken := c_too_large;
-        v_rule := 'holds an integer outside -(2^53-1) to 2^53-1; send it as a string';
+        v_rule := 'contains an integer outside -(2^53-1) to 2^53-1; send it as a string';
     elsif octet_length(p_envelope) > 200000 then  -- a value takes at least two bytes
         if (select count(*) from jsonb_path_query(p_document, 'strict $.**{1 to last}')) > 100000 then
             v_rule := 'makes the envelope hold more than 100000 values';
@@ -29,7 +29,7 @@ begin
     end if;
     if v_rule is not null then
         raise exception using errcode = 'SP006', detail = 'eventId ' || (p_document ->> 'eventId'),
-            message = format('an envelope breaks a rule: field payload%s %s', (
+            message = format('invalid envelope: field payload%s %s', (
                 select '.' || left(f.key, 80) from jsonb_each(v_payload) as f
                 where jsonb_build_array(f.value) @? v_broken limit 1), v_rule);
     end if;

@@ -20,8 +20,8 @@ begin
         end if;
         if not found and exists (select from seapost.bootstrap_quarantine as q where q.event_id = v_header.event_id) then
             raise exception using errcode = 'SP002',
-                message = format('event id %s belongs to a row of an old outbox that a bootstrap set aside', v_header.event_id),
-                detail = 'append the event under a new id; seapost quarantine rows shows the old row';
+                message = format('event id %s belongs to a quarantined row of a legacy outbox', v_header.event_id),
+                detail = 'append the event with a new id; `seapost quarantine rows` shows the legacy row';
         elsif v_digest is null then
             raise exception using errcode = 'SP003',
                 message = format('event %s with schema version %s is not in the active delivery set',
@@ -31,7 +31,7 @@ begin
                     where v.definition_id = p_definition_id));
         elsif v_digest <> sha256(v_header.envelope) then
             raise exception using errcode = 'SP002',
-                message = format('event %s is already stored with other content', v_header.event_id),
+                message = format('event %s is already stored with different content', v_header.event_id),
                 detail = format('stored digest %s, given digest %s', encode(v_digest, 'hex'),
                     encode(sha256(v_header.envelope), 'hex'));
         end if;

@@ -27,6 +27,6 @@ begin
           and h."occurredAt" like '____-__-__T__:__:__.______Z';
     exception when data_exception or untranslatable_character or character_not_in_repertoire then
         perform seapost.outbox_explain_envelopes(p_envelopes);
-        raise exception using errcode = 'SP006', message = 'an envelope breaks a rule', detail = sqlerrm;
+        raise exception using errcode = 'SP006', message = 'invalid envelope', detail = sqlerrm;
     end;
 end $$;

@@ -14,16 +14,16 @@ declare
 begin
     foreach v_envelope in array p_envelopes loop
         if v_envelope is null then
-            raise exception using errcode = 'SP006', message = 'an envelope is null';
+            raise exception using errcode = 'SP006', message = 'an envelope must not be null';
         end if;
         begin
             v_document := convert_from(v_envelope, 'UTF8')::jsonb;
         exception when data_exception or untranslatable_character or character_not_in_repertoire then
-            raise exception using errcode = 'SP006', message = 'an envelope is not JSON in UTF-8', detail = sqlerrm;
+            raise exception using errcode = 'SP006', message = 'an envelope must be JSON in UTF-8', detail = sqlerrm;
         end;
         v_rule := seapost.outbox_envelope_rule(v_document);
         if v_rule is not null then
-            raise exception using errcode = 'SP006', message = 'an envelope breaks a rule: ' || v_rule,
+            raise exception using errcode = 'SP006', message = 'invalid envelope: ' || v_rule,
                 detail = 'eventId ' || left(coalesce(v_document ->> 'eventId', 'missing'), 80);
         end if;
     end loop;

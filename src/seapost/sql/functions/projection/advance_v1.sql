@@ -1,9 +1,9 @@
--- Purpose: after the mutations of a batch, moves each aggregate from the revision it was met at to the last one applied,
--- resolves the gaps that this filled (OPS-11), and adds to the summary of this version (OPS-07), in the slot of this
--- session, so that batches do not wait for each other's. Returns how many gaps are open now, null when none was resolved.
+-- Purpose: advances each aggregate to its last applied revision after a batch, closes filled gaps and updates the version's
+-- summary. The summary is sharded by session to avoid lock waits. Returns the number of open gaps, or null if none was closed
+-- (OPS-11, OPS-07).
 -- Locks: the projection_aggregate rows, which projection_meet_v1 holds already; their projection_gap rows; one
 -- projection_summary row.
--- Errors: SP013 argument; SP011 an aggregate is not at the revision it was met at.
+-- Errors: SP013 invalid argument; SP011 an aggregate is not at the expected revision.
 create or replace function seapost.projection_advance_v1(
     p_name text, p_version text, p_producers text[], p_kinds text[], p_ids text[],
     p_from bigint[], p_to bigint[], p_last_event_ids uuid[]
@@ -29,7 +29,7 @@ begin
           and a.aggregate_kind = p_kinds[v_at] and a.aggregate_id = p_ids[v_at] and a.revision = p_from[v_at]
           and p_to[v_at] > p_from[v_at];
         if not found then
-            raise exception using errcode = 'SP011', message = 'an aggregate is not at the revision it was met at';
+            raise exception using errcode = 'SP011', message = 'an aggregate is not at the expected revision';
         end if;
         if v_has_gaps then
             update seapost.projection_gap as g

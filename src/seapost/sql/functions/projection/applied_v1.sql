@@ -1,7 +1,7 @@
--- Purpose: whether the version that is read now has applied these events: for who wants to read what he wrote (F41). Answers
--- version and truth of one snapshot.
+-- Purpose: returns the active projection version and whether it has applied these events, from one snapshot. Use it for
+-- read-your-writes checks (F41).
 -- Locks: none.
--- Errors: SP013 argument.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.projection_applied_v1(p_name text, p_event_ids uuid[])
 returns table (projection_version text, is_applied boolean)
 language plpgsql

@@ -13,7 +13,7 @@ begin
     select v.receipt_key into v_key from seapost.projection_version as v
     where v.projection_name = p_name and v.projection_version = p_version and v.claim_token = p_token;
     if not found then
-        raise exception using errcode = 'SP030', message = 'the shadow claim was taken over or paused',
+        raise exception using errcode = 'SP030', message = 'the rebuild was paused or taken over by another process',
             detail = format('%s version %s', p_name, p_version);
     end if;
     return v_key;

@@ -1,8 +1,8 @@
--- Purpose: begins the switch of a projection to a version, or finds the same one again: pauses the shadow claim and takes the
--- durable lock that every later step holds (ORD-15, SET-30, REF-05). `p_producers`: the other databases that activate the
--- delivery set after this one (AMB-03). Returns the token of the switch.
+-- Purpose: starts or resumes the cutover to a projection version and returns its token. Pauses the rebuild and creates the
+-- cutover row that each later step locks. `p_producers` lists the other databases that must activate the delivery set
+-- afterwards (ORD-15, SET-30, REF-05, AMB-03).
 -- Locks: the advisory lock "projection register"; the cutover row.
--- Errors: SP013 argument; SP032 another switch is under way; SP033 the version or the delivery set is not fit for it.
+-- Errors: SP013 invalid argument; SP032 another cutover is in progress; SP033 the version or delivery set is not ready.
 create or replace function seapost.projection_cutover_begin_v1(
     p_name text, p_version text, p_delivery_set_version text, p_definition_digest bytea, p_producers text[], p_actor text
 )
@@ -24,7 +24,7 @@ begin
     if found then
         if (v_cutover.to_version, v_cutover.delivery_set_version, v_cutover.definition_digest)
            is distinct from (p_version, p_delivery_set_version, p_definition_digest) then
-            raise exception using errcode = 'SP032', message = 'another switch of the projection is under way',
+            raise exception using errcode = 'SP032', message = 'another cutover of the projection is in progress',
                 detail = format('to version %s, in phase %s', v_cutover.to_version, v_cutover.phase);
         end if;
         return v_cutover.token;
@@ -33,11 +33,11 @@ begin
     select v.state into v_state from seapost.projection_version as v
     where v.projection_name = p_name and v.projection_version = p_version and v.receipt_key is not null;
     v_problem := case
-        when v_from is null or v_state is null then 'the projection or the version is not registered here'
-        when v_state not in ('shadow', 'draining') then format('the version is %s; it must follow as a shadow first', v_state)
+        when v_from is null or v_state is null then 'the projection or version is not registered'
+        when v_state not in ('shadow', 'draining') then format('the version is %s; it must be a shadow first', v_state)
         else seapost.projection_definition_problem(p_name, p_version, p_delivery_set_version, p_definition_digest) end;
     if v_problem is not null then
-        raise exception using errcode = 'SP033', message = 'the version cannot be switched to', detail = v_problem;
+        raise exception using errcode = 'SP033', message = 'the version is not ready for cutover', detail = v_problem;
     end if;
     update seapost.projection_version as v set claim_token = null where v.projection_name = p_name and v.projection_version = p_version;
     insert into seapost.projection_cutover (projection_name, token, phase, from_version, to_version, delivery_set_version,

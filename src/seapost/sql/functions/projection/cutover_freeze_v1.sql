@@ -1,6 +1,6 @@
--- Purpose: freezes the candidate of a switch in one snapshot: its members, their digest, the receipts it must have, and the
--- border, which are the members without one; and binds a new shadow claim to it (ORD-16, TX-36). What was in flight has ended,
--- and from now on neither version applies anything outside the border. A candidate that is frozen already is answered again.
+-- Purpose: takes the cutover snapshot (the candidate): the events to cover, their digest, the expected receipts and the events
+-- still to apply. Waits for running batches and issues a new rebuild token; afterwards both versions are limited to those
+-- remaining events. A repeated call returns the same snapshot (ORD-16, TX-36).
 -- Locks: the cutover row; the advisory locks "projection claim" of both versions, exclusive: call it with a lock_timeout.
 -- Errors: SP032 wrong phase; SP033 the version is empty, or lacks more than `p_rest_max` events.
 create or replace function seapost.projection_cutover_freeze_v1(p_name text, p_token uuid, p_rest_max int)
@@ -39,10 +39,10 @@ begin
            sum(hash_record_extended(row (s.event_id, s.digest), 2)::numeric) as b, (select count(*) from rest) as rest_count
     into v_found from source as s;
     v_problem := case
-        when v_found.rest_count > p_rest_max then format('it lacks more than %s events; let it follow longer', p_rest_max)
+        when v_found.rest_count > p_rest_max then format('it is more than %s events behind; let it catch up first', p_rest_max)
         when v_found.n > 0 and v_found.rest_count = v_found.n then 'it is empty' end;
     if v_problem is not null then
-        raise exception using errcode = 'SP033', message = 'the version cannot be switched to', detail = v_problem;
+        raise exception using errcode = 'SP033', message = 'the version is not ready for cutover', detail = v_problem;
     end if;
     v_claim := gen_random_uuid();
     update seapost.projection_version as v set claim_token = v_claim

@@ -12,10 +12,10 @@ begin
     select c.* into v_cutover from seapost.projection_cutover as c
     where c.projection_name = p_name and c.token = p_token for update;
     if not found then
-        raise exception using errcode = 'SP032', message = 'there is no such switch of the projection';
+        raise exception using errcode = 'SP032', message = 'the projection has no such cutover';
     end if;
     if v_cutover.phase <> all (p_phases) then
-        raise exception using errcode = 'SP032', message = 'this step cannot follow the phase of the switch',
+        raise exception using errcode = 'SP032', message = 'this step is not allowed in the current cutover phase',
             detail = format('phase %s', v_cutover.phase);
     end if;
     return v_cutover;

@@ -1,7 +1,7 @@
--- Purpose: once the candidate has all its receipts, ends the shadow claim and stops the version that is left: from the commit on
--- it applies nothing (its deliveries are answered "try again"), and what it was applying has ended (ORD-17, AMB-43).
+-- Purpose: ends the rebuild and stops the outgoing version, once every event in the cutover snapshot has a receipt. Waits for
+-- running batches. After commit, deliveries to the outgoing version are retried instead of applied (ORD-17, AMB-43).
 -- Locks: the cutover row; the advisory locks "projection claim" of both versions, exclusive: call it with a lock_timeout.
--- Errors: SP032 wrong phase; SP033 members of the candidate have no receipt yet.
+-- Errors: SP032 wrong phase; SP033 events in the snapshot have no receipt yet.
 create or replace function seapost.projection_cutover_stop_active_v1(p_name text, p_token uuid)
 returns void
 language plpgsql
@@ -19,8 +19,8 @@ begin
     perform pg_advisory_xact_lock(seapost.projection_claim_key(p_name, v_cutover.to_version));
     v_rest := seapost.projection_cutover_rest(p_name, v_cutover.to_version);
     if v_rest > 0 then
-        raise exception using errcode = 'SP033', message = 'the version has not caught up to its border',
-            detail = format('%s members of the candidate have no receipt', v_rest);
+        raise exception using errcode = 'SP033', message = 'the version has not caught up to the cutover snapshot',
+            detail = format('%s events in the cutover snapshot have no receipt', v_rest);
     end if;
     update seapost.projection_version as v set claim_token = null
     where v.projection_name = p_name and v.projection_version = v_cutover.to_version;

@@ -1,10 +1,10 @@
--- Purpose: the switch: checks the candidate again, writes the readiness proof, moves the pointer and the states, and activates
--- the delivery set that freezes the new version, all in this transaction (ORD-17, SET-30, SET-31, TX-37). Doing it twice changes
--- nothing. The former version goes on serving its own deliveries, and is fed, until `p_rollback` has passed.
+-- Purpose: atomically rechecks the cutover snapshot, stores the readiness proof, and activates the new projection version and
+-- its delivery set. Idempotent. The previous version still handles its own deliveries and is kept up to date for `p_rollback`
+-- (ORD-17, SET-30, SET-31, TX-37).
 -- Locks: the cutover row; the advisory locks "projection claim" of both versions and "delivery set", exclusive: call it with a
 -- lock_timeout; the pointer.
--- Errors: SP013 argument; SP032 wrong phase; SP033 members without receipt, or no proof of exactly this candidate that says
--- complete; those of delivery_set_activate_v1.
+-- Errors: SP013 invalid argument; SP032 wrong phase; SP033 receipts are missing, or the snapshot has no passing completeness
+-- proof; those of delivery_set_activate_v1.
 create or replace function seapost.projection_cutover_switch_v1(
     p_name text, p_token uuid, p_manifest_digest bytea, p_rollback interval, p_actor text
 )
@@ -28,15 +28,15 @@ begin
     end if;
     perform seapost.projection_drain(p_name, array[v_cutover.from_version, v_cutover.to_version]);
     v_problem := case
-        when seapost.projection_cutover_rest(p_name, v_cutover.to_version) > 0 then 'members of the candidate have no receipt'
+        when seapost.projection_cutover_rest(p_name, v_cutover.to_version) > 0 then 'events in the cutover snapshot have no receipt'
         when not exists (select from seapost.completeness_snapshot as s
             where s.projection_name = p_name and s.projection_version = v_cutover.to_version and s.manifest_digest = p_manifest_digest
               and s.candidate_digest = sha256(v_cutover.candidate) and s.result = 'complete_for_supported_scope'
               and s.evaluated_at >= v_cutover.phase_at)
-            then 'there is no proof of this very candidate, made since the active version stopped, that says complete'
+            then 'the cutover snapshot needs a passing completeness proof made after the active version stopped'
         else seapost.projection_definition_problem(p_name, v_cutover.to_version, v_cutover.delivery_set_version, v_cutover.definition_digest) end;
     if v_problem is not null then
-        raise exception using errcode = 'SP033', message = 'the version cannot be switched to', detail = v_problem;
+        raise exception using errcode = 'SP033', message = 'the version is not ready for cutover', detail = v_problem;
     end if;
     v_proof := seapost.canonical_json_v1(jsonb_build_object('cutoverReadinessProofSchemaVersion', '1',
         'projectionName', p_name, 'projectionVersion', v_cutover.to_version,

@@ -19,20 +19,20 @@ begin
         return format('delivery set version %s is not registered with this digest', p_delivery_set_version);
     end if;
     if v_set.status <> 'registered' then
-        return format('delivery set version %s is %s; a switch needs a new one', p_delivery_set_version, v_set.status);
+        return format('delivery set version %s is %s; a cutover needs a new one', p_delivery_set_version, v_set.status);
     end if;
     if not exists (select from seapost.delivery_set_member as m where m.definition_id = v_set.definition_id and m.projection_name = p_name) then
-        return format('delivery set version %s sends nothing to the projection', p_delivery_set_version);
+        return format('delivery set version %s routes no events to the projection', p_delivery_set_version);
     end if;
     if exists (select from seapost.delivery_set_member as m
                where m.definition_id = v_set.definition_id and m.projection_name = p_name and m.projection_version <> p_version) then
-        return format('delivery set version %s names another version of the projection', p_delivery_set_version);
+        return format('delivery set version %s routes to another version of the projection', p_delivery_set_version);
     end if;
     if exists (select m.event_type, m.schema_version from seapost.delivery_set_member as m
                where m.definition_id = v_set.definition_id and m.projection_name = p_name
                except select u.event_type, u.schema_version from seapost.projection_support as u
                where u.projection_name = p_name and u.projection_version = p_version) then
-        return format('delivery set version %s sends events that the version does not fold', p_delivery_set_version);
+        return format('delivery set version %s routes events that the version does not handle', p_delivery_set_version);
     end if;
     return null;
 end $$;

@@ -20,11 +20,11 @@ begin
     select v.claim_token into v_claim from seapost.projection_version as v
     where v.projection_name = p_name and v.projection_version = p_version and v.state <> 'retired';
     if not found then
-        raise exception using errcode = 'SP013', message = 'the projection version is not registered here, or is retired',
+        raise exception using errcode = 'SP013', message = 'the projection version is not registered or is retired',
             detail = format('%s version %s', p_name, p_version);
     end if;
     if p_token is not null and v_claim is distinct from p_token then
-        raise exception using errcode = 'SP030', message = 'the shadow claim was taken over or paused',
+        raise exception using errcode = 'SP030', message = 'the rebuild was paused or taken over by another process',
             detail = format('%s version %s', p_name, p_version);
     end if;
     select c.phase, c.from_version, c.to_version into v_cutover
@@ -33,12 +33,12 @@ begin
         return;
     end if;
     if v_cutover.from_version = p_version and v_cutover.phase = 'draining_active' then
-        raise exception using errcode = 'SP034', message = 'a switch of the projection is draining this version',
+        raise exception using errcode = 'SP034', message = 'a cutover is draining this projection version',
             detail = format('%s version %s', p_name, p_version);
     end if;
     if v_cutover.from_version = p_version and v_cutover.phase = 'catching_up' and not seapost.projection_within_candidate(
             p_name, v_cutover.to_version, p_event_ids) then
-        raise exception using errcode = 'SP034', message = 'a switch of the projection has frozen what this version may apply',
+        raise exception using errcode = 'SP034', message = 'a cutover restricts this projection version to the events in its snapshot',
             detail = format('%s version %s', p_name, p_version);
     end if;
     if v_cutover.to_version = p_version and (p_event_ids is null or exists (
@@ -46,10 +46,10 @@ begin
             select from seapost.projection_candidate_rest as r
             where r.projection_name = p_name and r.event_id = u.event_id))) then
         if p_token is null then
-            raise exception using errcode = 'SP034', message = 'a switch of the projection has frozen this version',
+            raise exception using errcode = 'SP034', message = 'a cutover has frozen this projection version',
                 detail = format('%s version %s', p_name, p_version);
         end if;
-        raise exception using errcode = 'SP031', message = 'an event lies outside the frozen candidate of the switch',
+        raise exception using errcode = 'SP031', message = 'an event is outside the cutover snapshot',
             detail = format('%s version %s', p_name, p_version);
     end if;
 end $$;

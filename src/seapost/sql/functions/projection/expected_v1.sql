@@ -1,4 +1,4 @@
--- Purpose: how many events of the source a version has to fold in all, for the progress of a rebuild.
+-- Purpose: returns the total number of events that a projection version must apply, for rebuild progress.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.projection_expected_v1(p_name text, p_version text)

@@ -1,10 +1,9 @@
--- Purpose: the next events of the hot source for a version that has no receipt of them, in the order of their identifiers
--- (AMB-39). Events that a delivery will bring to this very version are left to it. `p_slot` of `p_slots` shares the aggregates
--- between feeders. A bounded claim gets what is inside its border, also what a delivery would bring: that one then finds the
--- receipt. An empty answer says nothing about completeness: an event may commit later with a lower identifier, so a pass is
--- repeated.
+-- Purpose: returns the next unpurged events that a projection version has not applied, in ID order. Skips events that will be
+-- delivered to this version, except during a cutover: then it returns the snapshot's remaining events, and their deliveries
+-- become duplicates. `p_slot` and `p_slots` shard aggregates between workers. An empty result does not prove completeness,
+-- because a lower ID can commit later; repeat the pass (AMB-39).
 -- Locks: none.
--- Errors: SP013 argument; SP030 the claim was taken over or paused.
+-- Errors: SP013 invalid argument; SP030 the rebuild was taken over or paused.
 create or replace function seapost.projection_feed_v1(
     p_name text, p_version text, p_token uuid, p_after uuid, p_limit int, p_slot int, p_slots int, p_is_bounded boolean
 )
@@ -20,7 +19,7 @@ declare
     v_key text;
 begin
     if p_limit not between 1 and 10000 or p_slots not between 1 and 64 or p_slot not between 0 and p_slots - 1 then
-        raise exception using errcode = 'SP013', message = 'p_limit must be 1 to 10000, p_slots 1 to 64, p_slot below it';
+        raise exception using errcode = 'SP013', message = 'p_limit must be 1 to 10000, p_slots 1 to 64, and p_slot less than p_slots';
     end if;
     v_key := seapost.projection_claimed_key(p_name, p_version, p_token);
     return query

@@ -1,5 +1,5 @@
--- Purpose: projection_meet_v2 as the release before knew it, for deliveries of a process that has not been upgraded yet (F65).
--- It cannot say which events it applies, so it waits while a switch has frozen its version.
+-- Purpose: supports processes that do not call projection_meet_v2 yet. It takes no event IDs, so its deliveries must wait while
+-- a cutover has frozen the version (F65).
 -- Locks: those of projection_meet_v2.
 -- Errors: those of projection_meet_v2.
 create or replace function seapost.projection_meet_v1(

@@ -1,8 +1,8 @@
--- Purpose: in the consumer's transaction, passes the gate of the version, then locks or creates the aggregates of a batch and
--- answers how far each was applied (OPS-03, OPS-04, ORD-02): `place` counts the arguments from 1, revision 0 means never. What
--- was decided about them is written by projection_advance_v1 and projection_wait_v1 before the same commit.
+-- Purpose: checks that a projection version accepts writes, locks or creates a batch's aggregates, and returns their last
+-- applied revisions (0 if none). `place` is the 1-based index into the arguments. Record the outcome with projection_advance_v1
+-- and projection_wait_v1 in the same transaction (OPS-03, OPS-04, ORD-02).
 -- Locks: those of projection_enter; the projection_aggregate rows of the batch, new ones first, each in the order of their key.
--- Errors: SP013 argument; those of projection_enter.
+-- Errors: SP013 invalid argument; those of projection_enter.
 create or replace function seapost.projection_meet_v2(
     p_name text, p_version text, p_token uuid, p_event_ids uuid[], p_producers text[], p_kinds text[], p_ids text[]
 )
@@ -17,7 +17,7 @@ begin
     if cardinality(p_producers) is distinct from cardinality(p_kinds)
        or cardinality(p_producers) is distinct from cardinality(p_ids)
        or cardinality(p_producers) > 10000 or cardinality(p_event_ids) > 10000 then
-        raise exception using errcode = 'SP013', message = 'the arrays of a call must be parallel, with at most 10000 items';
+        raise exception using errcode = 'SP013', message = 'array arguments must have the same length, at most 10000';
     end if;
     perform seapost.projection_enter(p_name, p_version, p_token, p_event_ids);
     insert into seapost.projection_aggregate (projection_name, projection_version, producer, aggregate_kind, aggregate_id, revision)

@@ -1,6 +1,7 @@
--- Purpose: of these events, those that a version supports and has no receipt of: what to feed it from another source (AMB-39).
+-- Purpose: returns those of the given events that a projection version handles but has not applied, for rebuilding from another
+-- source (AMB-39).
 -- Locks: none.
--- Errors: SP013 argument; SP030 the claim was taken over or paused.
+-- Errors: SP013 invalid argument; SP030 the rebuild was taken over or paused.
 create or replace function seapost.projection_missing_v1(
     p_name text, p_version text, p_token uuid, p_event_ids uuid[]
 )

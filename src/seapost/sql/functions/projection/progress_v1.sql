@@ -1,8 +1,7 @@
--- Purpose: the record of a rebuild: adds what a batch applied, keeps where the pass stands, and counts complete passes
--- (`p_cursor` null). After a pass that found nothing to do, a version that was being built becomes a shadow. A hint for speed
--- and for people; nothing is proved by it (ORD-04).
+-- Purpose: records rebuild progress: applied events, the cursor and completed passes (`p_cursor` null). After a pass with no
+-- work, a `building` version becomes `shadow`. Progress is a hint and does not prove completeness (ORD-04).
 -- Locks: the projection_rebuild row, the version row.
--- Errors: SP030 the claim was taken over or paused.
+-- Errors: SP030 the rebuild was taken over or paused.
 create or replace function seapost.projection_progress_v1(
     p_name text, p_version text, p_token uuid, p_cursor uuid, p_applied bigint, p_expected bigint, p_is_caught_up boolean
 )
@@ -17,7 +16,7 @@ begin
     select v.state into v_state from seapost.projection_version as v
     where v.projection_name = p_name and v.projection_version = p_version and v.claim_token = p_token for no key update;
     if not found then
-        raise exception using errcode = 'SP030', message = 'the shadow claim was taken over or paused',
+        raise exception using errcode = 'SP030', message = 'the rebuild was paused or taken over by another process',
             detail = format('%s version %s', p_name, p_version);
     end if;
     update seapost.projection_rebuild as r

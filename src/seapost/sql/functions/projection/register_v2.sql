@@ -1,8 +1,8 @@
--- Purpose: makes a version of a projection known with what it folds and keeps, and returns its state: insert, or compare with
--- what is stored. The first version of a projection is active at once and pointed at, because there is nothing else to read; a
--- later one is being built (REF-05). A version that was known without them gets its events and tables once.
+-- Purpose: registers a projection version with its event types and tables, or checks them against the stored ones, and returns
+-- its state. The first version becomes `active`, and later ones `building`. A version registered without event types and tables
+-- gets them on the first call (REF-05).
 -- Locks: the advisory lock "projection register" to the end of the transaction.
--- Errors: SP013 argument; SP035 registered with other events or tables.
+-- Errors: SP013 invalid argument; SP035 registered with other events or tables.
 create or replace function seapost.projection_register_v2(
     p_name text, p_version text, p_event_types text[], p_schema_versions text[], p_schemas text[], p_tables text[],
     p_receipt_key text, p_actor text
@@ -17,7 +17,7 @@ declare
 begin
     if cardinality(p_event_types) is distinct from cardinality(p_schema_versions) or cardinality(p_event_types) > 1000
        or cardinality(p_schemas) is distinct from cardinality(p_tables) or cardinality(p_tables) > 1000 then
-        raise exception using errcode = 'SP013', message = 'the arrays of a call must be parallel, with at most 1000 items';
+        raise exception using errcode = 'SP013', message = 'paired array arguments must have the same length, at most 1000';
     end if;
     if p_receipt_key is null or p_receipt_key <> split_part(p_receipt_key, '@', 1) || '@' || p_name || '@' || p_version then
         raise exception using errcode = 'SP013', message = 'p_receipt_key must be consumer@projection@version';
@@ -46,8 +46,8 @@ begin
           is distinct from
           (select coalesce(array_agg(t.schema_name || '.' || t.table_name order by t.schema_name || '.' || t.table_name), '{}') from seapost.projection_table as t
            where t.projection_name = p_name and t.projection_version = p_version) then
-        raise exception using errcode = 'SP035', message = 'the projection version is registered with other events or tables',
-            detail = format('%s version %s; a changed projection is a new version', p_name, p_version);
+        raise exception using errcode = 'SP035', message = 'the projection version is registered with different events or tables',
+            detail = format('%s version %s; register the changed projection as a new version', p_name, p_version);
     end if;
     update seapost.projection_version as v set declared_digest = seapost.completeness_declared(p_name, p_version)
     where v.projection_name = p_name and v.projection_version = p_version and v.declared_digest is null;

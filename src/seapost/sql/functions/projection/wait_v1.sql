@@ -1,8 +1,7 @@
--- Purpose: records the revisions that came before the one their aggregate expects (OPS-11, AMB-17). A gap stays until the
--- expected revision was applied; what came too early is delivered again, and each expected revision has one row. Returns
--- how many gaps are open now.
+-- Purpose: records revision gaps for events that arrived early, one row per missing revision. A gap stays open until that
+-- revision is applied; the early events are redelivered. Returns the number of open gaps (OPS-11, AMB-17).
 -- Locks: the projection_gap rows, in the order of their key; their aggregates are locked already.
--- Errors: SP013 argument; 23514 when a revision is not beyond the expected one.
+-- Errors: SP013 invalid argument; 23514 when a revision is not beyond the expected one.
 create or replace function seapost.projection_wait_v1(
     p_name text, p_version text, p_producers text[], p_kinds text[], p_ids text[], p_expected bigint[], p_seen bigint[]
 )
@@ -15,7 +14,7 @@ begin
     if cardinality(p_producers) > 10000 or exists (
         select from unnest(array[cardinality(p_kinds), cardinality(p_ids), cardinality(p_expected), cardinality(p_seen)]) as l (n)
         where l.n is distinct from cardinality(p_producers)) then
-        raise exception using errcode = 'SP013', message = 'the arrays of a call must be parallel, with at most 10000 items';
+        raise exception using errcode = 'SP013', message = 'array arguments must have the same length, at most 10000';
     end if;
     insert into seapost.projection_gap as g (projection_name, projection_version, producer, aggregate_kind, aggregate_id,
         expected_revision, seen_revision, first_seen_at)

@@ -1,6 +1,6 @@
--- Purpose: drops the next table that a removal has taken out, when nobody can see it any more; how many are left.
--- Locks: the row of the removal; ACCESS EXCLUSIVE on a table that is no partition any more.
--- Errors: SP013 argument.
+-- Purpose: drops the next table detached by a retention run, once no transaction can see it. Returns the number of tables left.
+-- Locks: the retention run's row; ACCESS EXCLUSIVE on the detached table.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.retention_drop_v1(p_run_id int)
 returns int
 language plpgsql
@@ -14,7 +14,7 @@ begin
     if v_run.state = 'finished' then
         return 0;
     elsif v_run.state is distinct from 'left' then
-        raise exception using errcode = 'SP013', message = 'the events of this removal have not left', detail = 'run ' || p_run_id;
+        raise exception using errcode = 'SP013', message = 'this retention run has not detached its partitions yet', detail = 'run ' || p_run_id;
     end if;
     if cardinality(v_run.detached) > 0 then
         execute format('drop table if exists seapost.%I', v_run.detached[1]);

@@ -1,8 +1,8 @@
--- Purpose: looks at the next events of a removal and notes those that have to stay; its state afterwards: examining, examined or
--- refused (then retention_leave_v1 says why). Progress is kept, so a runner that was killed goes on (F68). New holds or
--- projections make it begin again.
--- Locks: the row of the removal.
--- Errors: SP013 argument.
+-- Purpose: scans the next events of a retention run and records those that must be retained. Returns examining, examined or
+-- refused; retention_leave_v1 reports the reason for a refusal. Progress survives a crash. A new legal hold or projection
+-- restarts the scan (F68).
+-- Locks: the retention run's row.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.retention_examine_v1(p_run_id int, p_limit int)
 returns text
 language plpgsql

@@ -1,7 +1,7 @@
--- Purpose: one step towards having enough partitions ahead, by splitting the last one where the future begins (F71). True when
--- there are enough. Nothing depends on it: the last partition has no end, so an append never fails for want of one.
+-- Purpose: performs one step of creating upcoming partitions by splitting the last one. Returns true when there are enough. The
+-- last partition is unbounded, so appends never fail for lack of a partition (F71).
 -- Locks: as retention_lock.
--- Errors: SP013 argument; SP061 as retention_mark; 55P03 a lock was not free in time: try again.
+-- Errors: SP013 invalid argument; SP061 the partition cannot be split; 55P03 lock timeout: try again.
 create or replace function seapost.retention_extend_v1(p_source_kind text, p_wait_milliseconds int)
 returns boolean
 language plpgsql

@@ -1,8 +1,8 @@
--- Purpose: places a legal hold: what it names stays in the hot tables until it is released or ends (RET-08). Exactly the arguments
--- of its scope are given: everything, event_type (type), aggregate (kind and id), event (identifier). What has left already is in
--- its archive for good. Returns the number of the hold.
--- Locks: the advisory lock "retention hold", so that a removal sees it or is over.
--- Errors: SP013 argument.
+-- Purpose: places a legal hold, which prevents purging until it is released or expires, and returns its ID. Pass exactly the
+-- arguments of the scope: everything (none), event_type (type), aggregate (kind and ID) or event (ID). Events already purged
+-- remain in their archive (RET-08).
+-- Locks: the advisory lock "retention hold", which serializes it with purges.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.retention_hold_v1(
     p_scope text, p_event_type text, p_aggregate_kind text, p_aggregate_id text, p_event_id uuid, p_until timestamptz,
     p_reason text, p_actor text
@@ -20,13 +20,13 @@ begin
         raise exception using errcode = 'SP013', message = 'p_reason must have 1 to 500 characters';
     end if;
     if p_until <= seapost.clock_now() then
-        raise exception using errcode = 'SP013', message = 'p_until must lie in the future';
+        raise exception using errcode = 'SP013', message = 'p_until must be in the future';
     end if;
     if p_scope is null or p_scope not in ('everything', 'event_type', 'aggregate', 'event')
        or (p_event_type is not null, p_aggregate_kind is not null, p_aggregate_id is not null, p_event_id is not null)
           <> (p_scope = 'event_type', p_scope = 'aggregate', p_scope = 'aggregate', p_scope = 'event') then
         raise exception using errcode = 'SP013',
-            message = 'a hold names everything, one event type, one aggregate by kind and id, or one event';
+            message = 'p_scope must be everything, event_type, aggregate or event, with exactly the arguments of that scope';
     end if;
     perform pg_advisory_xact_lock(hashtextextended('seapost.retention.hold', 0));
     insert into seapost.legal_hold (scope, event_type, aggregate_kind, aggregate_id, event_id, reason, placed_by, placed_at, hold_until)

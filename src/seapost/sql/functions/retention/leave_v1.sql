@@ -1,8 +1,8 @@
--- Purpose: the removal itself, in one short transaction: the old partitions of all tables of a source give way to one small
--- partition of the past with the events that have to stay. True when that is done, also earlier; false when holds or projections
--- came meanwhile and it must be examined again. The old tables are dropped later, by retention_drop_v1.
--- Locks: the row of the removal; the advisory locks "projection register" and "retention hold"; then as retention_lock.
--- Errors: SP060 refused, with the reason; SP012 isolation; SP013 argument; 55P03 a lock was not free in time: try again.
+-- Purpose: purges events in one short transaction: replaces the expired partitions of each table with a small partition of the
+-- retained events. Returns true if done or already done, and false if a new hold or projection requires another scan.
+-- retention_drop_v1 drops the detached tables later.
+-- Locks: the retention run's row; the advisory locks "projection register" and "retention hold"; then as retention_lock.
+-- Errors: SP060 refused, with the reason; SP012 wrong isolation level; SP013 invalid argument; 55P03 lock timeout: try again.
 create or replace function seapost.retention_leave_v1(p_run_id int, p_wait_milliseconds int)
 returns boolean
 language plpgsql
@@ -20,16 +20,16 @@ declare
     v_detached text[] := '{}';
 begin
     if current_setting('transaction_isolation') <> 'read committed' then
-        raise exception using errcode = 'SP012', message = 'partitions are exchanged in READ COMMITTED transactions only';
+        raise exception using errcode = 'SP012', message = 'partitions must be purged in a READ COMMITTED transaction';
     end if;
     select r.* into v_run from seapost.retention_run as r where r.run_id = p_run_id for update;
     if v_run.state = 'refused' then
-        raise exception using errcode = 'SP060', message = 'the events stay: ' || v_run.refusal,
+        raise exception using errcode = 'SP060', message = 'cannot purge events: ' || v_run.refusal,
             detail = format('%s below %s', v_run.source_kind, seapost.retention_moment(v_run.border));
     elsif v_run.state in ('left', 'finished') then
         return true;
     elsif v_run.state is distinct from 'examined' then
-        raise exception using errcode = 'SP013', message = 'the removal is not examined', detail = 'run ' || p_run_id;
+        raise exception using errcode = 'SP013', message = 'the retention run has not finished examining its events', detail = 'run ' || p_run_id;
     end if;
     perform pg_advisory_xact_lock(hashtextextended('seapost.projection.register', 0));
     perform pg_advisory_xact_lock(hashtextextended('seapost.retention.hold', 0));

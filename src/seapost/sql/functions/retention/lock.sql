@@ -21,7 +21,7 @@ begin
     select array_agg(u.locker) into v_still
     from unnest(seapost.retention_lockers(p_source_kind)) as u (locker) where u.locker = any (p_lockers);
     if v_still is not null then
-        raise exception using errcode = '55P03', message = 'a transaction holds the tables of events for long',
+        raise exception using errcode = '55P03', message = 'a long-running transaction holds a lock on the event tables',
             detail = array_to_string(v_still[1:5], '; ');
     end if;
     if p_source_kind = 'event' then

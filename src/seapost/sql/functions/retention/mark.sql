@@ -19,7 +19,7 @@ declare
 begin
     if (select g.level from seapost.guard_level as g) = 'strict' and p_source_kind = 'event' then
         raise exception using errcode = 'SP061', message = 'the last partition is too big to be split at guard level strict',
-            detail = 'run `seapost migrate --guards lean`, make the partitions, then `--guards strict`, in a quiet hour';
+            detail = 'during low traffic, run `seapost migrate --guards lean`, create the partitions, then restore `--guards strict`';
     end if;
     select c.convalidated into v_proven from pg_constraint as c
     where c.conname = v_name and c.conrelid = (select format('seapost.%I', p.partition_name)::regclass
@@ -30,8 +30,8 @@ begin
         execute format('select s.event_id from seapost.%I as s where s.event_id >= $1 order by s.event_id limit 1', p_source_kind)
             into v_beyond using p_border;
         if v_beyond is not null then
-            raise exception using errcode = 'SP061', message = 'an event from the future stands in the way of a new partition',
-                detail = format('event %s, %s; its producer had a wrong clock', v_beyond, seapost.retention_moment(v_beyond));
+            raise exception using errcode = 'SP061', message = 'an event ID with a future timestamp prevents creating a partition',
+                detail = format('event %s, %s; check the clock of its producer', v_beyond, seapost.retention_moment(v_beyond));
         end if;
     end if;
     foreach v_table in array seapost.retention_tables(p_source_kind) loop

@@ -13,18 +13,24 @@ declare
 begin
     return case
         when p_version.state is null or p_version.receipt_key is null then
-            'they belong to no version of a projection; an event that comes again would be applied twice'
+            'they belong to no projection version; a redelivered event would be applied twice'
         when p_version.state <> 'retired' then format('the version is %s, and events can still be delivered to it', p_version.state)
-        when p_version.rollback_until > seapost.clock_now() then format('it can be gone back to until %s', p_version.rollback_until)
-        when v_kept_until > seapost.clock_now() then format('they are kept until %s', v_kept_until)
+        when p_version.rollback_until > seapost.clock_now() then format('its rollback window is open until %s', p_version.rollback_until)
+        when v_kept_until > seapost.clock_now() then format('they are retained until %s', v_kept_until)
         when exists (select from seapost.projection_pointer as t
-            where (t.projection_name, t.projection_version) = (p_version.projection_name, p_version.projection_version)) then 'readers are pointed at it'
+            where (t.projection_name, t.projection_version) = (p_version.projection_name, p_version.projection_version)) then ''
+                'readers '
+                'still '
+                'use '
+                'the '
+                'version'
         when exists (select from seapost.projection_cutover as c where c.projection_name = p_version.projection_name
-            and p_version.projection_version in (c.from_version, c.to_version)) then 'a switch names it'
+            and p_version.projection_version in (c.from_version, c.to_version)) then 'a cutover refers to the version'
         when exists (select from seapost.delivery_set_member as m join seapost.delivery_set_version as s on s.definition_id = m.definition_id
             where s.status = 'active' and m.projection_name = p_version.projection_name
-              and m.projection_version = p_version.projection_version) then 'the active delivery set names it'
-        when seapost.completeness_unfinished(p_version.projection_name, p_version.projection_version) > 0 then 'deliveries to it are not finished'
+              and m.projection_version = p_version.projection_version) then 'the active delivery set routes to it'
+        when seapost.completeness_unfinished(p_version.projection_name, p_version.projection_version) > 0 then 'it has unfinished '
+            'deliveries'
         when exists (select from seapost.delivery_quarantine as q
             join seapost.delivery as d on d.event_id = q.event_id and d.destination = q.destination
             join seapost.delivery_set_member as m on m.member_id = d.member_id
@@ -33,8 +39,8 @@ begin
         when exists (select from seapost.projection_version as v where v.receipt_key = p_version.receipt_key and v.state <> 'retired')
             then 'another version uses them'
         when not exists (select from seapost.source_floor as f where f.floor > '00000000-0000-0000-0000-000000000000')
-            then 'their events are still here, and the source leaves first'
+            then 'their events must be purged first'
         when not exists (select from seapost.archive as a join seapost.recovery_baseline as b
                 on b.archive_id = a.archive_id and b.manifest_digest = a.manifest_digest where a.sealed_at is not null)
-            then 'no archive that was sealed and restored elsewhere holds their events' end;
+            then 'their events are not in an approved archive' end;
 end $$;

@@ -1,8 +1,8 @@
--- Purpose: deletes the next receipts of a projection version that is retired for good, oldest events first; how many. Its source
--- goes first: a receipt leaves only when its event has left for a proven archive (RET-10, RET-11, AMB-42). Receipts of other
--- consumers, such as metering and billing, are never deleted: no version names them.
+-- Purpose: deletes the next receipts of a permanently retired projection version, oldest first, and returns the count. A
+-- receipt is deleted only after its event was purged to an approved archive. Receipts of consumers other than projections are
+-- never deleted (RET-10, RET-11, AMB-42).
 -- Locks: the version row; the receipts it deletes.
--- Errors: SP013 argument; SP063 the receipts stay, with the reason.
+-- Errors: SP013 invalid argument; SP063 the receipts cannot be deleted, with the reason.
 create or replace function seapost.retention_receipts_v1(p_name text, p_version text, p_limit int, p_actor text)
 returns bigint
 language plpgsql
@@ -23,7 +23,7 @@ begin
     where v.projection_name = p_name and v.projection_version = p_version for update;
     v_problem := seapost.retention_receipts_problem(v_version);
     if v_problem is not null then
-        raise exception using errcode = 'SP063', message = 'the receipts stay: ' || v_problem, detail = format('%s version %s', p_name, p_version);
+        raise exception using errcode = 'SP063', message = 'cannot delete receipts: ' || v_problem, detail = format('%s version %s', p_name, p_version);
     end if;
     insert into seapost.receipt_release (consumer, transaction_id) values (v_version.receipt_key, pg_current_xact_id());
     delete from seapost.inbox_receipt as i

@@ -1,5 +1,6 @@
--- Purpose: why a removal with these counts is refused; null when it may go on (TST-37, TST-38, F70). Where every event has to stay,
--- it is worth waiting, except for those that are held or in quarantine: they would keep all later partitions here as well.
+-- Purpose: returns why a purge with these counts is blocked, or null if it can proceed. A purge that would retain every event
+-- is blocked, unless all are on legal hold or quarantined: waiting for those would block all later partitions too (TST-37,
+-- TST-38, F70).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.retention_refusal_v1(p_examined bigint, p_stay_counts jsonb)
@@ -19,11 +20,11 @@ declare
 begin
     return case
         when p_stay_counts ? 'archive_differs' then
-            format('an archive holds other bytes than the source for %s events; nothing rests on such an archive', p_stay_counts ->> 'archive_differs')
+            format('the archive differs from the database for %s events and cannot be trusted', p_stay_counts ->> 'archive_differs')
         when v_staying = p_examined and p_examined > 0 and v_unproven = p_examined then
-            format('no archive that was sealed and restored elsewhere holds any of the %s events; neither a snapshot of the source '
-                'nor the state of a projection takes its place', p_examined)
-        when v_staying = p_examined and v_passing > 0 then 'every event has to stay: ' || v_reasons
+            format('none of the %s events is in an approved archive; export one and approve it with a restore drill (a database '
+                'snapshot or a projection is no substitute)', p_examined)
+        when v_staying = p_examined and v_passing > 0 then 'every event must be retained: ' || v_reasons
         when v_staying > seapost.retention_stay_max() then
-            format('%s events would have to stay, and at most %s can: %s', v_staying, seapost.retention_stay_max(), v_reasons) end;
+            format('%s events must be retained, but a purge can carry over at most %s: %s', v_staying, seapost.retention_stay_max(), v_reasons) end;
 end $$;

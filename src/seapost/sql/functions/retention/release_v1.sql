@@ -1,6 +1,6 @@
--- Purpose: releases a legal hold, with the reason in the audit.
+-- Purpose: releases a legal hold and records the reason in the audit log.
 -- Locks: the row of the hold.
--- Errors: SP013 argument; SP021 released already.
+-- Errors: SP013 invalid argument; SP021 released already.
 create or replace function seapost.retention_release_v1(p_hold_id int, p_reason text, p_actor text)
 returns void
 language plpgsql
@@ -16,9 +16,9 @@ begin
     end if;
     select h.* into v_hold from seapost.legal_hold as h where h.hold_id = p_hold_id for update;
     if not found then
-        raise exception using errcode = 'SP013', message = format('there is no hold %s', p_hold_id);
+        raise exception using errcode = 'SP013', message = format('legal hold %s does not exist', p_hold_id);
     elsif v_hold.released_at is not null then
-        raise exception using errcode = 'SP021', message = format('hold %s was released already', p_hold_id),
+        raise exception using errcode = 'SP021', message = format('legal hold %s is already released', p_hold_id),
             detail = format('by %s at %s', v_hold.released_by, v_hold.released_at);
     end if;
     update seapost.legal_hold as h set released_by = p_actor, released_at = seapost.clock_now() where h.hold_id = p_hold_id;

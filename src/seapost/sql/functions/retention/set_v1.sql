@@ -1,7 +1,6 @@
--- Purpose: records what governance decided about the time that facts stay (RET-02): length of a partition, how many lie ready, how
--- long events and receipts are kept.
+-- Purpose: sets the retention policy: partition length, partitions created ahead, and event and receipt retention (RET-02).
 -- Locks: the row of the settings.
--- Errors: SP013 argument; SP062 receipts would leave before the last time that their events can come again.
+-- Errors: SP013 invalid argument; SP062 receipt retention is not longer than event retention.
 create or replace function seapost.retention_set_v1(
     p_partition_days int, p_ahead_count int, p_keep_days int, p_receipt_days int, p_actor text
 )
@@ -15,12 +14,12 @@ begin
     if p_partition_days is null or p_partition_days not between 1 and 366 or p_ahead_count is null or p_ahead_count not between 1 and 12
        or p_keep_days is null or p_keep_days not between 1 and 36600 or p_receipt_days is null then
         raise exception using errcode = 'SP013',
-            message = 'partitions have 1 to 366 days, 1 to 12 lie ready, events are kept for 1 to 36600 days';
+            message = 'p_partition_days must be 1 to 366, p_ahead_count 1 to 12, p_keep_days 1 to 36600, and p_receipt_days not null';
     end if;
     if p_receipt_days <= p_keep_days then
         raise exception using errcode = 'SP062',
-            message = format('receipts must be kept longer than events: %s days are not more than %s', p_receipt_days, p_keep_days),
-            detail = 'an event can be delivered again as long as it is here, and only its receipt keeps it from being applied twice';
+            message = format('receipts must be kept longer than events: p_receipt_days (%s) must exceed p_keep_days (%s)', p_receipt_days, p_keep_days),
+            detail = 'without its receipt, a redelivered event would be applied twice';
     end if;
     update seapost.retention_setting as s
     set partition_days = p_partition_days, ahead_count = p_ahead_count, keep_days = p_keep_days, receipt_days = p_receipt_days,

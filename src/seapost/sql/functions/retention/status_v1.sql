@@ -1,5 +1,5 @@
--- Purpose: how the partitions of each source stand, and how far retention is behind (F68, F71): estimates, cheap enough for every
--- look of a monitor. `due_border` is what the next removal would take; null when nothing is old enough.
+-- Purpose: returns the partition state and retention lag of each source, as estimates cheap enough for every metrics scrape.
+-- `due_border` is the upper bound of the next purge, or null if none is due (F68, F71).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.retention_status_v1()
