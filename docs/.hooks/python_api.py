@@ -32,7 +32,7 @@ MODULES: Final[dict[str, tuple[str, ...] | None]] = {
     "seapost.database.embedded": ("EmbeddedServer",),
     "seapost.projections.folded": ("Folded",),
     "seapost.projections.reading": ("switching_view",),
-    "seapost.projections.sense": ("Sense",),
+    "seapost.projections.sense": ("CheckResult",),
     "seapost.upkeep.bootstrap.legacy": ("LegacyOutbox", "LegacyFields"),
     "seapost.testing": None,
     "orbit.sdk": None,
@@ -41,7 +41,7 @@ MODULES: Final[dict[str, tuple[str, ...] | None]] = {
 
 LINE_CHARACTERS_MAX: Final = 88
 _SECTION: Final = re.compile(r"^(Args|Attributes|Raises|Returns|Yields):\n((?: {4}.*\n?)+)", re.MULTILINE)
-_REQUIREMENTS: Final = re.compile(r"\s\((?:(?:[A-Z]{2,4}-|F)\d\d(?:\.\.\d\d)?(?:,\s|\sto\s)?)+\)")
+REQUIREMENTS: Final = re.compile(r"\s\((?:(?:[A-Z]{2,4}-|F)\d\d(?:\.\.\d\d)?(?:,\s|\sto\s)?)+\)")
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
@@ -150,7 +150,7 @@ def _code(text: str) -> str:
 
 
 def _prose(node: ast.ClassDef | Function) -> str:
-    text = _REQUIREMENTS.sub("", ast.get_docstring(node) or "")
+    text = REQUIREMENTS.sub("", ast.get_docstring(node) or "")
     return "\n" + _SECTION.sub(_section, text).rstrip()
 
 

@@ -14,7 +14,7 @@ from enum import Enum
 from pathlib import Path
 from typing import Any, Final
 
-from python_api import python_api
+from python_api import REQUIREMENTS, python_api
 from typer.main import get_command
 
 from oceanway.cli import exit_codes as oceanway_exit_codes
@@ -207,7 +207,7 @@ def _errors() -> Iterator[str]:
     yield ""
     rows = [
         (
-            f"`{error.__name__}`",
+            " or ".join(f"`{name}`" for name, member in vars(errors).items() if member is error),
             f"`{error.sqlstate}`" if error.sqlstate else "",
             str(int(failure_of(_instance(error)).code)),
             _summary(error),
@@ -245,8 +245,11 @@ def _error_classes() -> list[type[SeapostError]]:
     """Every error of the kernel's own module, in the order in which it is written."""
     return [
         member
-        for member in vars(errors).values()
-        if isinstance(member, type) and issubclass(member, SeapostError) and member is not SeapostError
+        for name, member in vars(errors).items()
+        if isinstance(member, type)
+        and issubclass(member, SeapostError)
+        and member is not SeapostError
+        and name == member.__name__
     ]
 
 
@@ -332,7 +335,7 @@ def _header(text: str) -> Iterator[str]:
         if not line.startswith("--"):
             break
         comment.append(line.removeprefix("--").strip())
-    parts = re.split(r" (?=(?:Locks|Errors): )", " ".join(comment))
+    parts = re.split(r" (?=(?:Locks|Errors): )", REQUIREMENTS.sub("", " ".join(comment)))
     for part in parts:
         keyword, colon, rest = part.partition(": ")
         if colon and keyword in {"Purpose", "Locks", "Errors"}:

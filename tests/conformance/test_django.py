@@ -119,5 +119,5 @@ def test_a_lost_connection_is_replaced(alias: str, shop: Shop) -> None:
 
 def test_an_inbox_has_at_least_one_thread() -> None:
     """The limit is named."""
-    with pytest.raises(InvalidSetting, match="at least one thread"):
+    with pytest.raises(InvalidSetting, match="threads: must be at least 1"):
         DjangoTransactions(threads=0)

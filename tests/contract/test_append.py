@@ -227,7 +227,7 @@ def test_same_id_other_content_is_refused(producer: Producer, shop: TestDatabase
         _document(identity, {"n": 2}),
         _document(identity, {"n": 1}, tenant=Tenant("organization", "other", "default")),
     ):
-        with pytest.raises(EventConflict, match="other content"):
+        with pytest.raises(EventConflict, match="different content"):
             producer.append_many([other])
         producer.execute("rollback")
     assert producer.append_many([_document(identity, {"n": 1.0})]) == 0  # the same canonical document

@@ -31,10 +31,10 @@ def test_a_version_that_is_not_ready_is_refused(database: TestDatabase, kernel: 
     if trouble != "building":
         _ = kit.rebuild(database, kit.accounts("2"))
     words = {
-        "building": "it must follow",
+        "building": "it must be a shadow first",
         "empty": "it is empty",
-        "lagging": "it lacks more than 1",
-        "wrong set": "names another version",
+        "lagging": "more than 1 events behind",
+        "wrong set": "routes to another version",
         "used set": "is active",
         "unknown": "not registered with this digest",
     }[trouble]
@@ -85,7 +85,7 @@ def test_no_other_proof_makes_a_version_ready(database: TestDatabase, kernel: Ke
         assert not spoiled.is_complete
         kernel.run("update public.balance_2 set balance = balance - 1")
         for manifest in (general.digest, early.digest, spoiled.digest, sha256(b"none").digest()):
-            with pytest.raises(NotReady, match="no proof of this very candidate"):
+            with pytest.raises(NotReady, match="needs a passing completeness proof"):
                 _ = switched(kernel, token, manifest)
         assert current(kernel) == "1"
         fresh = prove(verifier, projection)
@@ -110,7 +110,7 @@ def test_steps_out_of_order_are_refused(database: TestDatabase, kernel: Kernel) 
     with pytest.raises(WrongPhase):
         _ = store.freeze(kernel.connection, name=kit.NAME, token=uuid4(), rest_max=100)
     kernel.register(kit.definition("8", projection_version="2"))
-    with pytest.raises(WrongPhase, match="another switch"):
+    with pytest.raises(WrongPhase, match="another cutover"):
         _ = store.begin(
             kernel.connection,
             target=kit.accounts("2").target,
@@ -159,10 +159,10 @@ def test_a_version_is_retired_only_when_nothing_refers_to_it(database: TestDatab
     with pytest.raises(NotReady, match="the version is active"):
         retire()
     cutover(database, rollback=timedelta(days=1)).run()
-    with pytest.raises(NotReady, match="gone back to"):
+    with pytest.raises(NotReady, match="rollback window is open"):
         retire()
     kernel.run("update seapost.projection_version set rollback_until = now() where projection_version = '1'")
-    with pytest.raises(NotReady, match="not finished"):
+    with pytest.raises(NotReady, match="unfinished deliveries"):
         retire()
     kernel.run("delete from seapost.delivery_ready")
     retire()

@@ -33,7 +33,7 @@ def test_from_the_decision_to_the_removal(database: TestDatabase, lean_kernel: K
     refused = run("apply")
     assert refused.code == ExitCode.PARTIAL
     assert {one["source"] for one in refused.document["removals"]} <= {"accepted_event"}, "which holds nothing here"
-    assert "no archive" in refused.document["refused"][0]
+    assert "is in an approved archive" in refused.document["refused"][0]
     _ = old_events.archive(kernel, old[:5])
     planned = run("plan").document
     assert planned["settings"]["decided_by"] == "governance"

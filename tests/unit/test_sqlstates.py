@@ -14,14 +14,25 @@ from seapost.model.errors import SeapostError
 
 def test_every_code_is_of_class_sp_and_belongs_to_one_error() -> None:
     """Each error with a SQLSTATE stands in the registry once, under five characters of class SP."""
-    named = [
+    named = {
         value
         for value in vars(errors).values()
         if isinstance(value, type) and issubclass(value, SeapostError) and value.__dict__.get("sqlstate")
-    ]
+    }
     assert sorted(error.sqlstate or "" for error in named) == list(sqlstates.REGISTRY)
     assert all(len(code) == 5 and code.startswith("SP") for code in sqlstates.REGISTRY)
-    assert set(sqlstates.REGISTRY.values()) == set(named)
+    assert set(sqlstates.REGISTRY.values()) == named
+
+
+def test_retention_errors_have_both_names():
+    """The standard names catch the retention errors, whose class names in JSON output stay as released."""
+    for code, standard, released in [
+        ("SP060", errors.RetentionBlocked, "EventsStay"),
+        ("SP063", errors.ReceiptRetentionBlocked, "ReceiptsStay"),
+    ]:
+        error = sqlstates.error_of(code, "blocked", None)
+        assert isinstance(error, standard)
+        assert type(error).__name__ == released
 
 
 def test_two_errors_with_one_code_are_refused() -> None:

@@ -27,27 +27,27 @@ _NAME: Final = re.compile(r"[a-z][a-z0-9_.-]{0,99}")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DestinationSettings:
-    """How one destination is served; each destination has its own, so that a slow one starves nobody (F23).
+    """Per-destination settings, so that a slow destination does not delay the others.
 
     Attributes:
-        name: the destination, as in the delivery set.
-        batch_size: most deliveries per claim and per call; fewer when events are large or calls run out of time.
-        lanes: batches in flight at a time; also the limit of concurrent calls.
-        lease_seconds: how long a claim lasts without renewal.
-        renew_before_seconds: a lease is renewed when so much of it is left; None is two thirds of it.
-        timeout_seconds: longest call.
-        backoff_base_seconds: ceiling of the first retry delay; it doubles with each failure.
-        backoff_min_seconds: no retry comes sooner than this.
-        backoff_max_seconds: ceiling of our own delays.
-        retry_after_max_seconds: most that a consumer's wish can postpone a retry, or hold the destination.
-        max_attempts: counted failures that lead to quarantine; None: never (AMB-18).
-        rate_per_second: most deliveries per second, None: no limit.
-        breaker_failures: failed calls in a row that stop the calls for a while.
-        breaker_open_seconds: that while; then one delivery probes.
-        linger_seconds: after a claim that did not fill its batch, the next one lets so much time pass, so that it finds
-            more; a delivery that comes after a pause is claimed at once.
-        sweep_seconds: a claim without the low-water hint runs at least so often, and 20 times its own duration
-            apart (AMB-48).
+        name: the destination's name in the delivery set.
+        batch_size: maximum deliveries per claim and call; reduced when events are large or calls run out of time.
+        lanes: maximum number of concurrent batches, and so of concurrent calls.
+        lease_seconds: duration of a lease without renewal.
+        renew_before_seconds: remaining lease time at which it is renewed. Defaults to two thirds of the lease.
+        timeout_seconds: timeout of one call to the consumer.
+        backoff_base_seconds: upper bound of the first retry delay; it doubles with each failure.
+        backoff_min_seconds: minimum retry delay.
+        backoff_max_seconds: maximum retry delay, unless the consumer requests a longer one.
+        retry_after_max_seconds: maximum retry delay or destination pause that a consumer can request.
+        max_attempts: counted failures after which a delivery is quarantined. Unlimited by default.
+        rate_per_second: maximum deliveries per second. Unlimited by default.
+        breaker_failures: consecutive failed calls that open the circuit breaker.
+        breaker_open_seconds: how long the circuit breaker stays open before one delivery is tried.
+        linger_seconds: wait after a partial batch, so that the next is larger. The first delivery after an idle period
+            is claimed immediately.
+        sweep_seconds: interval between claims that scan from the start of the queue to find late commits; extended to
+            20 times the duration of such a claim if that is longer.
     """
 
     name: str
@@ -70,23 +70,23 @@ class DestinationSettings:
     def __post_init__(self) -> None:
         """Refuse what breaks a rule, naming field and rule."""
         if not isinstance(self.name, str) or _NAME.fullmatch(self.name) is None:
-            raise InvalidSetting(f"name: a lower-case name of 1 to 100 characters, not {self.name!r}")
+            raise InvalidSetting(f"name: must be a lower-case name of 1 to 100 characters, not {self.name!r}")
         _check_count("batch_size", self.batch_size, 1, BATCH_SIZE_MAX)
         _check_count("lanes", self.lanes, 1, LANES_MAX)
         _check_number("lease_seconds", self.lease_seconds, 0.1, DAY_SECONDS)
         if self.renew_before_seconds is not None:
             _check_number("renew_before_seconds", self.renew_before_seconds, 0.01, DAY_SECONDS)
             if self.renew_before_seconds >= self.lease_seconds:
-                raise InvalidSetting("renew_before_seconds: shorter than lease_seconds")
+                raise InvalidSetting("renew_before_seconds: must be less than lease_seconds")
         _check_number("timeout_seconds", self.timeout_seconds, 0.01, 3_600.0)
         _check_number("backoff_min_seconds", self.backoff_min_seconds, 0.001, DAY_SECONDS)
         _check_number("backoff_base_seconds", self.backoff_base_seconds, 0.001, DAY_SECONDS)
         _check_number("backoff_max_seconds", self.backoff_max_seconds, 0.001, DELAY_SECONDS_MAX)
         if not self.backoff_min_seconds <= self.backoff_base_seconds <= self.backoff_max_seconds:
-            raise InvalidSetting("backoff_base_seconds: between backoff_min_seconds and backoff_max_seconds")
+            raise InvalidSetting("backoff_base_seconds: must be between backoff_min_seconds and backoff_max_seconds")
         _check_number("retry_after_max_seconds", self.retry_after_max_seconds, 0.001, DELAY_SECONDS_MAX)
         if self.retry_after_max_seconds < self.backoff_min_seconds:
-            raise InvalidSetting("retry_after_max_seconds: at least backoff_min_seconds")
+            raise InvalidSetting("retry_after_max_seconds: must be at least backoff_min_seconds")
         if self.max_attempts is not None:
             _check_count("max_attempts", self.max_attempts, 1, COUNT_MAX)
         if self.rate_per_second is not None:
@@ -105,24 +105,25 @@ class DestinationSettings:
 
     @property
     def call_seconds_max(self) -> float:
-        """When a call is given up from outside: a little after the transport should have done it itself."""
+        """When the dispatcher cancels a call: shortly after the transport's own timeout."""
         return self.timeout_seconds * 1.1 + 0.05
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DispatcherSettings:
-    """What all destinations of a process share.
+    """Settings shared by all destinations of a dispatcher.
 
     Attributes:
-        drain_seconds: how long `stop` waits for calls that run.
-        give_back_seconds: after that, how long it may take to give back what is left.
-        poll_seconds: waits between claims that find nothing; the last one repeats.
-        recover_every_seconds: time between two looks for expired leases.
-        recover_limit: leases recovered per transaction.
-        recover_delay_seconds: delay after which a recovered delivery is due again (AMB-25).
-        statement_timeout_seconds, lock_timeout_seconds, idle_in_transaction_timeout_seconds: limits of the
-            dispatcher's database sessions; see `role_timeouts`.
-        expected_delivery_set_version: the version that must be active at start; checked once (AMB-37).
+        drain_seconds: how long shutdown waits for running calls.
+        give_back_seconds: timeout for releasing the remaining leases at shutdown.
+        poll_seconds: successive polling intervals while the queue is empty; the last one repeats.
+        recover_every_seconds: interval between checks for expired leases.
+        recover_limit: maximum leases recovered per transaction.
+        recover_delay_seconds: delay before a recovered delivery is retried.
+        statement_timeout_seconds: `statement_timeout` of the dispatcher's sessions.
+        lock_timeout_seconds: `lock_timeout` of the dispatcher's sessions.
+        idle_in_transaction_timeout_seconds: `idle_in_transaction_session_timeout` of the dispatcher's sessions.
+        expected_delivery_set_version: the delivery set version that must be active; checked only at startup.
     """
 
     drain_seconds: float = 20.0
@@ -141,11 +142,11 @@ class DispatcherSettings:
         _check_number("drain_seconds", self.drain_seconds, 0.0, 3_600.0)
         _check_number("give_back_seconds", self.give_back_seconds, 0.1, 600.0)
         if not 1 <= len(self.poll_seconds) <= POLL_STAGES_MAX:
-            raise InvalidSetting(f"poll_seconds: 1 to {POLL_STAGES_MAX} waits")
+            raise InvalidSetting(f"poll_seconds: must have 1 to {POLL_STAGES_MAX} intervals")
         for seconds in self.poll_seconds:
             _check_number("poll_seconds", seconds, 0.001, 60.0)
         if list(self.poll_seconds) != sorted(self.poll_seconds):
-            raise InvalidSetting("poll_seconds: each wait at least as long as the one before")
+            raise InvalidSetting("poll_seconds: must be in ascending order")
         _check_number("recover_every_seconds", self.recover_every_seconds, 0.01, 3_600.0)
         _check_count("recover_limit", self.recover_limit, 1, BATCH_SIZE_MAX)
         _check_number("recover_delay_seconds", self.recover_delay_seconds, 0.0, DAY_SECONDS)
@@ -153,36 +154,36 @@ class DispatcherSettings:
         _check_number("lock_timeout_seconds", self.lock_timeout_seconds, 0.1, 3_600.0)
         _check_number("idle_in_transaction_timeout_seconds", self.idle_in_transaction_timeout_seconds, 0.1, 3_600.0)
         if self.expected_delivery_set_version is not None and not self.expected_delivery_set_version:
-            raise InvalidSetting("expected_delivery_set_version: a version, or leave it out")
+            raise InvalidSetting("expected_delivery_set_version: must not be empty; give a version or omit the setting")
 
     @property
     def role_timeouts(self) -> RoleTimeouts:
-        """For whoever opens the dispatcher's pool."""
+        """The session timeouts for the dispatcher's pool."""
         return RoleTimeouts(
             self.statement_timeout_seconds, self.lock_timeout_seconds, self.idle_in_transaction_timeout_seconds
         )
 
     @property
     def database_seconds_max(self) -> float:
-        """Longest turn with the database: a free connection, one statement, a margin."""
+        """Time limit for acquiring a connection and running one statement, with a margin."""
         return POOL_WAIT_SECONDS + self.statement_timeout_seconds + 5.0
 
 
 def pool_size(destinations: list[DestinationSettings]) -> int:
-    """Pool connections that a dispatcher of these destinations can use at once (F79).
+    """Return the number of pool connections that a dispatcher can use at once (F79).
 
-    One for each lane, one to renew, one to recover; the listener has a connection of its own besides.
+    That is one per concurrent batch, one for renewal and one for recovery. LISTEN uses a separate connection.
     """
     return sum(destination.lanes for destination in destinations) + 2
 
 
 def _check_number(field: str, value: float, least: float, most: float) -> None:
     if isinstance(value, bool) or not isinstance(value, int | float) or not math.isfinite(value):
-        raise InvalidSetting(f"{field}: a number, not {value!r}")
+        raise InvalidSetting(f"{field}: must be a number, not {value!r}")
     if not least <= value <= most:
-        raise InvalidSetting(f"{field}: {least:g} to {most:g}, not {value!r}")
+        raise InvalidSetting(f"{field}: must be {least:g} to {most:g}, not {value!r}")
 
 
 def _check_count(field: str, value: int, least: int, most: int) -> None:
     if isinstance(value, bool) or not isinstance(value, int) or not least <= value <= most:
-        raise InvalidSetting(f"{field}: a whole number from {least} to {most}, not {value!r}")
+        raise InvalidSetting(f"{field}: must be an integer from {least} to {most}, not {value!r}")

@@ -12,7 +12,7 @@ from typing import ClassVar
 
 
 class SeapostError(Exception):
-    """Seapost could not do what was asked."""
+    """A Seapost operation failed."""
 
     sqlstate: ClassVar[str | None] = None
 
@@ -26,10 +26,10 @@ class SeapostError(Exception):
 
 
 class ContractError(SeapostError):
-    """The document breaks its contract.
+    """The document is invalid.
 
-    `pointer` is the RFC 6901 JSON pointer of the offending value; the empty string is the whole
-    document. `rule` is a short stable name of the broken rule.
+    `pointer` is the JSON pointer (RFC 6901) of the invalid value, or empty for the whole document. `rule` is a short,
+    stable name of the violated rule.
     """
 
     def __init__(self, message: str, *, pointer: str = "", rule: str = "contract") -> None:
@@ -51,7 +51,7 @@ class UnknownContract(ContractError):
 
 
 class DigestMismatch(ContractError):
-    """The digest does not belong to the document."""
+    """The digest does not match the document."""
 
 
 # Producer ------------------------------------------------------------------------------------------
@@ -68,7 +68,7 @@ class NoActiveDeliverySet(SeapostError):
 
 
 class EventConflict(SeapostError):
-    """An event with this id is already stored with other content."""
+    """An event with this ID is already stored with different content."""
 
     sqlstate = "SP002"
 
@@ -80,19 +80,19 @@ class EventNotRoutable(SeapostError):
 
 
 class InvalidEnvelope(SeapostError):
-    """The event envelope breaks a rule of the canonical event envelope."""
+    """The event envelope is invalid."""
 
     sqlstate = "SP006"
 
 
 class DeliverySetIncomplete(SeapostError):
-    """The deliveries of an event are not exactly the mandatory members of its delivery set."""
+    """An event must have exactly one delivery per mandatory destination."""
 
     sqlstate = "SP007"
 
 
 class BackPressure(SeapostError):
-    """Too many deliveries wait for a destination, and its limit refuses more; append again later."""
+    """The destination's backlog has reached its limit; retry the append later."""
 
     sqlstate = "SP024"
 
@@ -107,7 +107,7 @@ class DeliverySetConflict(SeapostError):
 
 
 class InvalidDeliverySet(SeapostError):
-    """The delivery set definition breaks a rule of its contract."""
+    """The delivery set definition is invalid."""
 
     sqlstate = "SP005"
 
@@ -122,31 +122,31 @@ class UnknownDeliverySet(SeapostError):
 
 
 class DeliveryMovedTwice(SeapostError):
-    """A delivery did not move exactly once; the whole call was rolled back."""
+    """A delivery did not change state exactly once; the call was rolled back."""
 
     sqlstate = "SP011"
 
 
 class WrongIsolation(SeapostError):
-    """Deliveries are settled in READ COMMITTED transactions only."""
+    """The operation requires a different transaction isolation level."""
 
     sqlstate = "SP012"
 
 
 class InvalidArgument(SeapostError):
-    """An argument of a database function breaks its rule."""
+    """An argument of a SQL function is invalid."""
 
     sqlstate = "SP013"
 
 
 class ImmutableFact(SeapostError):
-    """A stored fact cannot be changed or deleted."""
+    """The record is immutable and cannot be updated or deleted."""
 
     sqlstate = "SP020"
 
 
 class IllegalTransition(SeapostError):
-    """This status cannot follow the stored one."""
+    """This transition is not allowed from the current status."""
 
     sqlstate = "SP021"
 
@@ -167,10 +167,13 @@ class UnknownEvent(SeapostError):
 
 
 class Retry(SeapostError):
-    """A handler asks for the event again later; nothing of its transaction stays.
+    """The handler requested a retry.
 
-    `after_seconds` is the shortest wait the handler wants; None leaves it to the retry policy.
-    `code` is one of the retryable error codes of `seapost.model.outcome.ErrorCode`.
+    Raising it rolls back the handler's writes. A `DecidingInbox` or `Projection` handler can return it instead, which
+    commits them without a receipt.
+
+    `after_seconds` is the minimum delay; None uses the retry policy. `code` must be a retryable
+    `seapost.model.outcome.ErrorCode`.
     """
 
     def __init__(
@@ -182,9 +185,9 @@ class Retry(SeapostError):
 
 
 class Reject(SeapostError):
-    """A handler declares that this event can never be processed; it goes to quarantine.
+    """The handler rejected the event permanently; the delivery is quarantined.
 
-    `code` is one of the non-retryable error codes of `seapost.model.outcome.ErrorCode`.
+    `code` must be a non-retryable `seapost.model.outcome.ErrorCode`.
     """
 
     def __init__(self, reason: str = "", *, code: str = "handler_rejected") -> None:
@@ -196,37 +199,37 @@ class Reject(SeapostError):
 
 
 class ClaimFenced(SeapostError):
-    """The shadow claim was taken over or paused; whoever holds the new one goes on."""
+    """The rebuild was paused or taken over by another process."""
 
     sqlstate = "SP030"
 
 
 class OutsideCandidate(SeapostError):
-    """The event lies outside the frozen candidate of a switch."""
+    """The event is outside the cutover snapshot."""
 
     sqlstate = "SP031"
 
 
 class WrongPhase(SeapostError):
-    """This step of a switch cannot follow the phase it is in."""
+    """This step is not allowed in the current cutover phase."""
 
     sqlstate = "SP032"
 
 
 class NotReady(SeapostError):
-    """The version is not ready to be switched to."""
+    """The projection version is not ready for cutover or retirement."""
 
     sqlstate = "SP033"
 
 
 class SwitchUnderWay(SeapostError):
-    """A switch of the projection holds this version for a moment."""
+    """A cutover is temporarily blocking this projection version; try again."""
 
     sqlstate = "SP034"
 
 
 class ProjectionChanged(SeapostError):
-    """The projection version is registered with other events or tables."""
+    """The projection version is registered with different events or tables; use a new version."""
 
     sqlstate = "SP035"
 
@@ -235,19 +238,19 @@ class ProjectionChanged(SeapostError):
 
 
 class ArchiveDiffers(SeapostError):
-    """An archive, or the evidence about it, says something else than what was registered here."""
+    """The archive or its restore drill evidence does not match the database."""
 
     sqlstate = "SP050"
 
 
 class ArchiveClosed(SeapostError):
-    """The archive is sealed or not known, or another run has gone on with it."""
+    """The archive is sealed, does not exist, or was advanced by another export."""
 
     sqlstate = "SP051"
 
 
 class NotForRestoring(SeapostError):
-    """Archives are restored into an empty database of their own only."""
+    """Archives must be restored into a separate, empty database."""
 
     sqlstate = "SP052"
 
@@ -260,13 +263,13 @@ class ArchiveUnreadable(SeapostError):
 
 
 class EventsStay(SeapostError):
-    """Old events may not leave the hot tables yet; the message says why."""
+    """Expired events cannot be purged yet."""
 
     sqlstate = "SP060"
 
 
 class EventsInUse(SeapostError):
-    """A transaction holds the tables of events for too long; run it again when that has ended."""
+    """A long-running transaction holds a lock on the event tables; try again after it ends."""
 
 
 class CannotSplit(SeapostError):
@@ -276,15 +279,20 @@ class CannotSplit(SeapostError):
 
 
 class ReceiptsTooShort(SeapostError):
-    """Receipts would leave before the last time that their events can come again."""
+    """Receipt retention must be longer than event retention, or a redelivered event could be applied twice."""
 
     sqlstate = "SP062"
 
 
 class ReceiptsStay(SeapostError):
-    """The receipts of a projection version may not be deleted; the message says why."""
+    """The receipts of this projection version cannot be deleted."""
 
     sqlstate = "SP063"
+
+
+# The classes keep their released names, which commands report in JSON output.
+RetentionBlocked = EventsStay
+ReceiptRetentionBlocked = ReceiptsStay
 
 
 # Peers ---------------------------------------------------------------------------------------------
@@ -314,16 +322,16 @@ class MigrationDirty(SeapostError):
 
 
 class MigrationChanged(SeapostError):
-    """A migration that was already applied has other content than this release ships."""
+    """An applied migration differs from the one in this release."""
 
 
 class MigrationBlocked(SeapostError):
-    """The migration gave up because another session holds a lock it needs."""
+    """The migration timed out waiting for a lock held by another session."""
 
 
 class UnsupportedDatabase(SeapostError):
-    """The database server or its settings cannot hold Seapost."""
+    """The database server or its configuration is not supported."""
 
 
 class InvalidSetting(SeapostError):
-    """A setting is missing or breaks its rule."""
+    """A setting is missing or invalid."""

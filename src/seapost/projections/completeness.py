@@ -22,7 +22,7 @@ from psycopg import IsolationLevel
 
 from seapost.contracts.canonical import check_canonical
 from seapost.model.errors import ContractError, InvalidSetting
-from seapost.projections.sense import Sense
+from seapost.projections.sense import CheckResult
 from seapost.store import completeness as store
 from seapost.telemetry import metrics
 
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 COMPLETE: Final = "complete_for_supported_scope"
 SEMANTIC_VERSION: Final = "1"
-_NOTHING_ASKED: Final = Sense(passed=True, digest=hashlib.sha256(b"").hexdigest())
+_NOTHING_ASKED: Final = CheckResult(passed=True, digest=hashlib.sha256(b"").hexdigest())
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Whether a view makes sense: what its author can say about it that no count can."""
+"""Application-defined checks of a projection's contents."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ if TYPE_CHECKING:
     from psycopg import Connection
 
 
-class Sense(NamedTuple):
+class CheckResult(NamedTuple):
     """The result of a projection's `semantic_check`.
 
     Attributes:
@@ -20,12 +20,16 @@ class Sense(NamedTuple):
     digest: str
 
 
+Sense = CheckResult
+"""The former name of `CheckResult`."""
+
+
 class SemanticCheck(Protocol):
-    """Looks at the view in one snapshot and changes nothing; a function, known by its module and name (ORD-05)."""
+    """A read-only function that checks a projection in one snapshot, identified by module and name (ORD-05)."""
 
     __module__: str
     __qualname__: str
 
-    def __call__(self, connection: Connection[Any], /) -> Sense:
-        """Look."""
+    def __call__(self, connection: Connection[Any], /) -> CheckResult:
+        """Run the check."""
         ...

@@ -16,21 +16,29 @@ from seapost.transport import headers, wire
 _REF: Final = "#/components/schemas/{model}"
 
 _PROBLEMS: Final = {
-    "400": "The body is no request of this protocol",
+    "400": "The request is invalid",
     "401": "The workload token is missing or not valid",
-    "403": "The workload token is for another call",
+    "403": "The workload token does not match this request",
     "404": "This receiver has no such consumer",
-    "408": "The body did not arrive in time",
-    "413": "The body is larger than this receiver takes",
-    "415": "The body is not application/json",
-    "500": "The receiver failed; the reference names a log record",
-    "503": "The receiver is busy or its database is unavailable; `Retry-After` says when to come back",
+    "408": "Timed out reading the request body",
+    "413": "The request body is too large",
+    "415": "The body must be application/json",
+    "500": "Internal error; search the receiver's log for the reference",
+    "503": "The receiver is busy or its database is unavailable; retry after the delay in `Retry-After`",
     "504": "The consumer did not finish in time",
 }
 
 _HEADERS: Final = (
-    (headers.TIMEOUT, "integer", "Answer within this many milliseconds, with whatever is finished."),
-    (headers.ACCEPT_CODES, "string", f"The optional error codes that the caller knows, of: {headers.OPTIONAL_CODES}."),
+    (
+        headers.TIMEOUT,
+        "integer",
+        "Deadline in milliseconds. The receiver responds before it with the results that are ready.",
+    ),
+    (
+        headers.ACCEPT_CODES,
+        "string",
+        f"The optional error codes that the caller supports, from: {headers.OPTIONAL_CODES}.",
+    ),
 )
 
 _CALLS: Final[tuple[tuple[str, type[BaseModel], type[BaseModel], str], ...]] = (
@@ -38,13 +46,13 @@ _CALLS: Final[tuple[tuple[str, type[BaseModel], type[BaseModel], str], ...]] = (
         wire.PATH,
         wire.WireRequest,
         wire.WireResponse,
-        "Take a batch of deliveries: one result for each, in the order of the request.",
+        "Deliver a batch of events. Returns one result per delivery, in request order.",
     ),
     (
         wire.RECEIPT_PATH,
         ReceiptReadRequest,
         ReceiptReadResult,
-        "Read one receipt by its complete identity. There is no list and no latest.",
+        "Read one receipt by its full identity. Receipts cannot be listed.",
     ),
 )
 
@@ -73,7 +81,7 @@ def _document(app: FastAPI) -> dict[str, Any]:
         operation["requestBody"] = {"required": True, "content": {wire.MEDIA_TYPE: {"schema": _reference(request)}}}
         operation["responses"] = {
             "200": {
-                "description": "Complete; each result stands for itself",
+                "description": "The batch was processed; each delivery has its own result",
                 "content": {wire.MEDIA_TYPE: {"schema": _reference(response)}},
             },
             **_problems(_PROBLEMS),
@@ -82,7 +90,7 @@ def _document(app: FastAPI) -> dict[str, Any]:
         {"name": name, "in": "header", "schema": {"type": kind}, "description": text} for name, kind, text in _HEADERS
     ]
     ready: dict[str, Any] = document["paths"]["/readyz"]["get"]["responses"]
-    ready.update(_problems({"503": "An inbox can do no work"}))
+    ready.update(_problems({"503": "An inbox is not ready"}))
     document["paths"]["/metrics"]["get"]["responses"]["200"]["content"] = {"text/plain": {"schema": {"type": "string"}}}
     _, definitions = models_json_schema([(model, "validation") for model in models], by_alias=True, ref_template=_REF)
     components: dict[str, Any] = document.setdefault("components", {})
@@ -92,7 +100,7 @@ def _document(app: FastAPI) -> dict[str, Any]:
             "type": "http",
             "scheme": "bearer",
             "bearerFormat": "JWT",
-            "description": "Ed25519, at most 60 seconds; its bindings repeat the arguments of the call.",
+            "description": "Signed with Ed25519 and valid for at most 60 seconds; its bindings must match the request.",
         }
     }
     return document

@@ -11,20 +11,20 @@ from starlette.responses import JSONResponse
 MEDIA_TYPE: Final = "application/problem+json"
 
 TITLES: Final = {
-    "not-found": "There is nothing here",
-    "method-not-allowed": "This method is not allowed here",
+    "not-found": "Not found",
+    "method-not-allowed": "Method not allowed",
     "unsupported-media-type": "The body must be application/json",
-    "content-too-large": "The body is larger than this receiver takes",
-    "request-timeout": "The body did not arrive in time",
-    "invalid-request": "The request breaks the protocol",
+    "content-too-large": "The request body is too large",
+    "request-timeout": "Timed out reading the request body",
+    "invalid-request": "The request is invalid",
     "unauthenticated": "The workload token is missing or not valid",
-    "forbidden": "The workload token is for another call",
+    "forbidden": "The workload token does not match this request",
     "unknown-consumer": "This receiver has no such consumer",
-    "overloaded": "The receiver is busy; come back later",
+    "overloaded": "The receiver is busy; try again later",
     "too-slow": "The consumer did not finish in time",
-    "not-ready": "No work can be done at present",
+    "not-ready": "The service is not ready",
     "unavailable": "A database is temporarily unavailable; try again later",
-    "internal": "The receiver failed; the reference names the log record",
+    "internal": "Internal error; search the receiver's log for the reference",
     "http": "The request was refused",
 }
 
@@ -34,7 +34,7 @@ class Problem(BaseModel):
 
     model_config = ConfigDict(frozen=True)
 
-    type: str = Field(description="`urn:seapost:problem:` and a stable name")
+    type: str = Field(description="`urn:seapost:problem:` followed by a stable name")
     title: str
     status: int
     detail: str | None = None

@@ -56,13 +56,13 @@ Lifespan = Callable[[FastAPI], AbstractAsyncContextManager[None]]
 
 @dataclass(frozen=True, slots=True)
 class ReceiverSettings:
-    """What the receiver takes at most.
+    """Request limits of the receiver.
 
     Attributes:
-        concurrency_max: requests worked on at once; more are refused with 503, not queued.
+        concurrency_max: maximum concurrent requests; further ones are rejected with 503, not queued.
         handle_seconds: for the handlers of one request. The inbox answers shortly before that, or before the
             caller's own timeout, with what it has finished; 504 if it does not.
-        retry_after_seconds: told to a caller that was refused for want of capacity or of a database.
+        retry_after_seconds: the `Retry-After` value sent when the receiver is busy or its database is unavailable.
     """
 
     body_bytes_max: int = 33_554_432
@@ -74,16 +74,16 @@ class ReceiverSettings:
 
     def __post_init__(self) -> None:
         """Refuse limits that let nothing through."""
-        limits = (
-            self.body_bytes_max,
-            self.body_seconds,
-            self.deliveries_max,
-            self.concurrency_max,
-            self.handle_seconds,
-            self.retry_after_seconds,
-        )
-        if min(limits) <= 0:
-            raise InvalidSetting("The limits of a receiver are above 0.")
+        for name in (
+            "body_bytes_max",
+            "body_seconds",
+            "deliveries_max",
+            "concurrency_max",
+            "handle_seconds",
+            "retry_after_seconds",
+        ):
+            if (value := getattr(self, name)) <= 0:
+                raise InvalidSetting(f"{name}: must be above 0, not {value}.")
 
 
 class _Receiver:
@@ -222,7 +222,9 @@ def _caller_seconds(header: str, arrived_at: float) -> float:
     """What is left of the caller's timeout now that the body has been read."""
     milliseconds = positive_integer(header)
     if milliseconds is None:
-        raise Refusal(HTTPStatus.BAD_REQUEST, "invalid-request", f"{TIMEOUT}: a positive integer of at most 12 digits")
+        raise Refusal(
+            HTTPStatus.BAD_REQUEST, "invalid-request", f"{TIMEOUT}: must be a positive integer of at most 12 digits"
+        )
     return max(arrived_at + milliseconds / 1000 - time.monotonic(), ANSWER_SECONDS_MIN)
 
 
@@ -245,24 +247,25 @@ def create_app(
     settings: ReceiverSettings | None = None,
     lifespan: Lifespan | None = None,
 ) -> FastAPI:
-    """The receiver for these inboxes.
+    """Create the ASGI application that receives deliveries for these inboxes.
 
     Args:
-        verifier: checks the workload token of every call. None checks nothing and is only for a receiver
-            that nobody else can reach; it must be asked for in so many words.
-        lifespan: opens what the inboxes need (pools, the inboxes themselves) in the process that serves.
+        verifier: authenticates each request. An explicit None disables authentication; use it only if no untrusted
+            client can reach the receiver.
+        lifespan: opens the pools and inboxes in the serving process.
 
     Raises:
-        InvalidSetting: there is no inbox, or two of one destination and consumer that are not versions of a projection.
+        InvalidSetting: there is no inbox, or two share a destination and consumer without being versions of one
+            projection.
     """
     by_name = by_place(receivings)
     if not by_name:
-        raise InvalidSetting("A receiver serves at least one inbox.")
+        raise InvalidSetting("A receiver must have at least one inbox.")
     receiver = _Receiver(by_name, verifier, settings or ReceiverSettings())
     app = FastAPI(
         title="Seapost receiver",
         version=metrics.release(),
-        description="Takes deliveries and answers each with a durable receipt.",
+        description="Receives deliveries and acknowledges each applied event with a durable receipt.",
         lifespan=lifespan,
         docs_url=None,
         redoc_url=None,

@@ -72,16 +72,9 @@ class HttpLimits:
 
     def __post_init__(self) -> None:
         """Refuse limits below 1."""
-        if (
-            min(
-                self.connections_max,
-                self.envelope_bytes_max,
-                self.response_bytes_base,
-                self.response_bytes_per_delivery,
-            )
-            < 1
-        ):
-            raise InvalidSetting("The limits of an HTTP transport are at least 1.")
+        for name in ("connections_max", "envelope_bytes_max", "response_bytes_base", "response_bytes_per_delivery"):
+            if (value := getattr(self, name)) < 1:
+                raise InvalidSetting(f"{name}: must be at least 1, not {value}.")
 
 
 DEFAULT_LIMITS: Final = HttpLimits()
@@ -335,13 +328,13 @@ async def _read(response: httpx.Response, size_max: int) -> bytes:
     if response.headers.get("content-type", "").partition(";")[0].strip().lower() != MEDIA_TYPE:
         raise _Unacceptable("the response is not application/json")
     if response.headers.get("content-encoding", "identity").strip().lower() != "identity":
-        raise _Unacceptable("the response is compressed, which was not asked for")
+        raise _Unacceptable("the response must not be compressed")
     announced = response.headers.get("content-length", "")
     if announced.isascii() and announced.isdigit() and int(announced[:20]) > size_max:
-        raise _Unacceptable("the response announces more bytes than allowed")
+        raise _Unacceptable("the response's Content-Length exceeds the size limit")
     body = bytearray()
     async for part in response.aiter_raw():
         body += part
         if len(body) > size_max:
-            raise _Unacceptable("the response has more bytes than allowed")
+            raise _Unacceptable("the response exceeds the size limit")
     return bytes(body)

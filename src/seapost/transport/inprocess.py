@@ -17,17 +17,16 @@ _log = get_logger("seapost.transport.inprocess")
 
 
 class InProcessTransport:
-    """Calls an injected receiver, for instance `Receiving.receive` of an inbox.
+    """Calls a receiver in the same process, such as `Receiving.receive` (DLV-14).
 
-    A handler that runs in a thread cannot be stopped by a timeout; its transaction then ends on its own,
-    and the redelivery finds its receipt (DLV-14).
+    A timeout cannot interrupt a handler's thread. If its transaction later commits, the redelivery finds the receipt.
     """
 
     def __init__(self, receiver: Receiver) -> None:
         self._receiver = receiver
 
     async def deliver(self, claims: Sequence[Claim], *, timeout_seconds: float) -> Sequence[Outcome]:
-        """One outcome for each claim, in order; never raises for a bad receiver."""
+        """Return one outcome per claim, in order. Receiver errors become outcomes too."""
         outcomes: list[Outcome] = [NOT_SENT] * len(claims)
         deadline = Deadline(timeout_seconds)
         for parcel in pack(claims):
@@ -39,7 +38,7 @@ class InProcessTransport:
         return outcomes
 
     async def aclose(self) -> None:
-        """Nothing is held: the receiver belongs to whoever made it."""
+        """Do nothing; the caller closes the receiver."""
 
     async def _call(self, request: DeliveryRequest, deadline: float) -> Sequence[Outcome]:
         number = len(request.deliveries)

@@ -49,7 +49,7 @@ AttemptId = Annotated[str, Field(pattern=r"^[1-9][0-9]{0,18}$")]
 
 
 class WireMember(Contract):
-    """The coordinates of a frozen member: the definition's quad and the pair of type and version."""
+    """The route of a delivery: the identity of its delivery set, and the event type and schema version."""
 
     delivery_set_version: Label
     delivery_set_definition_schema_version: Version
@@ -82,7 +82,7 @@ class WireRequest(Contract):
 
 
 class WireAcknowledged(Contract):
-    """The consumer has the event; receipt and acknowledgement are canonical JSON texts."""
+    """The consumer applied the event; receipt and acknowledgement are canonical JSON texts."""
 
     event_id: EventId
     outcome: Literal["acknowledged"]
@@ -101,7 +101,7 @@ class WireRetryable(Contract):
 
 
 class WireNonRetryable(Contract):
-    """The event can never be processed as it is."""
+    """The event failed permanently and will be quarantined."""
 
     event_id: EventId
     outcome: Literal["non_retryable"]

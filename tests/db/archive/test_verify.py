@@ -85,19 +85,19 @@ def _receipt(document: dict[str, object]) -> None:
 @pytest.mark.parametrize(
     ("damage", "line", "words"),
     [
-        (_flip, 0, "size or digest differ"),
-        (_cut, 0, "size or digest differ"),
+        (_flip, 0, "does not match the size or digest"),
+        (_cut, 0, "does not match the size or digest"),
         (_lose, 0, "There is no events-"),
         (_lose_manifest, 0, "There is no manifest.json"),
         (_lose_definitions, 0, "There is no definitions"),
-        (_other_definition, 0, "not those that the manifest names"),
+        (_other_definition, 0, "definitions do not match the manifest"),
         (_drop_line, 0, "there are 11 events, not 12"),
-        (_swap, 5, "not in the order"),
-        (_other_payload, 0, "digest of the set"),
+        (_swap, 5, "not in event ID order"),
+        (_other_payload, 0, "digest of the events"),
         (_facts(lambda facts: facts.pop("publishedAt") and facts.pop("createdAt")), 3, "createdAt"),
         (_facts(lambda facts: facts.update(more=1)), 3, "more"),
         (_facts(lambda facts: facts.update(deliveries=[])), 3, "owes"),
-        (_facts(_receipt), 3, "another digest"),
+        (_facts(_receipt), 3, "does not match its digest"),
     ],
 )
 def test_every_damage_is_found_and_named(

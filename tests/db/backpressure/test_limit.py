@@ -83,7 +83,7 @@ def test_a_refusal_names_destination_watermark_and_what_waits(kernel: Kernel, cl
     """The error tells an operator what is full, and a producer when to look again."""
     _limit(kernel)
     stored = _fill(kernel, 1)
-    with refused("SP024", BILLING, f"{stored} deliveries", f"watermark is {WATERMARK}", "gate is closed for"):
+    with refused("SP024", BILLING, f"{stored} deliveries", f"watermark is {WATERMARK}", "applies for another"):
         kernel.append(envelope())
     assert clock.now == clock.start
     assert _gate(kernel) == (True, 0, stored)
@@ -144,7 +144,7 @@ def test_a_refused_call_writes_nothing_and_a_savepoint_saves_the_transaction(
 def test_a_call_above_the_watermark_is_told_to_be_smaller(kernel: Kernel) -> None:
     """It could never pass, whatever is drained, and it closes the gate for nobody."""
     _limit(kernel, watermark=10)
-    with refused("SP024", "one call appends 11 deliveries", "smaller calls"):
+    with refused("SP024", "one call appends 11 deliveries", "smaller batches"):
         kernel.append(*(envelope() for _ in range(11)))
     assert kernel.append(*(envelope() for _ in range(10))) == 10
 

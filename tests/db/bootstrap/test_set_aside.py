@@ -32,10 +32,10 @@ def test_its_identifier_stays_refused_for_new_events(each_guard_database: TestDa
     event_id = _bring(kernel, each_guard_database)
     taken = builders.envelope(eventId=str(event_id))
     for envelopes in ([taken], [builders.envelope(), taken], [taken, builders.envelope()]):
-        with refused("SP002", f"event id {event_id} belongs to a row of an old outbox"):
+        with refused("SP002", f"event id {event_id} belongs to a quarantined row of a legacy outbox"):
             kernel.append(*envelopes)
     with (
-        refused("SP002", "set aside"),
+        refused("SP002", "quarantined row"),
         kernel.connection.transaction(),
     ):
         kernel.run("set transaction isolation level repeatable read")

@@ -172,6 +172,6 @@ def test_a_wrong_declaration_does_not_set_everything_aside(database: TestDatabas
     for _ in range(2):
         with scene.reading(database) as reading:
             settings = TakeOverSettings(batch=1, set_aside_max=3)
-            with pytest.raises(InvalidSetting, match="4 rows would be set aside for good"):
+            with pytest.raises(InvalidSetting, match="4 rows would be quarantined permanently"):
                 _ = TakeOver(reading, actor=scene.ACTOR, settings=settings).run()
         assert kernel.count("outbox_bootstrap_quarantine") == 3

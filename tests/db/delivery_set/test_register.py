@@ -136,13 +136,16 @@ def test_a_member_that_breaks_a_rule_is_refused_by_name(shared_lean: Kernel, cas
 @pytest.mark.parametrize(
     ("candidate", "words"),
     [
-        (b"", "not JSON in UTF-8"),
-        (b"\xff", "not JSON in UTF-8"),
+        (b"", "must be JSON in UTF-8"),
+        (b"\xff", "must be JSON in UTF-8"),
         (b"[]", "must be an object"),
         (b'"1"', "must be an object"),
-        (canonical(_usual()) + b" ", "not in canonical form"),
+        (canonical(_usual()) + b" ", "must be in canonical form"),
         (canonical(_usual()).replace(b'"memberCount":3', b'"memberCount":3.0'), "memberCount|canonical"),
-        (canonical(_usual()).replace(b'"memberCount":3', b'"memberCount":2,"memberCount":3'), "not in canonical form"),
+        (
+            canonical(_usual()).replace(b'"memberCount":3', b'"memberCount":2,"memberCount":3'),
+            "must be in canonical form",
+        ),
     ],
     ids=["empty", "no utf-8", "array", "text", "space", "float count", "duplicate name"],
 )

@@ -253,7 +253,7 @@ async def test_an_unexpected_delivery_set_refuses_the_start(database: TestDataba
     lean_kernel.append_new()
     settings = replace(QUICK_PROCESS, expected_delivery_set_version="2")
     async with serving(database, (QUICK, ScriptedTransport()), settings=settings) as service:
-        with pytest.raises(InvalidSetting, match="'2' is expected, active is '1'"):
+        with pytest.raises(InvalidSetting, match="expected '2', but the active version is '1'"):
             await service.task
     assert lean_kernel.count("delivery_attempt_start") == 0
 

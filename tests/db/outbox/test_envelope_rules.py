@@ -105,12 +105,12 @@ SPELLINGS: dict[str, Callable[[bytes], bytes]] = {
 }
 
 TEXT_CASES: list[tuple[bytes, str]] = [
-    (b"", "not JSON in UTF-8"),
-    (b"{", "not JSON in UTF-8"),
-    (b"\xff{}", "not JSON in UTF-8"),
-    (b'{"a":"\\u0000"}', "not JSON in UTF-8"),
-    (b'{"a":"\\ud800"}', "not JSON in UTF-8"),
-    (b"\xef\xbb\xbf{}", "not JSON in UTF-8"),
+    (b"", "must be JSON in UTF-8"),
+    (b"{", "must be JSON in UTF-8"),
+    (b"\xff{}", "must be JSON in UTF-8"),
+    (b'{"a":"\\u0000"}', "must be JSON in UTF-8"),
+    (b'{"a":"\\ud800"}', "must be JSON in UTF-8"),
+    (b"\xef\xbb\xbf{}", "must be JSON in UTF-8"),
     (b"[]", "the document must be an object"),
     (b"null", "the document must be an object"),
     (b"{}", "field eventId is missing"),
@@ -184,7 +184,7 @@ def test_what_is_no_json_object_is_refused(shared_kernel: Kernel, text: bytes, w
 def test_append_refuses_bytes_that_are_not_canonical(shared_kernel: Kernel, spelling: str) -> None:
     """One document has one byte string: another spelling of a good envelope is refused at each guard level."""
     document = envelope_document(payload={"n": 1})
-    with refused("SP006", "not in canonical form"):
+    with refused("SP006", "must be in canonical form"):
         shared_kernel.append(SPELLINGS[spelling](builders.canonical(document)))
     with shared_kernel.connection.transaction(force_rollback=True):
         assert shared_kernel.append(builders.canonical(document)) == 1
@@ -265,8 +265,8 @@ def _members(count):
 @pytest.mark.parametrize(
     ("inside", "outside", "words"),
     [
-        ("9007199254740991", "9007199254740992", "payload.x holds an integer"),
-        ("[-1e+21]", "[-999999999999999900000]", "payload.x holds an integer"),
+        ("9007199254740991", "9007199254740992", "payload.x contains an integer"),
+        ("[-1e+21]", "[-999999999999999900000]", "payload.x contains an integer"),
         ("[" * 62 + "1" + "]" * 62, "[" * 63 + "]" * 63, "payload.x makes the envelope more than 64 levels"),
         (_members(99_983), _members(99_984), "more than 100000 values"),
     ],

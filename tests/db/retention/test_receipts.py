@@ -95,7 +95,7 @@ def test_a_rebuild_that_lacks_events_keeps_them(database: TestDatabase, lean_ker
     run_id = kernel.value("select seapost.retention_begin_v1('event', 'tester')")
     assert kernel.value("select seapost.retention_examine_v1(%s::int, 100)", run_id) == "examined"
     register(kernel, "2")  # a moment before the exchange
-    with pytest.raises(EventsStay, match="every event has to stay: not_projected 4"):
+    with pytest.raises(EventsStay, match="every event must be retained: not_projected 4"):
         _ = remove(database)
     fold(kernel, "2", old)
     found = remove(database)
@@ -114,7 +114,7 @@ def test_receipts_of_living_versions_and_of_consumers_stay(lean_kernel: Kernel) 
     for state in ("building", "shadow", "draining"):
         lean_kernel.run("update seapost.projection_version set state = %s where projection_version = '2'", state)
         assert f"the version is {state}" in refusal(lean_kernel)
-    assert "an event that comes again would be applied twice" in refusal(lean_kernel, name="metering", version="1")
+    assert "a redelivered event would be applied twice" in refusal(lean_kernel, name="metering", version="1")
 
 
 @pytest.mark.req("RET-10", "RET-11", "TST-39", "TST-40", "SEC-05")
@@ -127,14 +127,14 @@ def test_receipts_of_a_retired_version_follow_their_events(database: TestDatabas
         register(kernel, version)
         fold(kernel, version, old)
     retire(kernel, clock, "2")
-    assert "they are kept until" in refusal(kernel)
+    assert "they are retained until" in refusal(kernel)
     clock.advance(HALF_A_YEAR.total_seconds())
-    assert "the source leaves first" in refusal(kernel)
+    assert "events must be purged first" in refusal(kernel)
     kernel.run(
         "update seapost.source_floor set floor = %s where source_kind = 'accepted_event'",
         old_events.identifier(clock.now),
     )
-    assert "no archive that was sealed and restored elsewhere" in refusal(kernel)
+    assert "not in an approved archive" in refusal(kernel)
     _ = old_events.archive(kernel, old[:5])
     assert delete(kernel) == 0  # archived, but still here
     found = remove(database)
@@ -147,22 +147,22 @@ def test_receipts_of_a_retired_version_follow_their_events(database: TestDatabas
 
 
 REFERENCES: dict[str, LiteralString] = {
-    "it can be gone back to until": (
+    "its rollback window is open until": (
         "update seapost.projection_version set rollback_until = seapost.clock_now() + interval '1 day'"
         " where projection_version = '2'"
     ),
-    "readers are pointed at it": "update seapost.projection_pointer set projection_version = '2'",
-    "a switch names it": (
+    "readers still use the version": "update seapost.projection_pointer set projection_version = '2'",
+    "a cutover refers to the version": (
         "insert into seapost.projection_cutover (projection_name, token, phase, from_version, to_version,"
         " delivery_set_version, definition_digest, started_at, phase_at, actor, producers)"
         " values ('view', gen_random_uuid(), 'switched', '2', '1', '9', sha256(''), now(), now(), 'x', '{}')"
     ),
-    "the active delivery set names it": (
+    "the active delivery set routes to it": (
         "update seapost.delivery_set_version set status = 'retired' where status = 'active';"
         "update seapost.delivery_set_version set status = 'active', activated_at = now()"
         " where delivery_set_version = '9'"
     ),
-    "deliveries to it are not finished": (
+    "it has unfinished deliveries": (
         "insert into seapost.delivery_ready (event_id, available_at, created_at, member_id, attempt_count,"
         " failure_count, lost_count, event_digest, destination) select gen_random_uuid(), now(), now(), m.member_id,"
         " 0, 0, 0, sha256(''), m.destination from seapost.delivery_set_member as m where m.projection_name = 'view'"
@@ -220,7 +220,7 @@ def test_a_receipt_leaves_by_the_procedure_only(lean_kernel: Kernel) -> None:
 @pytest.mark.req("RET-02", "TST-42", "F31")
 def test_receipts_outlive_the_last_possible_delivery(lean_kernel: Kernel) -> None:
     """A decision under which receipts would leave before their events is refused."""
-    with pytest.raises(ReceiptsTooShort, match="90 days are not more than 90"):
+    with pytest.raises(ReceiptsTooShort, match=r"p_receipt_days \(90\) must exceed p_keep_days \(90\)"):
         store.set_(
             lean_kernel.connection, partition_days=7, ahead_count=2, keep_days=90, receipt_days=90, actor="governance"
         )

@@ -78,7 +78,7 @@ def test_an_event_that_left_is_recognised(each_guard_database: TestDatabase, ker
     assert kernel.count("event") == 0
     other = json.loads(old[0])
     other["payload"] = {"total": "0.01"}
-    with refused("SP002", "already stored with other content"):
+    with refused("SP002", "already stored with different content"):
         kernel.append(builders.canonical(other))
     late = old_events.envelopes(clock.start, 2)  # new events with old identifiers still have a place
     assert kernel.append(*late) == 2
@@ -196,7 +196,7 @@ def test_neither_snapshot_nor_projection_takes_the_place_of_an_archive(
     _ = old_events.delivered(kernel, clock, 3)
     old_events.split(kernel)
     clock.advance(old_events.OLD.total_seconds())
-    assert "nor the state of a projection" in refusal(database)
+    assert "a projection is no substitute" in refusal(database)
     with refused("23514"):
         old_events.archive(kernel, [], source_kind="projection_state")
     assert kernel.count("event") == 3
@@ -212,9 +212,9 @@ def test_a_wrong_or_unproven_archive_lets_nothing_go(database: TestDatabase, lea
     archive_id = old_events.archive(kernel, old[:1], baseline=False)
     old_events.approve(kernel, archive_id, manifest=b"another")
     _ = old_events.archive(kernel, old[1:2], sealed=False, baseline=False)
-    assert "no archive that was sealed and restored" in refusal(database)
+    assert "events is in an approved archive" in refusal(database)
     _ = old_events.archive(kernel, old[2:], wrong=old[2:])
-    assert "other bytes than the source for 1 events" in refusal(database)
+    assert "differs from the database for 1 events" in refusal(database)
     assert kernel.count("event") == 3
 
 
@@ -281,7 +281,7 @@ def test_more_than_a_few_that_stay_are_too_many(database: TestDatabase, lean_ker
         "create or replace function seapost.retention_stay_max() returns int language sql immutable as 'select 3'"
     )
     clock.advance(old_events.OLD.total_seconds())
-    assert "4 events would have to stay, and at most 3 can: not_archived 4" in refusal(database)
+    assert "4 events must be retained, but a purge can carry over at most 3: not_archived 4" in refusal(database)
     _ = old_events.archive(kernel, old[5:7])
     assert removed(database).stay_counts == {"not_archived": 2}
 

@@ -113,7 +113,7 @@ def test_a_failed_assertion_says_what_was_appended_instead(parcels: TestDatabase
         assert_appended(parcels, Sent)
     with pytest.raises(AssertionError, match=r"1 events parcel\.sent@1 match key='p-2', parcel_id='p-2'"):
         refute_appended(parcels, Sent, key="p-2", parcel_id="p-2")
-    with pytest.raises(TypeError, match="str leads to no psycopg connection"):
+    with pytest.raises(TypeError, match="str has no psycopg connection"):
         appended("postgresql://", Sent)
 
 

@@ -54,7 +54,7 @@ def three(transaction: object, event: object, context: object) -> None:
 def test_a_handler_is_a_plain_function_of_three(function: object) -> None:
     """Another colour or fewer arguments are refused when the handler is registered, and nothing is kept of it."""
     inbox = judge()
-    with pytest.raises(InvalidSetting, match="plain function"):
+    with pytest.raises(InvalidSetting, match="synchronous function"):
         inbox.consumer(Weighed)(function)  # pyright: ignore[reportArgumentType, reportCallIssue]
     assert not inbox.handlers
 
@@ -86,11 +86,11 @@ def test_the_receipt_type_must_be_registered() -> None:
 @pytest.mark.req("SET-11", "SET-32")
 def test_receipt_type_and_projection_belong_together() -> None:
     """A projection receipt needs a target, and no other receipt has one."""
-    with pytest.raises(InvalidSetting, match="do not belong together"):
+    with pytest.raises(InvalidSetting, match="must have a projection if and only if"):
         DecidingInbox("viewer", receipt=ViewReceipt, moment="applied_at", receipts=RECEIPTS)
-    with pytest.raises(InvalidSetting, match="do not belong together"):
+    with pytest.raises(InvalidSetting, match="must have a projection if and only if"):
         DecidingInbox("judge", receipt=JudgedReceipt, receipts=RECEIPTS, projection=ProjectionTarget("parcels", "1"))
-    with pytest.raises(InvalidSetting, match="do not belong together"):
+    with pytest.raises(InvalidSetting, match="must have a projection if and only if"):
         Projection("parcels", "1", receipt=JudgedReceipt, moment="committed_at", receipts=RECEIPTS)
 
 
@@ -99,7 +99,7 @@ def test_what_the_digest_leaves_out_must_be_stored() -> None:
     """Else a redelivery could not be answered with the same bytes; the moment must be a field."""
     registry = kernel_receipts()
     registry.register(NotedReceipt, ack_kind="noted_receipt")
-    with pytest.raises(InvalidSetting, match="leaves out more"):
+    with pytest.raises(InvalidSetting, match="must cover every field"):
         DecidingInbox("noter", receipt=NotedReceipt, receipts=registry)
     with pytest.raises(InvalidSetting, match="no field applied_at"):
         DecidingInbox("judge", receipt=JudgedReceipt, moment="applied_at", receipts=RECEIPTS)

@@ -66,7 +66,7 @@ def test_handlers_have_the_colour_of_their_transactions() -> None:
     """A handler of the other colour is refused where it is registered."""
     Inbox("billing", transactions=Down()).consumer(Counted)(blocking)
     Inbox("billing", transactions=AsyncDown()).consumer(Counted)(awaiting)
-    with pytest.raises(InvalidSetting, match="plain functions"):
+    with pytest.raises(InvalidSetting, match="must be synchronous functions"):
         Inbox("billing", transactions=Down()).consumer(Counted)(awaiting)
     with pytest.raises(InvalidSetting, match="async def"):
         Inbox("billing", transactions=AsyncDown()).consumer(Counted)(blocking)

@@ -82,7 +82,7 @@ def named(transaction: object, event: object, *, needed: object) -> None:
 @pytest.mark.parametrize("function", [none, one, four, named])
 def test_other_arguments_are_refused_at_once(function: Callable[..., object]) -> None:
     """A function that cannot be called as a handler is refused when it is registered."""
-    with pytest.raises(InvalidSetting, match="A handler takes"):
+    with pytest.raises(InvalidSetting, match="A handler must take"):
         Inbox("billing").consumer(Ordered)(function)
 
 

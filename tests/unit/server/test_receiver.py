@@ -83,7 +83,7 @@ def assert_problem(response: httpx.Response, status: int, name: str) -> None:
     [
         ({"later": -200.0}, 401, "expired"),
         ({"later": 200.0}, 401, "not valid yet"),
-        ({"signer": TokenSigner(Ed25519PrivateKey.generate(), issuer="test", workload="x")}, 401, "key unknown"),
+        ({"signer": TokenSigner(Ed25519PrivateKey.generate(), issuer="test", workload="x")}, 401, "unknown key"),
         ({"signer": TokenSigner(KEY, issuer="other", workload="x")}, 401, "issuer"),
         ({"bindings": {"requestSha256": "0" * 64}}, 401, "requestSha256"),
         ({"audience": "shipping"}, 403, "audience"),
@@ -296,5 +296,5 @@ def test_receiver_needs_an_inbox_and_each_only_once() -> None:
         create_app([], verifier=None)
     with pytest.raises(InvalidSetting):
         create_app([unconnected(), unconnected()], verifier=None)
-    with pytest.raises(InvalidSetting):
+    with pytest.raises(InvalidSetting, match="concurrency_max: must be above 0, not 0"):
         ReceiverSettings(concurrency_max=0)

@@ -98,7 +98,7 @@ def test_bindings_are_complete_in_both_directions() -> None:
     """A token that binds less or more than the call's arguments is refused."""
     for bindings in ({}, {**BINDINGS, "more": 1}):
         claims = VERIFIER.verify(mint(bindings=bindings))
-        with pytest.raises(InvalidToken, match="exactly"):
+        with pytest.raises(InvalidToken, match="bindings do not match"):
             claims.require(audience="billing", scope=DELIVER_SCOPE, purpose=DELIVER_PURPOSE, bindings=BINDINGS)
 
 
@@ -108,8 +108,8 @@ def test_bindings_are_complete_in_both_directions() -> None:
     [
         ({"exp": -20, "iat": -50}, "expired"),
         ({"iat": 100, "exp": 130}, "not valid yet"),
-        ({"exp": 3_600}, "longer than 60"),
-        ({"exp": 30.5}, "whole seconds"),
+        ({"exp": 3_600}, "lifetime must be 1 to 60"),
+        ({"exp": 30.5}, "iat and exp must be integers"),
         ({"iss": "elsewhere"}, "issuer"),
         ({"aud": ["billing", "search"]}, "aud"),
         ({"sub": None}, "sub"),
@@ -120,10 +120,10 @@ def test_bindings_are_complete_in_both_directions() -> None:
         ({"exp": None}, "exp"),
         ({"bindings": None}, "bindings"),
         ({"bindings": []}, "bindings"),
-        ({"bindings": {"deliveryCount": 3.0}}, "strings and integers"),
-        ({"bindings": {"deliveryCount": True}}, "strings and integers"),
-        ({"headers": {"kid": "unknown"}}, "key unknown"),
-        ({"headers": {"cty": "none"}}, "key unknown"),
+        ({"bindings": {"deliveryCount": 3.0}}, "strings or integers"),
+        ({"bindings": {"deliveryCount": True}}, "strings or integers"),
+        ({"headers": {"kid": "unknown"}}, "unknown key"),
+        ({"headers": {"cty": "none"}}, "unknown key"),
         ({"key": Ed25519PrivateKey.generate()}, "signature"),
         ({"algorithm": "none", "key": ""}, "malformed"),
         ({"algorithm": "HS256", "key": "x" * 40}, "malformed"),

@@ -109,10 +109,10 @@ def test_a_time_without_zone_needs_a_declared_one() -> None:
     ("change", "words"),
     [
         ({"name": "Old Outbox"}, "name"),
-        ({"columns": {"kind": "kind"}}, "'kind' is no meaning"),
-        ({"columns": {"event_type": "kind"}}, "no column is named for aggregate_id"),
+        ({"columns": {"kind": "kind"}}, "unknown field 'kind'"),
+        ({"columns": {"event_type": "kind"}}, "must map aggregate_id to a column"),
         ({"destinations": "billing"}, "a tuple of names"),
-        ({"time_zone": "Mars/Olympus"}, "no time zone"),
+        ({"time_zone": "Mars/Olympus"}, "must be an IANA time zone"),
     ],
 )
 def test_a_wrong_declaration_names_the_attribute(change: dict[str, Any], words: str) -> None:
@@ -123,7 +123,7 @@ def test_a_wrong_declaration_names_the_attribute(change: dict[str, Any], words: 
 
 def test_an_empty_declaration_says_what_is_missing() -> None:
     """The first attribute that nobody can guess is named."""
-    with pytest.raises(InvalidSetting, match=r"LegacyOutbox\.name: it is missing"):
+    with pytest.raises(InvalidSetting, match=r"LegacyOutbox\.name: must be set"):
         _ = LegacyOutbox()
 
 

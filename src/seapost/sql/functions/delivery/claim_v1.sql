@@ -1,6 +1,6 @@
--- Purpose: delivery_claim_v2 without a limit on bytes (CLM-01..03).
+-- Purpose: calls delivery_claim_v2 without a byte limit (CLM-01..03).
 -- Locks: those of delivery_claim_v2.
--- Errors: SP012 isolation (suspects), SP013 argument.
+-- Errors: SP012 wrong isolation level (suspects), SP013 invalid argument.
 create or replace function seapost.delivery_claim_v1(
     p_destination text, p_limit int, p_owner text, p_lease interval,
     p_low timestamptz[] default null, p_suspects boolean default false, p_first_lane int default 0

@@ -1,12 +1,11 @@
--- Purpose: leases due deliveries of one destination, oldest first, and starts an attempt for each (CLM-01..03). The caller
--- commits before it calls anybody (CLM-04). Where the destination has fair lanes, each lane with something due gets an
--- equal share of the claim (F23); p_first_lane says which of them come first when there is less to give than lanes.
--- p_low is the caller's low-water hint, one moment for each lane from 0 on: where its last claim ended. It only skips dead
--- index entries; what commits below it is found by the next sweep without it, and it is never proof of anything (AMB-48).
--- p_suspects claims deliveries whose last attempts ended without an answer about them; see delivery_suspects_allowed.
--- p_bytes_max limits the sum of the envelopes (null: no limit); the first delivery is claimed whatever its size.
+-- Purpose: leases due deliveries of one destination, oldest first, and starts an attempt for each. Commit before calling the
+-- consumer. Each tenant shard (fair lane) with due deliveries gets an equal share; `p_first_lane` goes first if the limit is
+-- too small for all. `p_low` has one timestamp per shard, from shard 0, at which the last claim ended. It only skips dead index
+-- entries: claim without it periodically to find rows that committed late. `p_suspects` claims deliveries whose last attempts
+-- got no response. `p_bytes_max` limits the total envelope size (null: no limit); the first delivery is claimed whatever its
+-- size (CLM-01..03, CLM-04, F23, AMB-48).
 -- Locks: for suspects, the advisory lock "suspects" of the destination; up to p_limit delivery_ready rows, SKIP LOCKED.
--- Errors: SP012 isolation (suspects), SP013 argument.
+-- Errors: SP012 wrong isolation level (suspects), SP013 invalid argument.
 create or replace function seapost.delivery_claim_v2(
     p_destination text, p_limit int, p_owner text, p_lease interval,
     p_low timestamptz[] default null, p_suspects boolean default false, p_first_lane int default 0, p_bytes_max bigint default null

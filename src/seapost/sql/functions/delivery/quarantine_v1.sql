@@ -1,8 +1,8 @@
--- Purpose: finishes attempts as non_retryable and puts their deliveries into quarantine, in sight and for good (DLV-05,
--- DLV-13, STO-16). Returns only what was refused.
+-- Purpose: finishes attempts as non_retryable and quarantines their deliveries permanently. Returns only the deliveries that it
+-- could not settle (DLV-05, DLV-13, STO-16).
 -- Locks: the delivery_lease rows in event order.
--- Errors: SP011 a lease moved twice, SP013 argument, 23505 a delivery stands twice in the call, 23514 a reference is not
---   [A-Za-z0-9_-]{1,64}; all roll the whole call back.
+-- Errors: SP011 a lease was settled twice, SP013 invalid argument, 23505 duplicate delivery in the call, 23514 a reference does
+-- not match [A-Za-z0-9_-]{1,64}; each rolls back the whole call.
 create or replace function seapost.delivery_quarantine_v1(
     p_destination text, p_event_ids uuid[], p_attempt_ids bigint[], p_tokens uuid[], p_codes text[], p_refs text[]
 )
@@ -48,7 +48,7 @@ begin
         select h.event_id, h.attempt_id, v_moment, p_destination, h.code, h.ref, h.event_digest from held as h)
     select array_agg(m.attempt_id), (select count(*) from held) into v_done, v_held from moved as m;
     if coalesce(cardinality(v_done), 0) <> v_held then
-        raise exception using errcode = 'SP011', message = 'a lease moved twice', detail = 'destination ' || p_destination;
+        raise exception using errcode = 'SP011', message = 'a lease was settled more than once', detail = 'destination ' || p_destination;
     end if;
     if v_held < cardinality(p_event_ids) then
         return query select * from seapost.delivery_refused(p_destination, p_event_ids, p_attempt_ids, p_tokens, v_done);

@@ -1,9 +1,9 @@
--- Purpose: finishes attempts as retryable and makes their deliveries due again after a delay (DLV-04, DLV-13, STO-21).
--- p_counted: the finish counts towards a configured maximum (AMB-18). p_lost: the attempt ended without an answer about
--- this delivery; such an end counts only if the delivery was claimed alone. Returns only what was refused.
+-- Purpose: finishes attempts as retryable and requeues their deliveries with a delay. `p_counted` counts the failure towards
+-- `max_attempts`. `p_lost` means that the delivery got no response, which counts only if it was claimed alone. Returns only the
+-- deliveries that it could not settle (DLV-04, DLV-13, STO-21, AMB-18).
 -- Locks: the delivery_lease rows in event order.
--- Errors: SP011 a lease moved twice, SP013 argument, 23505 a delivery stands twice in the call, 23514 a reference is not
---   [A-Za-z0-9_-]{1,64}; all roll the whole call back.
+-- Errors: SP011 a lease was settled twice, SP013 invalid argument, 23505 duplicate delivery in the call, 23514 a reference does
+-- not match [A-Za-z0-9_-]{1,64}; each rolls back the whole call.
 create or replace function seapost.delivery_retry_v1(
     p_destination text, p_event_ids uuid[], p_attempt_ids bigint[], p_tokens uuid[], p_delays interval[],
     p_codes text[], p_refs text[], p_counted boolean[], p_lost boolean[]
@@ -58,7 +58,7 @@ begin
         from held as h)
     select array_agg(m.attempt_id), (select count(*) from held) into v_done, v_held from moved as m;
     if coalesce(cardinality(v_done), 0) <> v_held then
-        raise exception using errcode = 'SP011', message = 'a lease moved twice', detail = 'destination ' || p_destination;
+        raise exception using errcode = 'SP011', message = 'a lease was settled more than once', detail = 'destination ' || p_destination;
     end if;
     if v_held < cardinality(p_event_ids) then
         return query select * from seapost.delivery_refused(p_destination, p_event_ids, p_attempt_ids, p_tokens, v_done);
