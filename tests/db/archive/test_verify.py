@@ -96,7 +96,7 @@ def _receipt(document: dict[str, object]) -> None:
         (_other_payload, 0, "digest of the events"),
         (_facts(lambda facts: facts.pop("publishedAt") and facts.pop("createdAt")), 3, "createdAt"),
         (_facts(lambda facts: facts.update(more=1)), 3, "more"),
-        (_facts(lambda facts: facts.update(deliveries=[])), 3, "owes"),
+        (_facts(lambda facts: facts.update(deliveries=[])), 3, "do not match its delivery set"),
         (_facts(_receipt), 3, "does not match its digest"),
     ],
 )

@@ -265,5 +265,5 @@ def test_the_arrays_of_a_call_are_parallel(shared_lean: Kernel) -> None:
         "'{}', '{1}', '{}', '{}', 'R', '1', 'a', '{}', '{}'",
         "null, '{}', '{}', '{}', 'R', '1', 'a', '{}', '{}'",
     ):
-        with refused("SP013", "parallel"):
+        with refused("SP013", "same length"):
             shared_lean.run("select seapost.delivery_acknowledge_v1('billing', " + lists + ")")

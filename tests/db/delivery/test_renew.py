@@ -64,5 +64,5 @@ def test_leases_are_bounded(kernel: Kernel, lease: str) -> None:
     """A lease is 100 milliseconds to one day."""
     with refused("SP013", "p_lease"):
         kernel.rows("select seapost.delivery_renew_v1(%s, '{}', '{}', '{}', %s::interval)", BILLING, lease)
-    with refused("SP013", "parallel"):
+    with refused("SP013", "same length"):
         kernel.rows("select seapost.delivery_renew_v1(%s, '{}', '{1}', '{}', interval '1 s')", BILLING)

@@ -93,10 +93,10 @@ def test_an_event_twice_in_one_call_is_refused(kernel: Kernel) -> None:
     """The call could not say which of the two is new, and an effect would be applied twice."""
     event_id = builders.new_event_id()
     for digests in ([DIGEST, DIGEST], [DIGEST, builders.digest(b"x")]):
-        with refused("SP013", "twice"):
+        with refused("SP013", "duplicates"):
             _receive(kernel, event_id, event_id, digests=digests)
     _receive(kernel, event_id)
-    with refused("SP013", "twice"):
+    with refused("SP013", "duplicates"):
         _receive(kernel, event_id, event_id)
     assert kernel.count("inbox_receipts") == 1
 
@@ -113,7 +113,7 @@ def test_committed_at_is_the_same_for_all_receipts_of_a_transaction(kernel: Kern
 def test_arguments_are_bounded(kernel: Kernel) -> None:
     """Parallel arrays, a consumer, 32-byte digests and a bounded receipt; an empty call answers nothing."""
     assert _receive(kernel) == []
-    with refused("SP013", "parallel"):
+    with refused("SP013", "same length"):
         kernel.rows("select seapost.inbox_receive_v1('c', %s, '{}', '{}', '{}')", [builders.new_event_id()])
     with refused("SP013"):
         kernel.rows("select seapost.inbox_receive_v1(null, '{}', '{}', '{}', '{}')")

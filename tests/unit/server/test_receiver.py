@@ -93,7 +93,7 @@ def assert_problem(response: httpx.Response, status: int, name: str) -> None:
         ({"bindings": {"consumerName": "shipping"}}, 403, "consumerName"),
         ({"bindings": {"deliveryCount": 2}}, 403, "deliveryCount"),
         ({"bindings": {"deliveryCount": "1"}}, 403, "deliveryCount"),
-        ({"bindings": {"more": "1"}}, 403, "exactly"),
+        ({"bindings": {"more": "1"}}, 403, "bindings do not match"),
     ],
 )
 async def test_token_must_be_for_exactly_this_call(
