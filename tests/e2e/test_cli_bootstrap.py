@@ -78,8 +78,8 @@ def test_from_the_plan_to_the_evidence(owner: _Owner) -> None:
     ("arguments", "code", "words"),
     [
         (("run", "declared:Event"), ExitCode.SETTING, "must be a LegacyOutbox, not the class Event"),
-        (("run", DECLARED, "--rate", "0"), ExitCode.SETTING, "rate: above 0"),
-        (("run", DECLARED, "--set-aside-max", "1"), ExitCode.SETTING, "2 rows would be set aside for good"),
+        (("run", DECLARED, "--rate", "0"), ExitCode.SETTING, "rate: must be above 0"),
+        (("run", DECLARED, "--set-aside-max", "1"), ExitCode.SETTING, "2 rows would be quarantined permanently"),
         (("evidence", "old-outbox"), ExitCode.NOT_FOUND, "old-outbox has no verification report"),
     ],
 )
@@ -95,7 +95,7 @@ def test_a_table_that_does_not_fit_is_named(owner: _Owner) -> None:
     """A missing table, column or unique key is found before any row is read."""
     owner.kernel.run("alter table public.old_outbox drop constraint old_outbox_pkey")
     owner.kernel.run("insert into public.old_outbox (id) values (3)")
-    assert "old_outbox.id is null or the same in several rows" in owner.run("bootstrap", "plan", DECLARED).stderr
+    assert "old_outbox.id has null or duplicate values" in owner.run("bootstrap", "plan", DECLARED).stderr
     owner.kernel.run("alter table public.old_outbox drop column body")
     assert "has no column body" in owner.run("bootstrap", "plan", DECLARED).stderr
     owner.kernel.run("drop table public.old_outbox")

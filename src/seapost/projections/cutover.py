@@ -154,7 +154,7 @@ class Cutover:
         ):
             found = store.under_way(connection, name=self._projection.target.name)
             if found is None:
-                raise WrongPhase("There is no switch of this projection.")
+                raise WrongPhase("No cutover of this projection is in progress.")
             store.abandon(connection, name=self._projection.target.name, token=found.token, actor=self._actor)
 
     def _pool(self, *, size_max: int, role: str | None) -> AbstractContextManager[SyncPool]:
@@ -176,7 +176,7 @@ class Cutover:
         with pool.connection() as connection:
             found = store.under_way(connection, name=self._projection.target.name)
         if found is None:
-            raise WrongPhase("The switch was ended by somebody else.")
+            raise WrongPhase("Another session ended the cutover.")
         return Phase(found.phase)
 
     def _freeze(self, connection: Connection[Any], token: UUID) -> store.Frozen:
@@ -195,7 +195,7 @@ class Cutover:
                 _ = self._stop.wait(PAUSE_SECONDS)  # a delivery brings the rest, or a mutation asked to wait
             else:
                 return
-        raise NotReady("The version does not reach its border.")
+        raise NotReady("The version could not catch up to the cutover snapshot.")
 
     def _prove(self) -> Proof:
         role = self._settings.verifier_role

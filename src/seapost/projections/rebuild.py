@@ -98,11 +98,11 @@ class RebuildSettings:
 
     def __post_init__(self) -> None:
         if not 1 <= self.workers <= WORKERS_MAX:
-            raise InvalidSetting(f"workers: 1 to {WORKERS_MAX}, not {self.workers}")
+            raise InvalidSetting(f"workers: must be 1 to {WORKERS_MAX}, not {self.workers}")
         if not 1 <= self.batch <= BATCH_MAX:
-            raise InvalidSetting(f"batch: 1 to {BATCH_MAX}, not {self.batch}")
+            raise InvalidSetting(f"batch: must be 1 to {BATCH_MAX}, not {self.batch}")
         if self.rate is not None and self.rate <= 0:
-            raise InvalidSetting(f"rate: above 0 events a second, not {self.rate}")
+            raise InvalidSetting(f"rate: must be above 0 events per second, not {self.rate}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -200,7 +200,8 @@ class Rebuild:
             with pool.connection() as connection:
                 if store.may_append(connection):
                     raise InvalidSetting(
-                        "A rebuild runs as a role that cannot append events; use a login that is only a consumer."
+                        "A rebuild must run as a role that cannot append events; use a login with only the consumer "
+                        "role."
                     )
                 token = store.claim(connection, target=self._projection.target, actor=self._actor)
                 expected = store.expected(connection, target=self._projection.target)

@@ -1,7 +1,7 @@
--- Purpose: the archive that a run writes: the one that is not sealed yet, with the border and the place it was begun with, or a
--- new one. One that holds nothing yet takes the new border and the new place. The last file says where to go on.
+-- Purpose: creates an archive, or returns the unsealed one and the position at which to resume. A resumed archive keeps its
+-- original cutoff and location unless it is still empty.
 -- Locks: the advisory lock "archive begin" of the kind, to the end of the transaction.
--- Errors: SP013 argument.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.archive_begin_v1(
     p_kind text, p_before timestamptz, p_source_id text, p_location text, p_actor text
 )
@@ -24,7 +24,7 @@ begin
         raise exception using errcode = 'SP013', message = 'p_kind must be event or accepted_event';
     end if;
     if p_before is null or p_before > seapost.clock_now() then
-        raise exception using errcode = 'SP013', message = 'p_before must be a moment that has passed';
+        raise exception using errcode = 'SP013', message = 'p_before must be in the past';
     end if;
     perform pg_advisory_xact_lock(hashtextextended('seapost.archive.begin/' || p_kind, 0));
     select a.* into v_archive from seapost.archive as a where a.source_kind = p_kind and a.sealed_at is null;

@@ -1,7 +1,7 @@
--- Purpose: starts the take-over of an old outbox: registers its one bootstrap definition, which retires at once because no new
--- event may freeze it, and names the migration (BOOT-01, AMB-40). Where the old outbox is known already, its first definition stays.
+-- Purpose: starts the import of a legacy outbox. Registers its delivery set and retires it immediately, so that new events
+-- cannot use it. A resumed import keeps its original delivery set (BOOT-01, AMB-40).
 -- Locks: the advisory lock of registrations, to the end of the transaction; the rows inserted.
--- Errors: SP004 the version is taken, SP005 a rule of definitions, or a destination that did not exist before; SP013 argument.
+-- Errors: SP004 the version is in use; SP005 invalid definition or new destination; SP013 invalid argument.
 create or replace function seapost.bootstrap_begin_v1(
     p_source_name text, p_source_table text, p_candidate bytea, p_source_release text, p_actor text)
 returns int
@@ -27,8 +27,8 @@ begin
     end if;
     v_definition_id := seapost.delivery_set_register_v1(p_candidate, p_source_release, p_actor);
     if (select v.status from seapost.delivery_set_version as v where v.definition_id = v_definition_id) <> 'registered' then
-        raise exception using errcode = 'SP004', message = 'the delivery set version of this bootstrap is in use already',
-            detail = 'each old outbox needs a version of its own';
+        raise exception using errcode = 'SP004', message = 'the delivery set version of this bootstrap is already in use',
+            detail = 'give each legacy outbox its own delivery_set_version';
     end if;
     select m.destination into v_new from seapost.delivery_set_member as m
     where m.definition_id = v_definition_id and not exists (

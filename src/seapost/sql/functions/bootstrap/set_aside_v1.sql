@@ -1,8 +1,7 @@
--- Purpose: keeps a row that cannot be an event, byte for byte, with its class and the reason (BOOT-06, BOOT-07, AMB-02). Nothing
--- is digested as if it were an envelope, and no event is stored. The identifier stays refused for new events. Setting the same row
--- aside again changes nothing.
+-- Purpose: quarantines a legacy row that cannot be converted, with its raw bytes, classification and reason. No event or
+-- envelope digest is stored, and new events cannot reuse its ID. Idempotent (BOOT-06, BOOT-07, AMB-02).
 -- Locks: the rows inserted; the guard_level row, to the end of the transaction, where the identifier is the highest so far.
--- Errors: SP013 argument.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.bootstrap_set_aside_v1(
     p_migration_id int, p_legacy_key text, p_event_id uuid, p_classification text, p_reason text, p_event_type text,
     p_schema_version text, p_raw_bytes bytea)
@@ -16,7 +15,8 @@ begin
        or not coalesce(length(p_reason) between 1 and 500, false)
        or not exists (select from seapost.bootstrap as b where b.migration_id = p_migration_id) then
         raise exception using errcode = 'SP013',
-            message = 'the bootstrap must be known, the row complete, and p_reason must have 1 to 500 characters';
+            message = 'p_migration_id must identify a bootstrap; p_reason must have 1 to 500 characters; p_legacy_key, p_event_id, '
+                'p_classification and p_raw_bytes must not be null';
     end if;
     insert into seapost.bootstrap_row (migration_id, outcome, was_published, event_id, legacy_key)
     values (p_migration_id, 3, false, p_event_id, p_legacy_key)

@@ -1,10 +1,10 @@
--- Purpose: inserts or compares historical events, one by one (BOOT-02, BOOT-03): each with the deliveries of the bootstrap
--- definition, all pending, and with the time of its former publication if it has one (AMB-40). Returns the rows that cannot be
--- events, with their class; the caller sets them aside in the same transaction. In one call no two rows may share an event, an
--- old identifier or a revision of an aggregate.
+-- Purpose: imports legacy events, or compares them if already stored. Each gets pending deliveries from the import's delivery
+-- set and keeps any original publication time. Returns the rejected rows with their classification; the caller must quarantine
+-- them in the same transaction. Rows in one call must not share an event, legacy ID or aggregate revision (BOOT-02, BOOT-03,
+-- AMB-40).
 -- Locks: the rows inserted.
--- Errors: SP006 invalid envelope, SP007 incomplete set, SP013 argument, SP024 back-pressure; 23505 or 40001 when somebody else
---   wrote one of these rows meanwhile.
+-- Errors: SP006 invalid envelope, SP007 incomplete set, SP013 invalid argument, SP024 backpressure; 23505 or 40001 on a
+-- concurrent write to the same rows.
 create or replace function seapost.bootstrap_take_v1(
     p_migration_id int, p_keys text[], p_legacy_ids text[], p_envelopes bytea[], p_published_at timestamptz[])
 returns table (legacy_key text, classification text)
@@ -26,7 +26,8 @@ declare
 begin
     select b.definition_id into v_definition_id from seapost.bootstrap as b where b.migration_id = p_migration_id;
     if not found or coalesce(cardinality(p_keys) not between 0 and 10000, true) then
-        raise exception using errcode = 'SP013', message = 'the bootstrap must be known, and p_keys must name at most 10000 rows';
+        raise exception using errcode = 'SP013', message = 'p_migration_id must identify a bootstrap, and p_keys must have at most '
+            '10000 items';
     end if;
     perform seapost.bootstrap_leave_room(v_definition_id);
     v_moment := seapost.clock_now();  -- as append does: a late commit must not land far below the dispatchers' low-water hint
@@ -74,9 +75,9 @@ begin
     from waiting as w;
 
     if v_read <> cardinality(p_keys) then
-        raise exception using errcode = 'SP013', message = 'the arrays must have one length, and no envelope may stand in them twice';
+        raise exception using errcode = 'SP013', message = 'the arrays must have the same length and no duplicate envelopes';
     elsif v_owing <> v_expected then
-        raise exception using errcode = 'SP007', message = 'the deliveries of an event are not exactly its mandatory members';
+        raise exception using errcode = 'SP007', message = 'an event must have exactly one delivery per mandatory destination';
     end if;
     if v_destinations is not null then
         perform seapost.outbox_notify_sleepers(v_destinations);

@@ -1,8 +1,7 @@
--- Purpose: registers a delivery set definition: insert, or compare with the one stored under this version (SET-17).
--- Takes the canonical bytes that the digest covers and reads everything from them, so the rows cannot differ from what
--- the digest says. Returns the definition's short name in this database.
+-- Purpose: registers a delivery set, or checks that it equals the one stored under its version. All rows are derived from the
+-- canonical JSON, so they always match the digest. Returns the definition's local ID (SET-17).
 -- Locks: the advisory lock "delivery set register" to the end of the transaction.
--- Errors: SP004 this version with other content, SP005 the definition breaks a rule of SET-01..14, SP013 argument.
+-- Errors: SP004 the version exists with different content, SP005 invalid definition (SET-01..14), SP013 invalid argument.
 create or replace function seapost.delivery_set_register_v1(p_candidate bytea, p_source_release text, p_actor text)
 returns int
 language plpgsql
@@ -21,11 +20,11 @@ begin
     begin
         v_document := convert_from(p_candidate, 'UTF8')::jsonb;
     exception when data_exception or untranslatable_character or character_not_in_repertoire then
-        raise exception using errcode = 'SP005', message = 'the definition is not JSON in UTF-8', detail = sqlerrm;
+        raise exception using errcode = 'SP005', message = 'the definition must be JSON in UTF-8', detail = sqlerrm;
     end;
     perform seapost.delivery_set_check(v_document);
     if seapost.canonical_json_v1(v_document) <> p_candidate then
-        raise exception using errcode = 'SP005', message = 'the definition is not in canonical form (RFC 8785)';
+        raise exception using errcode = 'SP005', message = 'the definition must be in canonical form (RFC 8785)';
     end if;
     select v.* into v_stored from seapost.delivery_set_version as v
     where v.delivery_set_version = v_document ->> 'deliverySetVersion';

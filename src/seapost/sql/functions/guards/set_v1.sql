@@ -1,8 +1,8 @@
--- Purpose: switches the guard level of this database: lean (the functions are the only writers, audit_places proves) or
--- strict (foreign keys, deferred set check, full envelope check). Not for runtime roles: the installer calls it as owner.
--- Locks: ACCESS EXCLUSIVE or SHARE ROW EXCLUSIVE on the fact tables; call it with a lock_timeout.
--- Errors: SP013 unknown level; 23503 when the stored facts break a key, 23505 when two stored events share a revision of
---   an aggregate.
+-- Purpose: sets the guard level. `lean` relies on the SQL functions being the only writers, which audit_places can verify.
+-- `strict` adds foreign keys, a deferred delivery set check and full envelope validation. Called by the installer as the schema
+-- owner, not by runtime roles.
+-- Locks: ACCESS EXCLUSIVE or SHARE ROW EXCLUSIVE on the event and history tables; call it with a lock_timeout.
+-- Errors: SP013 unknown level; 23503 stored rows violate a foreign key; 23505 two stored events share an aggregate revision.
 create or replace function seapost.guards_set_v1(p_level text)
 returns void
 language plpgsql

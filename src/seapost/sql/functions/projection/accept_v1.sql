@@ -1,7 +1,7 @@
--- Purpose: in the transaction that applies events, keeps the envelopes of those that this database did not append itself, so
--- that a later version can be built without asking anybody (AMB-39). Known ones stay as they are.
+-- Purpose: stores the envelopes of events from other databases, so that later projection versions can be rebuilt locally. Call
+-- it in the transaction that applies them. Duplicates are ignored (AMB-39).
 -- Locks: the rows it inserts, in event order.
--- Errors: SP013 argument.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.projection_accept_v1(p_event_ids uuid[], p_envelopes bytea[])
 returns bigint
 language plpgsql
@@ -13,7 +13,7 @@ declare
     v_rows bigint;
 begin
     if cardinality(p_event_ids) is distinct from cardinality(p_envelopes) or cardinality(p_event_ids) > 10000 then
-        raise exception using errcode = 'SP013', message = 'the arrays of a call must be parallel, with at most 10000 items';
+        raise exception using errcode = 'SP013', message = 'array arguments must have the same length, at most 10000';
     end if;
     insert into seapost.accepted_event (event_id, accepted_at, aggregate_revision, producer, event_type, schema_version,
         aggregate_kind, aggregate_id, envelope)

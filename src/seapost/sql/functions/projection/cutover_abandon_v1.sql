@@ -1,6 +1,6 @@
--- Purpose: gives up a switch that has not switched: everything is as before, with the shadow's claim paused.
+-- Purpose: cancels a cutover that has not switched versions yet. The previous state is restored, with the rebuild paused.
 -- Locks: the cutover row.
--- Errors: SP032 it has switched, or there is none.
+-- Errors: SP032 the cutover has already switched or does not exist.
 create or replace function seapost.projection_cutover_abandon_v1(p_name text, p_token uuid, p_actor text)
 returns void
 language plpgsql

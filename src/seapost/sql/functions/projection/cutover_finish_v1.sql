@@ -1,6 +1,6 @@
--- Purpose: ends a switch once every producer has activated its delivery set: its row becomes history (AMB-03).
+-- Purpose: completes a cutover and moves it to the history, once every producer has activated its delivery set (AMB-03).
 -- Locks: the cutover row.
--- Errors: SP032 wrong phase, or a producer is awaited.
+-- Errors: SP032 wrong phase, or a producer has not activated yet.
 create or replace function seapost.projection_cutover_finish_v1(p_name text, p_token uuid, p_actor text)
 returns void
 language plpgsql

@@ -1,7 +1,7 @@
--- Purpose: ends the shadow claim of a version: nobody feeds it until somebody claims it again. What was in flight has ended.
+-- Purpose: pauses the rebuild of a projection version until it is claimed again. Waits for running batches.
 -- Locks: the advisory lock "projection claim" of the version, exclusive, to the end of the transaction: call it with a
 -- lock_timeout; the version row.
--- Errors: SP013 argument.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.projection_pause_v1(p_name text, p_version text, p_actor text)
 returns void
 language plpgsql

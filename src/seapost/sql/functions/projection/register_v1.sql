@@ -1,7 +1,7 @@
--- Purpose: makes a version of a projection known, and returns its state: insert, or what is stored. The first version of a
--- projection is active at once, because there is nothing else to read; a later one is being built (REF-05).
+-- Purpose: registers a projection version, unless it exists, and returns its state. The first version becomes `active`, and
+-- later ones `building` (REF-05).
 -- Locks: the advisory lock "projection register" to the end of the transaction.
--- Errors: SP013 argument.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.projection_register_v1(p_name text, p_version text, p_actor text)
 returns text
 language plpgsql

@@ -1,7 +1,7 @@
--- Purpose: opens the removal of the oldest partition of a source that is old enough, or finds the one that was begun; null when
--- there is nothing to do. From its commit on, facts about events of that partition are noted.
+-- Purpose: starts or resumes a retention run for the oldest expired partition of a source; returns null if none is due. After
+-- commit, writes concerning that partition's events are tracked.
 -- Locks: SHARE ROW EXCLUSIVE on the old partitions of the source: call it with a small lock_timeout.
--- Errors: SP013 argument; 55P03 a lock was not free in time.
+-- Errors: SP013 invalid argument; 55P03 lock timeout.
 create or replace function seapost.retention_begin_v1(p_source_kind text, p_actor text)
 returns int
 language plpgsql
