@@ -207,7 +207,7 @@ def _errors() -> Iterator[str]:
     yield ""
     rows = [
         (
-            " or ".join(f"`{name}`" for name, member in vars(errors).items() if member is error),
+            " or ".join(f"`{name}`" for name, member in reversed(vars(errors).items()) if member is error),
             f"`{error.sqlstate}`" if error.sqlstate else "",
             str(int(failure_of(_instance(error)).code)),
             _summary(error),

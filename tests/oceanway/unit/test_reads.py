@@ -142,7 +142,7 @@ def test_a_token_that_leaves_one_argument_unbound_is_refused(name: str) -> None:
     bindings = {key: value for key, value in bindings_of(question()).items() if key != name}
     refused = refusal_of(body_of(question(), token=minted(question(), bindings=bindings)))
     assert refused.status == 403
-    assert refused.reason == "The workload token does not bind exactly the arguments of this call"
+    assert refused.reason == "The workload token's bindings do not match this request"
 
 
 @pytest.mark.req("NEG-18", "SEC-10")
@@ -157,12 +157,12 @@ def test_a_token_that_binds_more_than_the_arguments_is_refused(name: str) -> Non
 @pytest.mark.parametrize(
     ("changed", "value", "rule"),
     [
-        ("audience", "gateway", "The workload token has another audience"),
-        ("audience", "*", "The workload token has another audience"),
-        ("scope", "oceanway", "The workload token has another scope"),
-        ("scope", "seapost.receipt.read", "The workload token has another scope"),
-        ("purpose", "inspection", "The workload token has another purpose"),
-        ("purpose", "pilot", "The workload token has another purpose"),
+        ("audience", "gateway", "The workload token has the wrong audience"),
+        ("audience", "*", "The workload token has the wrong audience"),
+        ("scope", "oceanway", "The workload token has the wrong scope"),
+        ("scope", "seapost.receipt.read", "The workload token has the wrong scope"),
+        ("purpose", "inspection", "The workload token has the wrong purpose"),
+        ("purpose", "pilot", "The workload token has the wrong purpose"),
     ],
 )
 def test_a_token_with_another_audience_scope_or_purpose_is_refused(changed: str, value: str, rule: str) -> None:
@@ -207,8 +207,8 @@ def test_an_expired_or_foreign_or_damaged_token_is_no_token() -> None:
     whole = minted(question())
     for token, rule in (
         (minted(question(), now=1_000_000.0), "expired"),
-        (minted(question(), signer=foreign), "key unknown"),
-        (minted(question(), signer=other_issuer), "another issuer"),
+        (minted(question(), signer=foreign), "unknown key"),
+        (minted(question(), signer=other_issuer), "wrong issuer"),
         (whole[:-6], "signature"),
         ("nonsense", "malformed"),
     ):
