@@ -90,4 +90,4 @@ def test_a_dispatcher_setting_has_a_limit(field: str, value: object) -> None:
 def test_the_connections_of_a_dispatcher_are_known() -> None:
     """A dispatcher uses one connection per lane, one to renew and one to recover."""
     destinations = [DestinationSettings(name="billing", lanes=3), DestinationSettings(name="search")]
-    assert pool_size(destinations) == 3 + 2 + 2
+    assert pool_size(destinations) == 3 + 4 + 2
