@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import os
+import sys
 from collections.abc import Coroutine
 from enum import StrEnum
 from importlib.util import find_spec
@@ -77,4 +78,7 @@ def exit_after(seconds: float, reason: str) -> Timer:
 
 def _is_asyncio_untouched() -> bool:
     """False if the application installed a loop policy or patched `asyncio.run`, as nest_asyncio does."""
-    return all(part.__module__.startswith("asyncio.") for part in (type(asyncio.get_event_loop_policy()), asyncio.run))
+    parts: list[object] = [asyncio.run]
+    if sys.version_info < (3, 14):  # loop policies are deprecated from there on
+        parts.append(type(asyncio.get_event_loop_policy()))  # pyright: ignore[reportDeprecated]
+    return all(part.__module__.startswith("asyncio.") for part in parts)
