@@ -45,16 +45,16 @@ class Handle:
 
     async def sql(self, *statements):
         """Run statements through the driver."""
-        library = self.rig.library
+        driver = self.rig.driver
         for statement in statements:
-            result = library.execute(self.handed, statement) if library else self.handed.execute(statement)
+            result = driver.execute(self.handed, statement) if driver else self.handed.execute(statement)
             if isawaitable(result):
                 await result
 
     async def savepoint(self, statement):
         """Run a statement in the driver's own nested block."""
-        library = self.rig.library
-        block = library.savepoint(self.handed) if library else self.handed.transaction()
+        driver = self.rig.driver
+        block = driver.savepoint(self.handed) if driver else self.handed.transaction()
         async with AsyncExitStack() as stack:
             await stack.enter_async_context(block) if self.rig.is_async else stack.enter_context(block)
             await self.sql(statement)
@@ -72,7 +72,7 @@ class Rig:
 
     def __init__(self, kind, database):
         self.kind, self.kernel = kind, Kernel(database.connect(autocommit=True))
-        self.library = self.transactions = self.pools = self.transport = self.receiving = None
+        self.driver = self.transactions = self.pools = self.transport = self.receiving = None
         self.is_async = kind == "psycopg-async" or issubclass(INBOXES.get(kind, object), Awaiting)
         self.acts, self.calls, self.release = {}, Counter(), threading.Event()
 
@@ -168,8 +168,8 @@ async def rig_of(kind, database, dsn=None, *, prepared=True, behind_pooler=False
     async with AsyncExitStack() as stack:
         rig.pools = [await stack.enter_async_context(open_pool(dsn, part="inbox", behind_pooler=behind_pooler))]
         if kind in INBOXES:
-            rig.library = INBOXES[kind](dsn, prepared=prepared)
-            rig.transactions = await rig.library.open(stack)
+            rig.driver = INBOXES[kind](dsn, prepared=prepared)
+            rig.transactions = await rig.driver.open(stack)
         elif not rig.is_async:
             rig.pools.append(stack.enter_context(open_sync_pool(dsn, part="inbox", behind_pooler=behind_pooler)))
         yield rig

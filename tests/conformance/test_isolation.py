@@ -9,12 +9,15 @@ import pytest
 from django.db import transaction
 from sqlalchemy import event as orm_events
 from sqlalchemy import text
+from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column, sessionmaker
 
 from seapost import Reject
+from seapost.adapters.sqlalchemy import SessionTransactions
 from seapost.inbox import running
 from seapost.telemetry import logging
 from tests.conformance.inbox_rig import KINDS, ids, rig_of
 from tests.kit.drivers.django_drivers import add_database, connections
+from tests.kit.drivers.sqlalchemy_drivers import engine_of
 from tests.kit.eventually import eventually_async
 
 pytestmark = pytest.mark.req("F32", "NEG-46")
@@ -200,3 +203,39 @@ async def test_work_on_another_connection_is_not_repeated_for_a_neighbour(rig, d
     async with rig.started():
         await check(rig, ["elsewhere", "exit"], ["applied", RETRIED], await rig.warm_up())
     assert rig.kernel.value("select sum(total) from public.counter") == 1
+
+
+class Base(DeclarativeBase):
+    """Of the mapped class."""
+
+
+class Counter(Base):
+    """A row of the rig's table."""
+
+    __tablename__ = "counter"
+    id: Mapped[int] = mapped_column(primary_key=True)
+
+
+@pytest.mark.parametrize("has_listener", [False, True])
+async def test_a_session_commits_only_the_objects_of_handlers_that_returned(database, has_listener):
+    """The failed handler has sent nothing. The application's own commit listener can still read the objects."""
+    engine, added, seen = engine_of(database.dsn, prepared=True, pool_size=2), [], set()
+    sessions = sessionmaker(engine, expire_on_commit=False)
+    if has_listener:
+        orm_events.listen(sessions, "after_commit", lambda _session: seen.update(one.id for one in added))
+
+    async def fails(handle):
+        handle.handed.add(Counter(id=7))
+        raise LookupError
+
+    async def returns(handle):
+        added.append(Counter(id=8))
+        handle.handed.add(added[-1])
+
+    async with rig_of("sqlalchemy", database) as rig:
+        rig.transactions, rig.acts = SessionTransactions(sessions), {"early": fails, "add": returns}
+        async with rig.started():
+            await check(rig, ["early", "add"], [RETRIED, "applied"], await rig.warm_up())
+        assert rig.kernel.rows("select id from public.counter where id > 2") == [(8,)]
+    engine.dispose()
+    assert seen == ({8} if has_listener else set())

@@ -311,6 +311,9 @@ class _SessionWatch:
         self._session = session
         self._transaction = session.get_transaction()
         self._state = self._read()
+        self._has_listeners = any(self._count_listeners())
+        if self._has_listeners:  # they may act on what a failed handler left in memory
+            link.monitor.floor = Scope.DATA
 
     def note(self) -> None:
         """Call after each handler; raises if it ended the transaction."""
@@ -321,7 +324,7 @@ class _SessionWatch:
             self.link.monitor.widen(Scope.TRANSACTION)
         elif session.new or session.dirty or session.deleted:
             self.link.monitor.widen(Scope.DATA)
-        else:
+        elif not self._has_listeners:  # an `after_commit` listener cannot reload an expired object
             session.expire_all()  # the next handler reads rows, not this one's objects
 
     @contextmanager
@@ -335,9 +338,11 @@ class _SessionWatch:
                 events.remove(self._session, "after_commit", committed)
 
     def _read(self) -> tuple[object, ...]:
-        session, listeners = self._session, cast("Any", self._session.dispatch)
-        counts = len(listeners.before_commit), len(listeners.after_commit), len(listeners.after_transaction_end)
-        return dict(session.info), session.autoflush, counts
+        return dict(self._session.info), self._session.autoflush, self._count_listeners()
+
+    def _count_listeners(self) -> tuple[int, ...]:
+        listeners = cast("Any", self._session.dispatch)
+        return len(listeners.before_commit), len(listeners.after_commit), len(listeners.after_transaction_end)
 
 
 @contextmanager
