@@ -29,16 +29,17 @@ declare
     v_low timestamptz := coalesce(p_low[1], '-infinity');
     v_limit int := p_limit;
     v_places tid[] := '{}';
+    v_problem text := case
+        when p_destination is null then 'p_destination must not be null'
+        when p_owner is null then 'p_owner must not be null'
+        when p_suspects is null then 'p_suspects must not be null'
+        when p_limit is null or p_limit not between 1 and 10000 then 'p_limit must be 1 to 10000'
+        when p_lease is null or p_lease not between interval '100 milliseconds' and interval '1 day' then 'p_lease must be 100 ms to 1 day'
+        when p_first_lane is null or p_first_lane not between 0 and 10000 then 'p_first_lane must be 0 to 10000'
+        when p_bytes_max < 1 then 'p_bytes_max must be at least 1, or null' end;
 begin
-    if p_destination is null or p_limit is null or p_limit not between 1 and 10000 or p_owner is null
-       or p_lease is null or p_lease not between interval '100 milliseconds' and interval '1 day'
-       or p_suspects is null or p_first_lane is null or p_first_lane not between 0 and 10000 then
-        raise exception using errcode = 'SP013',
-            message = 'p_limit must be 1 to 10000, p_lease 100 ms to 1 day, p_first_lane 0 to 10000, '
-                'p_destination, p_owner and p_suspects not null';
-    end if;
-    if p_bytes_max < 1 then
-        raise exception using errcode = 'SP013', message = 'p_bytes_max must be at least 1, or null';
+    if v_problem is not null then
+        raise exception using errcode = 'SP013', message = v_problem;
     end if;
     if p_suspects then
         v_limit := seapost.delivery_suspects_allowed(p_destination, p_limit, v_lanes, v_moment);
