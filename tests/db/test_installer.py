@@ -137,6 +137,18 @@ def test_views_are_rebuilt_with_those_that_depend_on_them(empty_database: TestDa
     assert row == (True,)
 
 
+def test_a_view_with_the_same_columns_keeps_the_applications_views_and_grants(empty_database, sql_files):
+    """Dropping it would fail the upgrade, or lose the grant."""
+    sql_files.write("views/answer.sql", "create view fake.answer as select 1 as n;\n")
+    migrate(empty_database.dsn, tree=sql_files.tree)
+    connection = empty_database.connect(autocommit=True)
+    connection.execute("create view public.mine as table fake.answer; grant select on fake.answer to pg_monitor")
+    sql_files.write("views/answer.sql", "-- Changed.\ncreate view fake.answer as select 2 as n;\n")
+    migrate(empty_database.dsn, tree=sql_files.tree)
+    query = "select n, has_table_privilege('pg_monitor', 'fake.answer', 'select') from public.mine"
+    assert connection.execute(query).fetchone() == (2, True)
+
+
 def test_an_object_that_a_migration_drops_is_made_again(empty_database: TestDatabase, sql_files: SqlFiles) -> None:
     """A migration may drop a view that stands in its way; the unchanged view file is applied again."""
     sql_files.write("views/things.sql", "create view fake.things as select t.id, t.note from fake.thing as t;\n")

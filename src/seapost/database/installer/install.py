@@ -8,8 +8,9 @@ its end. Whoever holds a lock we need for longer than the lock timeout is named,
 
 from __future__ import annotations
 
+import re
 from collections.abc import Generator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from itertools import groupby
 from typing import Final, TypeVar
@@ -298,10 +299,9 @@ class _Installation:
             existing=state.existing,
             schema=self._tree.schema,
         )
-        for name in todo.dropped_views:
-            self._connection.execute(sql.SQL("drop view {}").format(sql.Identifier(self._tree.schema, name)))
-        for one in (*todo.functions, *todo.created_views):
+        for one in todo.functions:
             execute_text(self._connection, one.text, one.label)
+        self._replace_views(todo.created_views, todo.dropped_views)
         self._validate((*self._plan.first_functions, *todo.functions))
         privileges = todo.privileges or self._plan.objects.privileges
         for one in privileges:
@@ -311,6 +311,19 @@ class _Installation:
         remembered.forget_objects(self._connection, self._tree, gone)
         if self._plan.guards is not None:
             self._set_guards(self._plan.guards)
+
+    def _replace_views(self, views: Sequence[SqlObject], existing: Sequence[str]) -> None:
+        """Replace in place, which keeps the application's dependent views and grants; drop only if columns changed."""
+        if existing:
+            with suppress(psycopg.errors.ProgrammingError), self._connection.transaction():
+                for one in views:
+                    text = re.sub(r"(?m)^create view\b", "create or replace view", one.text)
+                    execute_text(self._connection, text, one.label)
+                return
+        for name in existing:
+            self._connection.execute(sql.SQL("drop view {}").format(sql.Identifier(self._tree.schema, name)))
+        for one in views:
+            execute_text(self._connection, one.text, one.label)
 
     def _validate(self, functions: Sequence[SqlObject]) -> None:
         """Check the bodies that were created unchecked, now that everything they may name is there."""

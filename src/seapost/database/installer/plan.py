@@ -97,7 +97,9 @@ class Plan:
             if one not in self.first_functions:
                 yield _step(one.label, one.text, created)
         for name in self.objects.dropped_views:
-            yield _step(f"view {name}: replaced", f"drop view {tree.schema}.{name};\n", created)
+            yield _step(
+                f"view {name}: replaced; dropped only if columns changed", f"drop view {tree.schema}.{name};\n", created
+            )
         yield from (_step(one.label, one.text, created) for one in self.objects.created_views)
         yield from (_step(one.label, one.text, created) for one in self.objects.privileges)
         if self.guards is not None:
