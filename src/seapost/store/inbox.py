@@ -19,6 +19,10 @@ _RECEIVE_AT: Final = (
     "select seapost.inbox_committed_at_v1(), r.* from (values (1)) as one (n)"
     " left join seapost.inbox_receive_v1(%b, %b, %b, %b, %b) as r on true"
 )
+_MEET: Final = (
+    "select seapost.inbox_committed_at_v1(), r.* from (values (1)) as one (n)"
+    " left join seapost.inbox_meet_v1(%b, %b, %b) as r on true"
+)
 _RECORD: Final = "select seapost.inbox_record_v1(%b, %b, %b, %b, %b)"
 _COMMITTED_AT: Final = "select seapost.inbox_committed_at_v1()"
 _READ: Final = "select * from seapost.inbox_read_v1(%b, %b, %b, %b, %b)"
@@ -67,6 +71,17 @@ async def receive_at_async(
 ) -> tuple[dict[UUID, KnownReceipt], datetime]:
     """The same as `receive_at`, on an async connection."""
     return _known_at(await call_async(connection, _RECEIVE_AT, receipt_arguments(consumer, receipts)))
+
+
+def meet(
+    connection: psycopg.Connection[Any], *, consumer: str, events: Sequence[tuple[UUID, bytes]]
+) -> tuple[dict[UUID, KnownReceipt], datetime]:
+    """Take events for this transaction, each with its digest; return the known receipts by event, and `committed_at`.
+
+    A copy that another transaction holds is waited for, and known afterwards if that one committed (DLV-14, DLV-20).
+    """
+    event_ids, digests = UuidArray(item[0] for item in events), ByteaArray(item[1] for item in events)
+    return _known_at(call(connection, _MEET, (consumer, event_ids, digests)))
 
 
 def record(connection: psycopg.Connection[Any], *, consumer: str, receipts: Sequence[NewReceipt]) -> datetime:
