@@ -39,7 +39,7 @@ CASES = [
     Case(Point.CALL_STARTED),
     Case(Point.RECEIVED),
     Case(Point.RECEIPT_WRITTEN),
-    Case(Point.EFFECT_WRITTEN, nth=4),
+    Case(Point.EFFECT_WRITTEN),
     Case(Point.EFFECT_COMMITTED, applied=True),
     Case(Point.ANSWERED, applied=True),
     Case(Point.SETTLE_UNSENT, applied=True),
