@@ -119,7 +119,7 @@ def _one_form(node: _Node) -> CoreSchema:
     def spelled(value: object) -> object:
         if isinstance(value, str) and matches(value) is not None:
             return value
-        raise PydanticCustomError("spelling", f"The value must be {form}", {"form": form})
+        raise PydanticCustomError("spelling", "The value must be {form}", {"form": form})
 
     if kind == "datetime":
         node = {**node, "tz_constraint": "aware"}

@@ -104,7 +104,7 @@ class Intake:
         return batch
 
     def _is_full(self, batch: Batch, limit: int) -> bool:
-        """Whether the batch had no room for another delivery like its largest."""
+        """Whether the batch could not hold another delivery like its largest."""
         sizes = [len(claim.envelope) for claim in batch.claims]
         return len(sizes) >= limit or sum(sizes) + max(sizes) > self._context.claim_bytes_max
 
