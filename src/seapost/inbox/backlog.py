@@ -77,37 +77,47 @@ class Pending:
 
 
 class Backlog:
-    """First in, first out, except for events whose partition is busy."""
+    """A queue for each call; events whose partition is busy are passed over.
+
+    Calls take turns, so that a small one, such as a retry, does not wait for the large ones before it. Calls with
+    partitions are served in arrival order instead, which keeps the revisions of an aggregate in order.
+    """
 
     def __init__(self) -> None:
-        self._events: deque[Pending] = deque()
+        self._queues: dict[Call, deque[Pending]] = {}
 
     def __bool__(self) -> bool:
-        return bool(self._events)
+        return any(self._queues.values())
 
-    def add(self, events: Iterable[Pending]) -> None:
-        """Queue the events of a call."""
-        self._events.extend(sorted(events, key=_BY_ORDER))
+    def add(self, call: Call, events: Iterable[Pending]) -> None:
+        """Queue the events of a call, until `remove`."""
+        self._queues[call] = deque(sorted(events, key=_BY_ORDER))
 
     def put_back(self, events: Sequence[Pending]) -> None:
-        """Return the unanswered events of a transaction to the front."""
-        self._events.extendleft(event for event in reversed(events) if not event.is_answered)
+        """Return the unanswered events of a transaction to the front of their queue."""
+        for event in reversed(events):
+            if not event.is_answered:
+                self._queues[event.call].appendleft(event)
 
-    def remove(self, call: Call | None = None) -> list[Pending]:
-        """Take out the events of one call, or all."""
-        removed = [event for event in self._events if call in {None, event.call}]
-        self._events = deque(event for event in self._events if call not in {None, event.call})
-        return removed
+    def remove(self, call: Call) -> None:
+        """Forget a call that has ended."""
+        self._queues.pop(call, None)
+
+    def take_all(self) -> list[Pending]:
+        """Empty every queue."""
+        return [queue.popleft() for queue in self._queues.values() for _ in range(len(queue))]
 
     def first(self, busy: set[Hashable]) -> Pending | None:
-        """The event that `take` would start with."""
-        return next((event for event in self._events if event.partition not in busy), None)
+        """The event whose turn it is."""
+        return next((event for queue in self._queues.values() for event in queue if event.partition not in busy), None)
 
-    def take(self, busy: set[Hashable]) -> list[Pending]:
-        """The events of the next transaction: of one call, and all synchronous or all asynchronous."""
+    def take(self, call: Call, busy: set[Hashable]) -> list[Pending]:
+        """The events of the call's next transaction, all synchronous or all asynchronous."""
         taken: list[Pending] = []
         skipped: list[Pending] = []
-        events, size, pace = self._events, EVENTS_MAX, None
+        events, size, pace = self._queues[call], EVENTS_MAX, None
+        if events[0].partition is None:
+            self._queues[call] = self._queues.pop(call)
         while events:
             event = events[0]
             if busy and event.partition in busy:
@@ -120,7 +130,7 @@ class Backlog:
                 size = min(size, pace.size)
             if event.size_max < size:  # noqa: PLR1730 - runs for every event, and `min` is slower
                 size = event.size_max
-            if taken and (len(taken) >= size or event.call is not taken[0].call):
+            if taken and len(taken) >= size:
                 break
             taken.append(events.popleft())
         self.put_back(skipped)

@@ -86,7 +86,7 @@ class Scheduler:
             return
         call.unanswered, call.is_closed = len(events), False
         call.answered.clear()
-        self._backlog.add(events)
+        self._backlog.add(call, events)
         try:
             self._pump()
             with suppress(TimeoutError):
@@ -101,6 +101,7 @@ class Scheduler:
             raise
         finally:
             call.is_closed = True
+            self._backlog.remove(call)
             if call.unanswered:
                 self._withdraw(call, events)
 
@@ -170,7 +171,6 @@ class Scheduler:
 
     def _withdraw(self, call: Call, events: list[Pending]) -> None:
         """Start nothing more for a call that has ended."""
-        self._backlog.remove(call)
         for event in events:
             event.answer(DEFERRED)
         for running in self._running:
@@ -185,7 +185,7 @@ class Scheduler:
             recent = monotonic() - 3 * self._launcher.seconds
             if first is None or sum(running.started_at > recent for running in self._running) >= first.pace.width:
                 break
-            events = self._backlog.take(busy)
+            events = self._backlog.take(first.call, busy)
             if not first.call.has_time_for(first.pace.seconds):
                 for event in events:
                     event.answer(DEFERRED)
@@ -201,7 +201,7 @@ class Scheduler:
     def _busy_partitions(self) -> set[Hashable]:
         if not isinstance(self._inbox, DecidingInbox):
             return set()
-        return {event.partition for running in self._running if not running.is_overdue for event in running.events}
+        return {event.partition for one in self._running if not one.is_overdue for event in one.events} - {None}
 
     def _ended(self, running: Running, ended: Ended) -> None:
         if running.transaction.is_aborted:
@@ -249,7 +249,7 @@ class Scheduler:
             self._fail_backlog(error)
 
     def _fail_backlog(self, error: Exception) -> None:
-        if events := self._backlog.remove():
+        if events := self._backlog.take_all():
             outcome = self._answers.unavailable(error)
             for event in events:
                 event.answer(outcome)

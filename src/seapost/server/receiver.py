@@ -68,7 +68,7 @@ class ReceiverSettings:
     body_bytes_max: int = 33_554_432
     body_seconds: float = 30.0
     deliveries_max: int = 1_000
-    concurrency_max: int = 16
+    concurrency_max: int = 32
     handle_seconds: float = 60.0
     retry_after_seconds: int = 1
 

@@ -50,6 +50,14 @@ async def test_slow_handlers_run_concurrently_and_once(rig):
     assert set(rig.calls.values()) == {1}
 
 
+async def test_a_small_call_does_not_wait_for_a_large_one(rig):
+    """Calls take turns."""
+    async with rig.started(concurrency=1, transaction_per_event=True):
+        large, small = [rig.claim() for _ in range(20)], [rig.claim()]
+        await asyncio.gather(rig.deliver(large), rig.deliver(small))
+    assert ids(small)[0] in list(rig.calls)[:3]
+
+
 async def test_transaction_per_event(rig):
     """However quick the handler is."""
     async with rig.started(transaction_per_event=True):
