@@ -26,7 +26,7 @@ _COMMENT_OR_LITERAL: Final = re.compile(
     r"""--[^\n]*|/\*.*?\*/|\be'(?:[^'\\]|\\.)*'|'[^']*'|("[^"]*")|(\$(?:[a-z_]\w*)?\$).*?\2""", re.DOTALL
 )
 _DATA: Final = re.compile(r"[\s(]*(?:(?:select|insert|update|delete|merge|with|values|table|call|show)\b|$)")
-_TRANSACTION: Final = re.compile(r"set_config|advisory_xact_lock|pg_notify")
+_TRANSACTION: Final = re.compile(r"set_config|try_advisory_xact_lock|pg_notify")
 _SESSION: Final = re.compile(
     r"^\s*(?:begin|start|commit|end|abort|rollback(?!.*\bto\b)|listen|prepare|deallocate|discard|load|reset\s+all"
     r"|set\s+session\s+(?:authorization|characteristics))\b"

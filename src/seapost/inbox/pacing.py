@@ -23,7 +23,7 @@ EVENTS_MAX: Final = 256
 """Each event takes an entry of the server's shared lock table."""
 SLOW_SECONDS: Final = 0.05
 SERIAL_SECONDS: Final = 5.0
-SERIAL_CALL_SECONDS_MAX: Final = 0.002
+SERIAL_CALL_SECONDS_MAX: Final = 0.005
 ISOLATED_EVENTS: Final = 32
 ISOLATED_EVENTS_AFTER_ROLLBACK: Final = 500
 WIDTH_MIN: Final = 2
@@ -55,23 +55,23 @@ class Pace:
     @property
     def is_serial(self) -> bool:
         """Whether shared transactions take turns because they need the same locks."""
-        return monotonic() < self._serial_until
+        return monotonic() < self._serial_until and self._isolated == 0
 
     @property
     def width(self) -> float:
         """Transactions worth running at once."""
-        if self.seconds is None:
+        if self.seconds is None or self.is_serial:
             return 1
         if self.size == 1:
             return math.inf
-        return 1 if self.is_serial else max(WIDTH_MIN, int(self.seconds * CALLS_PER_BUDGET / self._budget_seconds))
+        return max(WIDTH_MIN, int(self.seconds * CALLS_PER_BUDGET / self._budget_seconds))
 
     def measured(self, seconds: float, calls: int, *, was_serial: bool) -> None:
         """A transaction spent `seconds` in `calls` calls of the handler."""
         mean, weight = seconds / calls, calls / (calls + 3)
         self.seconds = mean if self.seconds is None else self.seconds + weight * (mean - self.seconds)
         self._isolated = max(0, self._isolated - calls)
-        if was_serial and mean > SERIAL_CALL_SECONDS_MAX and seconds > SLOW_SECONDS:
+        if was_serial and min(mean, self.seconds) > SERIAL_CALL_SECONDS_MAX:
             self.isolate(ISOLATED_EVENTS_AFTER_ROLLBACK)
 
     def committed(self) -> None:

@@ -72,7 +72,7 @@ class Running:
         for position, seconds in self.transaction.durations.items():
             durations[self.events[position].pace].append(seconds)
         for pace, found in durations.items():
-            pace.measured(sum(found), len(found), was_serial=self.was_serial)
+            pace.measured(sum(found), len(found), was_serial=self.was_serial and not self.overlapped)
         if self.transaction.isolate is not None:
             self.events[self.transaction.isolate].pace.isolate()
 
@@ -114,10 +114,12 @@ class Running:
         for event in suspects:
             event.size_max = max(1, len(suspects) // 2)
         cause = error.__cause__ if isinstance(error, HandlerFailed) else error
+        if suspect is not None and cause is not None and is_lock_conflict(cause):
+            for pace in {event.pace for event in events}:
+                pace.conflicted(was_serial=self.was_serial and not self.overlapped)
+            return
         for pace in {event.pace for event in suspects}:
             if isinstance(cause, StateChanged | HandlerTimedOut):
                 pace.isolate(ISOLATED_EVENTS_AFTER_ROLLBACK)
-            elif suspect is not None and cause is not None and is_lock_conflict(cause):
-                pace.conflicted(was_serial=self.was_serial)
             else:
                 pace.rolled_back(len(events))

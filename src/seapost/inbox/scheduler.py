@@ -28,7 +28,7 @@ from seapost.inbox.backlog import Backlog, Call, Pending
 from seapost.inbox.deciding import DecidingInbox
 from seapost.inbox.deciding_transaction import arrived
 from seapost.inbox.examine import Accepted
-from seapost.inbox.failures import UNREACHABLE, HandlerTimedOut, NotOpened, is_serialization_failure
+from seapost.inbox.failures import UNREACHABLE, HandlerTimedOut, NotOpened, is_lock_conflict, is_serialization_failure
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.launcher import Launcher
 from seapost.inbox.pacing import SLOW_SECONDS
@@ -191,7 +191,7 @@ class Scheduler:
                     event.answer(DEFERRED)
                 continue
             transaction, ended = self._launcher.start([event.item for event in events], first.call.deadline)
-            running = Running(events, transaction, ended, self._answers, first.pace.is_serial and len(events) > 1)
+            running = Running(events, transaction, ended, self._answers, first.pace.is_serial)
             self._running.append(running)
             running.overlapped = self._running[0].overlapped = len(self._running) > 1
             ended.add_done_callback(partial(self._ended, running))
@@ -209,7 +209,8 @@ class Scheduler:
         self._running.remove(running)
         error = error_of(ended)
         try:
-            running.measure()
+            if error is None or not is_lock_conflict(error):  # that wait says nothing about the handler's speed
+                running.measure()
             if running.transaction.is_waiting and isinstance(error, UNREACHABLE):
                 self._not_opened(running, error)
             else:

@@ -23,6 +23,7 @@ from seapost.database.statement_monitor import Scope, classify
         ("do $$ begin set app.b = 1; end $$", Scope.TRANSACTION, "app.b"),
         ("create temporary table a () on commit drop", Scope.TRANSACTION, ""),
         ("select 1 into temp a", Scope.SESSION, ""),
+        ("select pg_advisory_xact_lock(1)", Scope.DATA, ""),
         ("select pg_try_advisory_xact_lock(1)", Scope.TRANSACTION, ""),
         ("select pg_try_advisory_lock(1)", Scope.SESSION, ""),
         ("listen news", Scope.SESSION, ""),
