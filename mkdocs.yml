@@ -106,6 +106,7 @@ nav:
       - reference/glossary.md
   - Benchmarks:
       - benchmarks/results.md
+      - benchmarks/handlers.md
       - benchmarks/comparison.md
       - benchmarks/method.md
   - Verification:
