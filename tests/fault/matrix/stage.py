@@ -29,7 +29,7 @@ from tests.kit.scene import Scene
 
 LEASE_SECONDS: Final = 1.0
 LIMITS: Final = Limits(lease_seconds=LEASE_SECONDS, recovery_seconds=5.0, grace_seconds=4.0)
-LINE: Final[dict[str, Any]] = {"lease_seconds": LEASE_SECONDS, "timeout_seconds": 3.0, "batch_size": 50}
+LINE: Final[dict[str, Any]] = {"lease_seconds": LEASE_SECONDS, "timeout_seconds": 3.0, "batch_size": 50, "lanes": 2}
 PROCESS: Final[dict[str, Any]] = {"drain_seconds": 2.0, "give_back_seconds": 1.0}
 TIMEOUTS: Final = {"statement_seconds": 4.0, "lock_seconds": 1.0, "idle_in_transaction_seconds": 1.0}
 """Of the consumers' sessions, shorter than by default as the lease is. A consumer that freezes inside its transaction
