@@ -25,7 +25,6 @@ class Launcher:
 
     Attributes:
         concurrency: most transactions at a time.
-        seconds: the time budget of a transaction; it ends early at twice that.
     """
 
     def __init__(self, inbox: Inbox, pool: AsyncPool, sync_pool: SyncPool | None, concurrency: int | None) -> None:
@@ -48,7 +47,7 @@ class Launcher:
         else:
             self._opens = {True: adapter.open}
             self.concurrency = concurrency or CONCURRENCY
-        self._kind, self.seconds, self._events_max = (
+        self._kind, self._seconds, self._events_max = (
             (DecidingTransaction, DECIDING_TRANSACTION_SECONDS, TRANSACTION_EVENTS_MAX)
             if isinstance(inbox, DecidingInbox)
             else (HandlerTransaction, TRANSACTION_SECONDS, EVENTS_MAX)
@@ -56,21 +55,23 @@ class Launcher:
 
     def new_pace(self) -> Pace:
         """The pace of a handler that has not run yet."""
-        pace = Pace(self.seconds, 1 if self._inbox.transaction_per_event else self._events_max)
+        pace = Pace(self._seconds, 1 if self._inbox.transaction_per_event else self._events_max)
         if self._kind is DecidingTransaction:
             pace.seconds = 0.0  # its slow work is in `prepare`, which wants whole batches from the start
         return pace
 
-    def start(self, items: Sequence[Accepted], deadline: float) -> tuple[HandlerTransaction, Ended]:
+    def start(
+        self, items: Sequence[Accepted], *, budget_seconds: float, deadline: float
+    ) -> tuple[HandlerTransaction, Ended]:
         """Start a transaction for these events."""
         is_async = items[0].handler.is_async if items else next(iter(self._opens))
-        transaction = self._kind(self._inbox, items, self._traits, seconds=2 * self.seconds, deadline=deadline)
+        transaction = self._kind(self._inbox, items, self._traits, seconds=2 * budget_seconds, deadline=deadline)
         return transaction, self.workers.start(partial(transaction.run, self._opens[is_async]), is_async=is_async)
 
     async def probe(self) -> None:
         """Raise unless an empty transaction succeeds; concurrent callers share one."""
         if self._probe is None or self._probe.done():
-            _, self._probe = self.start([], math.inf)
+            _, self._probe = self.start([], budget_seconds=math.inf, deadline=math.inf)
         probe = self._probe
         await asyncio.wait([probe])
         if isinstance(error := error_of(probe), Exception):

@@ -5,6 +5,7 @@
 | nothing yet | one event, to measure it |
 | quick calls | as many events as fit the time budget, in few transactions: more would only compete for the CPU |
 | slow calls | fewer events, down to one, on every connection |
+| slow BEGIN and COMMIT, as on an overloaded machine | a longer budget: smaller transactions would add to the load |
 | a rollback | half as many events |
 | a lock conflict | one transaction at a time; if that conflicts too, or is slow, one event each |
 | a savepoint, a changed parameter, a commit callback | one event each, until the handler has stopped doing that |
@@ -19,6 +20,8 @@ from typing import Final
 TRANSACTION_SECONDS: Final = 0.1
 DECIDING_TRANSACTION_SECONDS: Final = 0.5
 """Longer, because a round reads and writes for all its events at once."""
+BUDGET_SECONDS_MAX: Final = 0.5
+BUDGET_PER_OVERHEAD: Final = 8
 EVENTS_MAX: Final = 256
 """Each event takes an entry of the server's shared lock table."""
 SLOW_SECONDS: Final = 0.05
@@ -36,11 +39,12 @@ class Pace:
 
     Attributes:
         seconds: moving average of a call; None before the first.
+        budget_seconds: handler time that a transaction is sized for; it ends early at twice that.
     """
 
     def __init__(self, budget_seconds: float, events_max: int) -> None:
         self.seconds: float | None = None
-        self._budget_seconds = budget_seconds
+        self.budget_seconds = self._budget_seconds_min = budget_seconds
         self._events_max = self._events = events_max
         self._isolated = 0
         self._serial_until = -math.inf
@@ -50,7 +54,7 @@ class Pace:
         """Events for the next transaction."""
         if self.seconds is None or self.seconds >= SLOW_SECONDS or self._isolated > 0:
             return 1
-        return min(self._events, int(self._budget_seconds / max(self.seconds, 1e-6)))
+        return min(self._events, int(self.budget_seconds / max(self.seconds, 1e-6)))
 
     @property
     def is_serial(self) -> bool:
@@ -64,7 +68,7 @@ class Pace:
             return 1
         if self.size == 1:
             return math.inf
-        return max(WIDTH_MIN, int(self.seconds * CALLS_PER_BUDGET / self._budget_seconds))
+        return max(WIDTH_MIN, int(self.seconds * CALLS_PER_BUDGET / self.budget_seconds))
 
     def measured(self, seconds: float, calls: int, *, was_serial: bool) -> None:
         """A transaction spent `seconds` in `calls` calls of the handler."""
@@ -74,8 +78,10 @@ class Pace:
         if was_serial and min(mean, self.seconds) > SERIAL_CALL_SECONDS_MAX:
             self.isolate(ISOLATED_EVENTS_AFTER_ROLLBACK)
 
-    def committed(self) -> None:
-        """A transaction committed."""
+    def committed(self, overhead_seconds: float) -> None:
+        """A transaction committed, having spent so long outside its handlers."""
+        wanted = min(max(BUDGET_PER_OVERHEAD * overhead_seconds, self._budget_seconds_min), BUDGET_SECONDS_MAX)
+        self.budget_seconds += (wanted - self.budget_seconds) / 2
         self._events = min(self._events_max, self._events + max(1, self._events // 4))
 
     def rolled_back(self, events: int) -> None:

@@ -95,8 +95,9 @@ class Running:
                 event.answer(answers.known(event.item, known))
         if transaction.callback_error is not None:
             answers.callback_failed(self.events[transaction.isolate or 0].item.delivery, transaction.callback_error)
+        overhead_seconds = monotonic() - self.started_at - sum(transaction.durations.values())
         for pace in {event.pace for event in self.events}:
-            pace.committed()
+            pace.committed(overhead_seconds)
 
     def failed(self, error: BaseException) -> None:
         """Answer what is certain, and limit the next transactions of the other events."""

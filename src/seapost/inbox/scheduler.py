@@ -182,15 +182,19 @@ class Scheduler:
         while self._backlog and len(self._running) < self._limit:
             busy = self._busy_partitions()
             first = self._backlog.first(busy)
-            recent = monotonic() - 3 * self._launcher.seconds
-            if first is None or sum(running.started_at > recent for running in self._running) >= first.pace.width:
+            if first is None:
+                break
+            recent = monotonic() - 3 * first.pace.budget_seconds
+            if sum(running.started_at > recent for running in self._running) >= first.pace.width:
                 break
             events = self._backlog.take(first.call, busy)
             if not first.call.has_time_for(first.pace.seconds):
                 for event in events:
                     event.answer(DEFERRED)
                 continue
-            transaction, ended = self._launcher.start([event.item for event in events], first.call.deadline)
+            transaction, ended = self._launcher.start(
+                [event.item for event in events], budget_seconds=first.pace.budget_seconds, deadline=first.call.deadline
+            )
             running = Running(events, transaction, ended, self._answers, first.pace.is_serial)
             self._running.append(running)
             running.overlapped = self._running[0].overlapped = len(self._running) > 1

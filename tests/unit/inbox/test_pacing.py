@@ -28,7 +28,7 @@ def test_failures_shrink_transactions_and_commits_grow_them():
         pace.rolled_back(pace.size)
     assert pace.size == 1
     for _ in range(30):
-        pace.committed()
+        pace.committed(0.001)
     assert pace.size == 256
 
 
@@ -41,3 +41,12 @@ def test_conflicts_serialize_first_and_isolate_second():
     assert (pace.size, pace.width) == (1, math.inf)
     pace.measured(0.05, 500, was_serial=False)
     assert pace.size == 256
+
+
+def test_an_overloaded_machine_gets_larger_and_fewer_transactions():
+    """There every step is slow, not only the handler. The budget returns to normal with the overhead."""
+    pace = measured(0.0171)
+    for overhead_seconds, expected in ((0.2, (29, 6)), (0.001, (5, 34))):
+        for _ in range(20):
+            pace.committed(overhead_seconds)
+        assert (pace.size, pace.width) == expected
