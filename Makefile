@@ -38,7 +38,7 @@ LOWEST_TESTS := tests/durability tests/compat/test_dependencies.py tests/compat/
 	tests/db/test_sessions_and_pools.py tests/db/testing tests/orbit/contract/test_event_socket.py \
 	tests/orbit/e2e/test_conformance.py tests/orbit/e2e/test_http_problems.py \
 	$(addprefix tests/unit/,cli contracts server store telemetry transport)
-USER_EXTRAS := archive asyncpg django embedded otel sdk server sqlalchemy testing
+USER_EXTRAS := alembic all asyncpg django sqlalchemy testing
 PLATFORMS := {x86_64,aarch64}-{manylinux_2_28,apple-darwin}
 
 UV := build/uv/bin/uv
@@ -223,7 +223,7 @@ manifest: venv ## Generate src/seapost/sql/manifest.json, the expected schema fo
 
 lock: $(UV) ## Regenerate the pinned, hashed requirement files (UPGRADE=--upgrade)
 	@$(UV_COMPILE) $(UPGRADE) --extra dev --group build pyproject.toml requirements/platforms.in -o requirements/dev.txt
-	@$(UV_COMPILE) $(UPGRADE) --extra archive --extra server --extra embedded --extra otel --group build \
+	@$(UV_COMPILE) $(UPGRADE) --extra all --group build \
 		--constraint requirements/dev.txt pyproject.toml requirements/platforms.in -o requirements/runtime.txt
 	@$(UV_COMPILE) $(UPGRADE) --no-deps requirements/demo.in -o requirements/demo.txt
 	@$(UV_COMPILE) $(UPGRADE) requirements/bench.in -o requirements/bench.txt
