@@ -9,7 +9,6 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Any, Final
 
 from benchmarks.events import Measured
-from seapost.cli.workers import CONSUMER_POOL_SIZE
 from seapost.database.pool import open_pool
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.dispatcher import Dispatcher
@@ -18,6 +17,7 @@ from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving
 from seapost.model.delivery import Claim
 from seapost.model.outcome import Acknowledged, Outcome
+from seapost.runtime.workers import CONSUMER_POOL_SIZE
 from seapost.transport.inprocess import InProcessTransport
 from seapost.transport.protocol import Transport
 

@@ -21,7 +21,7 @@ from benchmarks.entrants import PGQUEUER, RIVAL_PYTHON, ROOT
 from benchmarks.events import Measured, install
 from benchmarks.handlers.workloads import Progress, Workload
 from benchmarks.hosting import LOG_BYTES_MAX, Hosted, SystemFailed
-from seapost.cli.keys import ensure_pair
+from seapost.runtime.keys import ensure_pair
 
 APP: Final = "benchmarks.handlers.seapost_app:inbox"
 PROGRAM: Final = Path(sys.executable).with_name("seapost")

@@ -21,14 +21,14 @@ from oceanway.cli import exit_codes as oceanway_exit_codes
 from oceanway.cli import main as oceanway_main
 from orbit.cli import exit_codes as orbit_exit_codes
 from orbit.cli import main as orbit_main
-from seapost.cli.exit_codes import MEANINGS
-from seapost.cli.failures import failure_of
-from seapost.cli.layers import MANY, SettingField
 from seapost.cli.main import program
-from seapost.cli.settings import known_fields
 from seapost.model import errors
 from seapost.model.errors import SeapostError
 from seapost.model.outcome import NON_RETRYABLE_CODES, RETRYABLE_CODES, UNCOUNTED_CODES, ErrorCode
+from seapost.runtime.cli.exit_codes import MEANINGS
+from seapost.runtime.cli.failures import failure_of
+from seapost.runtime.layers import MANY, SettingField
+from seapost.runtime.settings import known_fields
 from seapost.server.problems import TITLES
 from seapost.telemetry import catalog
 from seapost.telemetry.catalog import LogEvent, Metric

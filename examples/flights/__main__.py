@@ -12,8 +12,8 @@ from examples.flights.data import DataMissing
 from examples.flights.run import run
 from examples.flights.settings import DemoSettings, InvalidChoice
 from examples.flights.supervisor import DemoFailed
-from seapost.cli.signals import interruptible
 from seapost.model.errors import SeapostError
+from seapost.runtime.signals import interruptible
 
 EXIT_BROKEN: Final = 1
 EXIT_USAGE: Final = 2

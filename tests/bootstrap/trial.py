@@ -13,7 +13,7 @@ from uuid import UUID
 
 import psycopg
 
-from seapost.cli.exit_codes import ExitCode
+from seapost.runtime.cli.exit_codes import ExitCode
 from tests.bootstrap import legacy, oracle, scene
 from tests.bootstrap.legacy import Expected
 from tests.kit import builders

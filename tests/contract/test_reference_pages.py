@@ -11,10 +11,10 @@ from types import ModuleType
 import pytest
 
 import seapost
-from seapost.cli.layers import MANY
-from seapost.cli.settings import known_fields, load_settings
 from seapost.database.sqlstates import REGISTRY
 from seapost.model.outcome import ErrorCode
+from seapost.runtime.layers import MANY
+from seapost.runtime.settings import known_fields, load_settings
 from seapost.telemetry import catalog
 from seapost.telemetry.catalog import Metric
 from tests.kit.tree import ROOT, relative, sql_objects

@@ -12,7 +12,7 @@ from uuid import UUID
 
 import pytest
 
-from seapost.cli.exit_codes import ExitCode
+from seapost.runtime.cli.exit_codes import ExitCode
 from tests.kit.commands import seapost
 from tests.kit.database import TestDatabase
 from tests.kit.eventually import eventually

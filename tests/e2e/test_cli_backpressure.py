@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from seapost.cli.exit_codes import ExitCode
 from seapost.model.errors import BackPressure
+from seapost.runtime.cli.exit_codes import ExitCode
 from tests.kit.shop import Shop
 
 

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from seapost.cli.exit_codes import ExitCode
 from seapost.contracts.canonical import encode
+from seapost.runtime.cli.exit_codes import ExitCode
 from tests.bootstrap import scene
 from tests.bootstrap.legacy import DECLARATION, DECLARED
 from tests.bootstrap.scene import GOOD, write

@@ -9,7 +9,7 @@ from tests.kit.eventually import eventually
 MODULE = """
 import asyncio, pathlib, time
 from seapost import Inbox
-from seapost.cli import event_loop, signals
+from seapost.runtime import event_loop, signals
 from shop import OrderPlaced
 
 event_loop.CLEANUP_SECONDS = signals.BLOCKED_SECONDS = 1

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from seapost.cli.exit_codes import ExitCode
+from seapost.runtime.cli.exit_codes import ExitCode
 from tests.kit.commands import seapost
 from tests.kit.database import TestDatabase
 from tests.kit.kernel import Kernel

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from seapost.cli.exit_codes import ExitCode
+from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.upkeep.retention import Retention
 from tests.kit import old_events
 from tests.kit.clock import Clock

@@ -11,7 +11,7 @@ import psycopg
 import pytest
 from psycopg import sql
 
-from seapost.cli.exit_codes import ExitCode
+from seapost.runtime.cli.exit_codes import ExitCode
 from tests.kit.commands import Running
 from tests.kit.database import DatabaseServer
 from tests.kit.eventually import eventually, eventually_row

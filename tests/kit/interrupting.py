@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
-from seapost.cli.program import INTERRUPTED
+from seapost.runtime.cli.program import INTERRUPTED
 from tests.kit.commands import environment
 from tests.kit.database import open_directory
 from tests.kit.eventually import eventually

@@ -13,9 +13,9 @@ import psycopg
 import pytest
 from psycopg import Connection
 
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.keys import ensure_pair
 from seapost.database.installer import GuardLevel
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.keys import ensure_pair
 from tests.kit.commands import Finished, Running, seapost
 from tests.kit.database import DatabaseServer, TestDatabase, open_directory
 from tests.kit.eventually import eventually_row

@@ -8,8 +8,8 @@ import pytest
 from psycopg import sql
 
 import seapost
-from seapost.cli.exit_codes import ExitCode
 from seapost.cli.main import run
+from seapost.runtime.cli.exit_codes import ExitCode
 from tests.kit.pgbouncer import POOL_SIZE, running
 
 SESSION_STATE = """

@@ -23,8 +23,8 @@ from oceanway.demo import supervise
 from oceanway.demo.plan import PlannedRun, plan
 from oceanway.demo.processes import DemoFailed, Processes
 from oceanway.installation.layout import Database
-from seapost.cli.signals import interruptible
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.signals import interruptible
 
 if TYPE_CHECKING:
     from rich.console import Console

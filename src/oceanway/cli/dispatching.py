@@ -12,11 +12,11 @@ from urllib.parse import urlsplit
 from oceanway.cli.composition import receipts
 from oceanway.installation.keys import load_signer
 from oceanway.installation.layout import DESTINATIONS, DISPATCHED, Kind, process_of
-from seapost.cli.signals import stop_orders
 from seapost.database.pool import open_pool
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings, pool_size
+from seapost.runtime.signals import stop_orders
 from seapost.transport.address import AddressPolicy
 from seapost.transport.http import HttpLimits, HttpTransport
 

@@ -6,8 +6,8 @@ import psycopg
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.installation.errors import ReleaseIncomplete
-from seapost.cli import failures
-from seapost.cli.failures import Failure
+from seapost.runtime.cli import failures
+from seapost.runtime.cli.failures import Failure
 
 
 def failure_of(error: BaseException) -> Failure:

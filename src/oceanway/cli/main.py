@@ -14,8 +14,8 @@ import typer
 from oceanway.cli.commands import bench, cases, demo, gate, init, processes, prove, status, timeline
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.failures import failure_of
-from seapost.cli.output import write_stdout
-from seapost.cli.program import leave, run_program
+from seapost.runtime.cli.output import write_stdout
+from seapost.runtime.cli.program import leave, run_program
 
 app = typer.Typer(
     name="oceanway",

@@ -21,10 +21,10 @@ from oceanway.installation.release import projected_versions
 from oceanway.reads.endpoint import ReadsEndpoint
 from oceanway.reads.http import HttpReader
 from oceanway.reads.server import Serving
-from seapost.cli.signals import StopOrders, stop_orders
 from seapost.database.pool import AsyncPool, SyncPool, open_pool, open_sync_pool
 from seapost.inbox.receive import Receiving, needs_sync_pool
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.signals import StopOrders, stop_orders
 
 if TYPE_CHECKING:
     from starlette.types import ASGIApp, Receive, Scope, Send

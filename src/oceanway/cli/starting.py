@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Final
 import psycopg
 
 from oceanway.installation.release import check_release
-from seapost.cli.output import write_stderr
 from seapost.database.pool import part_dsn
 from seapost.database.sessions import connect
+from seapost.runtime.cli.output import write_stderr
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -25,8 +25,8 @@ from oceanway.demo.processes import LOG_LINES_SHOWN, DemoFailed, Processes
 from oceanway.demo.renewal import Renewal, Renewed
 from oceanway.demo.report import Evidence, Standing, View, show
 from oceanway.installation.layout import DISPATCHED, Database
-from seapost.cli.signals import interruptible
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.signals import interruptible
 
 if TYPE_CHECKING:
     from oceanway.demo.supervise import Platform

@@ -14,9 +14,9 @@ import psycopg
 from psycopg import AsyncConnection, conninfo, sql
 
 from orbit.store.schema import orbit_tree
-from seapost.cli.signals import interruptible
 from seapost.database.embedded import EmbeddedServer
 from seapost.database.installer import migrate
+from seapost.runtime.signals import interruptible
 
 ROOMY: Final[Mapping[str, str]] = MappingProxyType(
     {

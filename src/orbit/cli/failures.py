@@ -14,9 +14,9 @@ from orbit.cli.exit_codes import ExitCode
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.store.migrations import MigrationRefused
-from seapost.cli import failures
-from seapost.cli.exit_codes import ExitCode as KernelExitCode
-from seapost.cli.failures import Failure
+from seapost.runtime.cli import failures
+from seapost.runtime.cli.exit_codes import ExitCode as KernelExitCode
+from seapost.runtime.cli.failures import Failure
 
 _OF_KERNEL: Final[dict[KernelExitCode, ExitCode]] = {
     KernelExitCode.USAGE: ExitCode.USAGE,

@@ -11,8 +11,8 @@ import typer
 from orbit.cli.commands import bench, credentials, demo, events, history, limits, migrate, serve, tasks
 from orbit.cli.exit_codes import ExitCode
 from orbit.cli.failures import failure_of
-from seapost.cli.output import write_stdout
-from seapost.cli.program import leave, run_program
+from seapost.runtime.cli.output import write_stdout
+from seapost.runtime.cli.program import leave, run_program
 from seapost.telemetry.metrics import release
 
 app = typer.Typer(

@@ -7,9 +7,9 @@ from typing import Annotated, Final
 
 import typer
 
-from seapost.cli.options import JsonOption
 from seapost.database.pool import check_dsn
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.cli.options import JsonOption
 
 __all__ = [
     "DATABASE_VARIABLE",

@@ -28,8 +28,8 @@ from orbit.history.exporting import export_history
 from orbit.history.reading import read_history
 from orbit.history.verdict import Verdict
 from orbit.sdk import AsyncManagementClient
-from seapost.cli.signals import interruptible
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.signals import interruptible
 
 FLIGHTS_DEFAULT: Final = 800
 KILLS_DEFAULT: Final = 8

@@ -12,10 +12,10 @@ from typing import Annotated, Final
 
 import typer
 
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.failures import failure_of
-from seapost.cli.output import write_stdout
-from seapost.cli.program import leave, run_program
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.failures import failure_of
+from seapost.runtime.cli.output import write_stdout
+from seapost.runtime.cli.program import leave, run_program
 
 COMMANDS: Final = (
     "init",

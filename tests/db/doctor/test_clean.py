@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 from psycopg import sql
 
-from seapost.cli.exit_codes import ExitCode
 from seapost.cli.main import run
 from seapost.database.doctor import Examination, FindingKind, examine
 from seapost.database.doctor.manifest import packaged_manifest
+from seapost.runtime.cli.exit_codes import ExitCode
 from tests.kit import builders
 from tests.kit.database import DatabaseServer, TestDatabase
 from tests.kit.manifest import COMMAND, PATH, manifest_text

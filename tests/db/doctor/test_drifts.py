@@ -8,10 +8,10 @@ from collections.abc import Iterator
 import pytest
 
 from seapost.cli.commands.doctor import exit_code
-from seapost.cli.exit_codes import ExitCode
 from seapost.cli.main import run
 from seapost.database.doctor import Finding, FindingKind, examine
 from seapost.database.installer import GuardLevel
+from seapost.runtime.cli.exit_codes import ExitCode
 from tests.kit.database import DatabaseServer, TestDatabase
 from tests.kit.drifts import EXTRA, LOCAL, MISSING, OF_THE_SERVER, Drift
 

@@ -9,9 +9,9 @@ from collections.abc import Callable
 import pytest
 from psycopg import AsyncConnection
 
-from seapost.cli.exit_codes import ExitCode
 from seapost.cli.main import run
 from seapost.database.doctor import FindingKind, examine
+from seapost.runtime.cli.exit_codes import ExitCode
 from tests.kit.database import TestDatabase
 
 Doctor = Callable[..., tuple[ExitCode, list[dict[str, str]]]]

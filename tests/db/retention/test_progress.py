@@ -8,9 +8,9 @@ from datetime import timedelta
 
 import pytest
 
-from seapost.cli.workers import show_backlog
 from seapost.database.pool import open_pool
 from seapost.model.errors import EventsInUse, EventsStay
+from seapost.runtime.workers import show_backlog
 from seapost.store import retention as store
 from seapost.telemetry import metrics
 from seapost.upkeep.retention import Retention, RetentionSettings

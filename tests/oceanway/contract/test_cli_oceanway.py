@@ -15,7 +15,7 @@ from oceanway.cli.main import run
 from oceanway.installation.errors import ReleaseIncomplete
 from oceanway.installation.layout import SERVED, WORKS
 from oceanway.operations import queries
-from seapost.cli.exit_codes import ExitCode as KernelExitCode
+from seapost.runtime.cli.exit_codes import ExitCode as KernelExitCode
 
 SECRET = "hunter2"
 

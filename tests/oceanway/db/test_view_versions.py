@@ -16,11 +16,11 @@ from oceanway.contracts.release import application
 from oceanway.installation.layout import Database
 from oceanway.installation.release import activate_release, check_release, current_view, projected_versions, version_of
 from oceanway.operations.queries import Audience, IdentifierKind, find
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.loading import load_application, load_projection
 from seapost.cli.main import run
 from seapost.model.errors import InvalidSetting
 from seapost.model.outcome import Acknowledged
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.loading import load_application, load_projection
 from seapost.testing.databases import DatabaseServer, TestDatabase
 from tests.kit.oceanway.database import new_database
 from tests.kit.oceanway.operations import Life, Told

@@ -5,11 +5,11 @@ from __future__ import annotations
 import psycopg
 import pytest
 
-from seapost.cli.exit_codes import MEANINGS, ExitCode
-from seapost.cli.failures import failure_of
-from seapost.cli.output import OutputLost
 from seapost.model import errors
 from seapost.model.errors import SeapostError
+from seapost.runtime.cli.exit_codes import MEANINGS, ExitCode
+from seapost.runtime.cli.failures import failure_of
+from seapost.runtime.cli.output import OutputLost
 
 
 @pytest.mark.req("F85")

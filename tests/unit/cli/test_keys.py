@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from seapost.cli.keys import ensure_pair
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.keys import ensure_pair
 from seapost.transport.token import TokenSigner, TokenVerifier, load_private_key, load_public_key
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 from pydantic import SecretStr
 
-from seapost.cli.databases import direct_dsn_of
-from seapost.cli.dispatching import listen_dsn
-from seapost.cli.settings import DatabaseSettings
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.databases import direct_dsn_of
+from seapost.runtime.dispatching import listen_dsn
+from seapost.runtime.settings import DatabaseSettings
 
 POOLED = "postgresql://app@pooler:6432/shop"
 DIRECT = "postgresql://app@database:5432/shop"

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from seapost.cli.loading import load, load_application, load_inboxes
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.loading import load, load_application, load_inboxes
 
 MODULE = """\
 from seapost.inbox.inbox import Inbox

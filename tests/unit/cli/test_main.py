@@ -15,8 +15,8 @@ import pytest
 from typer.main import get_command
 
 from seapost.cli import main
-from seapost.cli.exit_codes import ExitCode
 from seapost.cli.main import program
+from seapost.runtime.cli.exit_codes import ExitCode
 from tests.kit.commands import PROGRAM, environment, finished, seapost
 
 NOWHERE = "postgresql://app:tr0ub4dor@127.0.0.1:1/orders"

@@ -11,9 +11,9 @@ from urllib.request import Request, urlopen
 
 import pytest
 
-from seapost.cli.monitor import liveness, monitoring
 from seapost.dispatcher.pulse import Turn
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.monitor import liveness, monitoring
 from seapost.telemetry import metrics
 
 TURNING = Turn("billing/1", 0.5, 15.0)

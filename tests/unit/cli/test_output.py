@@ -12,7 +12,7 @@ from uuid import UUID
 
 import pytest
 
-from seapost.cli.output import Fields, Output, OutputLost, StdoutClosed, Table, inert, spoken, to_json
+from seapost.runtime.cli.output import Fields, Output, OutputLost, StdoutClosed, Table, inert, spoken, to_json
 
 HOSTILE = "\x1b[2J<img src=x onerror=alert(1)>\r\nfake: record\x9b31m\u202eevil\u2028\x00"
 

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from seapost.cli.settings import Settings, known_fields, load_settings
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.settings import Settings, known_fields, load_settings
 
 SECRET = "tr0ub4dor"
 

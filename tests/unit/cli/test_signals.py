@@ -8,7 +8,7 @@ import signal
 
 import pytest
 
-from seapost.cli.signals import interruptible, stop_orders
+from seapost.runtime.signals import interruptible, stop_orders
 
 
 async def _cancelled() -> None:

@@ -19,7 +19,7 @@ from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import Database, Kind, process_of
 from oceanway.installation.settings import load_settings
-from seapost.cli.output import Fields, Output
+from seapost.runtime.cli.output import Fields, Output
 
 if TYPE_CHECKING:
     from collections.abc import Generator

@@ -9,9 +9,9 @@ from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import DISPATCHED, Database, Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
-from seapost.cli.output import Output, Table
 from seapost.database.pool import RoleTimeouts, part_dsn
 from seapost.database.sessions import SessionOptions, connect_async
+from seapost.runtime.cli.output import Output, Table
 
 if TYPE_CHECKING:
     from seapost.store.status import DestinationRecord

@@ -13,7 +13,7 @@ from orbit.cli.databases import changed
 from orbit.cli.exit_codes import ExitCode
 from orbit.cli.options import ApplicationOption, DsnOption, JsonOption, NamespaceOption, SomeNamespaceOption
 from orbit.model.limits import OPEN_TASKS_MAX
-from seapost.cli.output import Output
+from seapost.runtime.cli.output import Output
 
 app = typer.Typer(help="Issue, rotate and revoke credentials.", no_args_is_help=True)
 

@@ -12,7 +12,7 @@ from orbit.cli.databases import changed
 from orbit.cli.exit_codes import ExitCode
 from orbit.cli.options import ApplicationOption, DsnOption, JsonOption, NamespaceOption, SomeNamespaceOption
 from orbit.model.limits import OPEN_TASKS_MAX
-from seapost.cli.output import Fields, Output
+from seapost.runtime.cli.output import Fields, Output
 
 queues = typer.Typer(help="Create queues.", no_args_is_help=True)
 quotas = typer.Typer(help="Limit open tasks per application.", no_args_is_help=True)

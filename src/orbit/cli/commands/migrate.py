@@ -11,8 +11,8 @@ from orbit.cli.exit_codes import ExitCode
 from orbit.cli.options import DsnOption, JsonOption, dsn_of
 from orbit.store import migrations
 from orbit.store.migrations import MigrationState, MigrationStatus, Resolution
-from seapost.cli.output import Fields, Output, Table
 from seapost.database.pool import redact_dsn
+from seapost.runtime.cli.output import Fields, Output, Table
 
 app = typer.Typer(help="Install, upgrade and inspect the database schema.", no_args_is_help=True)
 

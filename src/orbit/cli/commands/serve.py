@@ -11,9 +11,9 @@ from orbit.cli.exit_codes import ExitCode
 from orbit.cli.extras import require
 from orbit.cli.options import DsnOption, JsonOption, dsn_of
 from orbit.tasks.fence import CommitMode
-from seapost.cli.options import LogLevelOption
-from seapost.cli.output import Output
-from seapost.cli.signals import stop_orders
+from seapost.runtime.cli.options import LogLevelOption
+from seapost.runtime.cli.output import Output
+from seapost.runtime.signals import stop_orders
 from seapost.telemetry import logging
 from seapost.telemetry.libraries import adopt_library_logs
 

@@ -12,7 +12,7 @@ from orbit.cli.exit_codes import ExitCode
 from orbit.cli.options import DsnOption, JsonOption
 from orbit.model.limits import RECOVER_EVERY_SECONDS
 from orbit.store import tasks as store
-from seapost.cli.output import Output
+from seapost.runtime.cli.output import Output
 
 app = typer.Typer(help="Run task maintenance.", no_args_is_help=True)
 

@@ -13,17 +13,17 @@ from typing import Annotated, Any, Final
 import psycopg
 import typer
 
-from seapost.cli.databases import dsn_of
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.loading import load_projection
-from seapost.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption, actor_name
-from seapost.cli.output import Fields, Output, Table
-from seapost.cli.settings import load_settings
-from seapost.cli.signals import interruptible
 from seapost.contracts.archive import RestoreDrillEvidence, SourceKind
 from seapost.database.pool import RoleTimeouts, check_dsn, part_dsn
 from seapost.database.sessions import SessionOptions, connect
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption, actor_name
+from seapost.runtime.cli.output import Fields, Output, Table
+from seapost.runtime.databases import dsn_of
+from seapost.runtime.loading import load_projection
+from seapost.runtime.settings import load_settings
+from seapost.runtime.signals import interruptible
 from seapost.store import archive as store
 from seapost.telemetry.metrics import release
 from seapost.upkeep.archive.drill import Drill, throw_away_server

@@ -8,11 +8,18 @@ from typing import Annotated
 
 import typer
 
-from seapost.cli.databases import acting, looking
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.options import ActorOption, ConfigOption, DestinationArgument, DsnOption, JsonOption, actor_name
-from seapost.cli.output import Output, Table
-from seapost.cli.settings import load_settings
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import (
+    ActorOption,
+    ConfigOption,
+    DestinationArgument,
+    DsnOption,
+    JsonOption,
+    actor_name,
+)
+from seapost.runtime.cli.output import Output, Table
+from seapost.runtime.databases import acting, looking
+from seapost.runtime.settings import load_settings
 from seapost.store import backpressure as store
 from seapost.store.backpressure import LimitRecord
 

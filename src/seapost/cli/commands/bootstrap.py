@@ -15,16 +15,16 @@ from typing import Annotated, Any, Final
 import psycopg
 import typer
 
-from seapost.cli.databases import direct_dsn_of
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.loading import load_legacy_outbox
-from seapost.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption, actor_name
-from seapost.cli.output import Bar, Block, Fields, Output, Table
-from seapost.cli.settings import load_settings
-from seapost.cli.signals import stopping
 from seapost.database.pool import RoleTimeouts, part_dsn
 from seapost.database.sessions import SessionOptions, connect
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption, actor_name
+from seapost.runtime.cli.output import Bar, Block, Fields, Output, Table
+from seapost.runtime.databases import direct_dsn_of
+from seapost.runtime.loading import load_legacy_outbox
+from seapost.runtime.settings import load_settings
+from seapost.runtime.signals import stopping
 from seapost.store import bootstrap as store
 from seapost.upkeep.bootstrap import golden
 from seapost.upkeep.bootstrap.plan import Plan, plan

@@ -7,14 +7,14 @@ from typing import Annotated
 
 import typer
 
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.loading import load_application
-from seapost.cli.options import JsonOption
-from seapost.cli.output import Output, Table
 from seapost.contracts.contract_set import ContractSet, kernel_contracts
 from seapost.contracts.goldens import verify_goldens
 from seapost.contracts.schema_export import export_json_schema
 from seapost.contracts.typescript_export import export_typescript
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import JsonOption
+from seapost.runtime.cli.output import Output, Table
+from seapost.runtime.loading import load_application
 
 AppOption = Annotated[
     str | None,

@@ -9,12 +9,12 @@ from typing import Annotated
 import typer
 from pydantic.alias_generators import to_camel
 
-from seapost.cli.databases import looking
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.options import ConfigOption, DestinationArgument, DsnOption, EventArgument, JsonOption
-from seapost.cli.output import Fields, Output, Table
-from seapost.cli.settings import load_settings
 from seapost.model.errors import UnknownDelivery
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import ConfigOption, DestinationArgument, DsnOption, EventArgument, JsonOption
+from seapost.runtime.cli.output import Fields, Output, Table
+from seapost.runtime.databases import looking
+from seapost.runtime.settings import load_settings
 from seapost.store import status
 from seapost.store.status import AttemptRecord, DeliveryRecord
 

@@ -6,12 +6,12 @@ from typing import Annotated
 
 import typer
 
-from seapost.cli.event_loop import Loop, LoopOption, run_worker
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.loading import load
-from seapost.cli.options import ConfigOption, DsnOption, JsonOption, LogLevelOption
-from seapost.cli.output import Output
-from seapost.cli.settings import load_settings
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import ConfigOption, DsnOption, JsonOption, LogLevelOption
+from seapost.runtime.cli.output import Output
+from seapost.runtime.event_loop import Loop, LoopOption, run_worker
+from seapost.runtime.loading import load
+from seapost.runtime.settings import load_settings
 from seapost.telemetry import logging
 from seapost.telemetry.libraries import adopt_library_logs
 
@@ -67,7 +67,7 @@ def dispatch(
     logging.configure(settings.log.level)
     adopt_library_logs()
     loaded = [load(name) for name in application or ()]
-    from seapost.cli import dispatching  # noqa: PLC0415 - a third of the program's start, for this command alone
+    from seapost.runtime import dispatching  # noqa: PLC0415 - a third of the program's start, for this command alone
 
     work = dispatching.plan_work(settings, names=destination or (), loaded=loaded, wait_seconds=wait)
     report, code = run_worker(dispatching.run(work), loop)

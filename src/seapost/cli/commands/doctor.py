@@ -10,14 +10,14 @@ from typing import Annotated
 import psycopg
 import typer
 
-from seapost.cli.databases import Session, examining
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.options import ConfigOption, ConsumerOption, DsnOption, JsonOption
-from seapost.cli.output import Block, Output, Table
-from seapost.cli.settings import Settings, load_settings
 from seapost.database.doctor import Examination, Finding, FindingKind, examine
 from seapost.database.doctor.finding import spoken
 from seapost.dispatcher.settings import DestinationSettings
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import ConfigOption, ConsumerOption, DsnOption, JsonOption
+from seapost.runtime.cli.output import Block, Output, Table
+from seapost.runtime.databases import Session, examining
+from seapost.runtime.settings import Settings, load_settings
 from seapost.store import status as store
 
 DEFECTS_SHOWN = 100

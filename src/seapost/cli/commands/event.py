@@ -8,12 +8,12 @@ from typing import Annotated, cast
 
 import typer
 
-from seapost.cli.databases import looking
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.options import ConfigOption, DsnOption, EventArgument, JsonOption
-from seapost.cli.output import Fields, Output, Table
-from seapost.cli.settings import load_settings
 from seapost.model.errors import UnknownEvent
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import ConfigOption, DsnOption, EventArgument, JsonOption
+from seapost.runtime.cli.output import Fields, Output, Table
+from seapost.runtime.databases import looking
+from seapost.runtime.settings import load_settings
 from seapost.store import status
 from seapost.store.status import DeliveryRecord, EventRecord
 

@@ -10,14 +10,14 @@ from typing import Annotated, Final
 import typer
 from psycopg import conninfo
 
-from seapost.cli.databases import database_name, direct_dsn_of, dsn_of
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.options import JsonOption
-from seapost.cli.output import Output, Table
-from seapost.cli.settings import DEFAULT_FILE, load_settings
 from seapost.database import installer
 from seapost.database.installer import GuardLevel
 from seapost.database.pool import SECRET_PARAMETERS, check_dsn
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import JsonOption
+from seapost.runtime.cli.output import Output, Table
+from seapost.runtime.databases import database_name, direct_dsn_of, dsn_of
+from seapost.runtime.settings import DEFAULT_FILE, load_settings
 
 PRIVATE_KEY: Final = ".seapost/workload-private.pem"
 PUBLIC_KEY: Final = ".seapost/workload-public.pem"
@@ -58,7 +58,7 @@ def init(
     """
     output = Output(as_json=as_json)
     folder = file.absolute().parent
-    from seapost.cli import keys  # noqa: PLC0415 - cryptography is slow to load, and other commands need none
+    from seapost.runtime import keys  # noqa: PLC0415 - cryptography is slow to load, and other commands need none
 
     written = keys.ensure_pair(folder / PRIVATE_KEY, folder / PUBLIC_KEY)
     done = [

@@ -6,13 +6,13 @@ from typing import Annotated
 
 import typer
 
-from seapost.cli.databases import database_name, direct_dsn_of, dsn_of
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.options import ConfigOption, ConsumerOption, DsnOption, JsonOption
-from seapost.cli.output import Output
-from seapost.cli.settings import load_settings
 from seapost.database import installer
 from seapost.database.installer import GuardLevel, OnDirty
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import ConfigOption, ConsumerOption, DsnOption, JsonOption
+from seapost.runtime.cli.output import Output
+from seapost.runtime.databases import database_name, direct_dsn_of, dsn_of
+from seapost.runtime.settings import load_settings
 
 DryRunOption = Annotated[bool, typer.Option("--dry-run", help="Show the SQL and its locks without running it.")]
 PostOption = Annotated[

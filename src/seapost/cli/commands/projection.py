@@ -15,13 +15,6 @@ from typing import Annotated, Any, Final
 import psycopg
 import typer
 
-from seapost.cli.databases import dsn_of
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.loading import load_projection
-from seapost.cli.options import ActorOption, ConfigOption, ConsumerOption, DsnOption, JsonOption, actor_name
-from seapost.cli.output import Bar, Fields, Output, Table
-from seapost.cli.settings import DatabaseSettings, load_settings
-from seapost.cli.signals import stopping
 from seapost.database.pool import open_sync_pool, part_dsn
 from seapost.database.sessions import SessionOptions, connect
 from seapost.model.errors import UnknownDeliverySet
@@ -31,6 +24,13 @@ from seapost.projections.feed import Feed
 from seapost.projections.feeding import BATCH_DEFAULT, OnPoison
 from seapost.projections.projection import Projection
 from seapost.projections.rebuild import Progress, Rebuild, RebuildSettings
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import ActorOption, ConfigOption, ConsumerOption, DsnOption, JsonOption, actor_name
+from seapost.runtime.cli.output import Bar, Fields, Output, Table
+from seapost.runtime.databases import dsn_of
+from seapost.runtime.loading import load_projection
+from seapost.runtime.settings import DatabaseSettings, load_settings
+from seapost.runtime.signals import stopping
 from seapost.store import projection_cutover, projection_feed, projections
 from seapost.upkeep.archive.places import open_place
 from seapost.upkeep.archive.reading import Archive, places_at

@@ -17,9 +17,9 @@ from uuid import UUID
 import typer
 from pydantic.alias_generators import to_camel
 
-from seapost.cli.databases import Session, acting, looking
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.options import (
+from seapost.model.errors import ImmutableFact, UnknownDelivery
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import (
     ActorOption,
     ConfigOption,
     DestinationArgument,
@@ -29,9 +29,9 @@ from seapost.cli.options import (
     LimitOption,
     actor_name,
 )
-from seapost.cli.output import Advance, Fields, Output, Table
-from seapost.cli.settings import load_settings
-from seapost.model.errors import ImmutableFact, UnknownDelivery
+from seapost.runtime.cli.output import Advance, Fields, Output, Table
+from seapost.runtime.databases import Session, acting, looking
+from seapost.runtime.settings import load_settings
 from seapost.store import quarantine as store
 from seapost.store import status
 from seapost.store.quarantine import LegacyRecord

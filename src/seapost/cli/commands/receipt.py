@@ -11,17 +11,17 @@ from uuid import UUID
 
 import typer
 
-from seapost.cli.databases import Session, looking
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.loading import load_application
-from seapost.cli.options import ConfigOption, ConsumerOption, DsnOption, JsonOption
-from seapost.cli.output import Fields, Output
-from seapost.cli.settings import load_settings
 from seapost.contracts.canonical import parse
 from seapost.contracts.content_addressed import Quad
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, ReceiptRegistry, ReceiptType
 from seapost.contracts.receipts import Receipt
 from seapost.model.errors import ContractError, UnknownContract
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import ConfigOption, ConsumerOption, DsnOption, JsonOption
+from seapost.runtime.cli.output import Fields, Output
+from seapost.runtime.databases import Session, looking
+from seapost.runtime.loading import load_application
+from seapost.runtime.settings import load_settings
 from seapost.store import status
 
 FILE_BYTES_MAX: Final = 1_048_576

@@ -15,9 +15,11 @@ from uuid import UUID
 import psycopg
 import typer
 
-from seapost.cli.databases import direct_dsn_of, dsn_of
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.options import (
+from seapost.database.pool import RoleTimeouts, part_dsn
+from seapost.database.sessions import SessionOptions, connect
+from seapost.model.errors import EventsStay
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import (
     ActorOption,
     ConfigOption,
     ConsumerOption,
@@ -26,11 +28,9 @@ from seapost.cli.options import (
     LimitOption,
     actor_name,
 )
-from seapost.cli.output import Block, Output, Table
-from seapost.cli.settings import load_settings
-from seapost.database.pool import RoleTimeouts, part_dsn
-from seapost.database.sessions import SessionOptions, connect
-from seapost.model.errors import EventsStay
+from seapost.runtime.cli.output import Block, Output, Table
+from seapost.runtime.databases import direct_dsn_of, dsn_of
+from seapost.runtime.settings import load_settings
 from seapost.store import retention as store
 from seapost.store.retention import Held, SourceStatus
 from seapost.upkeep.retention import SOURCES, Removal, Retention, RetentionSettings, plan

@@ -9,10 +9,13 @@ from typing import Annotated
 
 import typer
 
-from seapost.cli.databases import acting, looking
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.loading import load_application
-from seapost.cli.options import (
+from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember
+from seapost.model.errors import NoActiveDeliverySet, UnknownDeliverySet
+from seapost.outbox import routes as registry
+from seapost.outbox.application import Application
+from seapost.outbox.routes import RoutePlan
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import (
     ActorOption,
     AppArgument,
     ConfigOption,
@@ -21,13 +24,10 @@ from seapost.cli.options import (
     JsonOption,
     actor_name,
 )
-from seapost.cli.output import Fields, Output, Table
-from seapost.cli.settings import DatabaseSettings, Settings, load_settings
-from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember
-from seapost.model.errors import NoActiveDeliverySet, UnknownDeliverySet
-from seapost.outbox import routes as registry
-from seapost.outbox.application import Application
-from seapost.outbox.routes import RoutePlan
+from seapost.runtime.cli.output import Fields, Output, Table
+from seapost.runtime.databases import acting, looking
+from seapost.runtime.loading import load_application
+from seapost.runtime.settings import DatabaseSettings, Settings, load_settings
 from seapost.store import delivery_set as store
 from seapost.telemetry.metrics import release
 

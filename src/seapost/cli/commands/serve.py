@@ -7,13 +7,13 @@ from typing import Annotated
 
 import typer
 
-from seapost.cli.event_loop import Loop, LoopOption, run_worker
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.loading import load_inboxes
-from seapost.cli.options import ConfigOption, JsonOption, LogLevelOption
-from seapost.cli.output import Output
-from seapost.cli.settings import load_settings
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import ConfigOption, JsonOption, LogLevelOption
+from seapost.runtime.cli.output import Output
+from seapost.runtime.event_loop import Loop, LoopOption, run_worker
+from seapost.runtime.loading import load_inboxes
+from seapost.runtime.settings import load_settings
 from seapost.telemetry import logging
 from seapost.telemetry.libraries import adopt_library_logs
 
@@ -55,7 +55,7 @@ def serve(
     adopt_library_logs()
     _require_server()
     inboxes = [inbox for name in application for inbox in load_inboxes(name)]
-    from seapost.cli import serving  # noqa: PLC0415 - needs the extra `server`
+    from seapost.runtime import serving  # noqa: PLC0415 - needs the extra `server`
 
     report = run_worker(serving.run(settings, inboxes, wait_seconds=wait), loop)
     Output(as_json=as_json).emit(report, "stopped")

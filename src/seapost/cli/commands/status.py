@@ -10,11 +10,11 @@ from typing import Annotated
 
 import typer
 
-from seapost.cli.databases import Session, acting, looking
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.options import ConfigOption, DsnOption, JsonOption
-from seapost.cli.output import Block, Fields, Output, Table, rendered
-from seapost.cli.settings import load_settings
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import ConfigOption, DsnOption, JsonOption
+from seapost.runtime.cli.output import Block, Fields, Output, Table, rendered
+from seapost.runtime.databases import Session, acting, looking
+from seapost.runtime.settings import load_settings
 from seapost.store import delivery_set, quarantine
 from seapost.store import status as store
 from seapost.store.status import COUNT_CEILING, Defect, DestinationRecord

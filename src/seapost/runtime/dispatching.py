@@ -9,24 +9,24 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
 
-from seapost.cli.databases import direct_dsn_of
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.loading import Loaded
-from seapost.cli.monitor import monitoring
-from seapost.cli.settings import DatabaseSettings, DestinationEntry, Settings
-from seapost.cli.signals import StopOrders, stop_orders
-from seapost.cli.workers import (
+from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, ReceiptRegistry
+from seapost.database.pool import open_pool
+from seapost.dispatcher.dispatcher import Dispatcher
+from seapost.dispatcher.settings import pool_size
+from seapost.inbox.inbox import Inbox
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.databases import direct_dsn_of
+from seapost.runtime.loading import Loaded
+from seapost.runtime.monitor import monitoring
+from seapost.runtime.settings import DatabaseSettings, DestinationEntry, Settings
+from seapost.runtime.signals import StopOrders, stop_orders
+from seapost.runtime.workers import (
     chosen_destinations,
     opened_destinations,
     opened_inboxes,
     show_backlog,
     wait_for_database,
 )
-from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, ReceiptRegistry
-from seapost.database.pool import open_pool
-from seapost.dispatcher.dispatcher import Dispatcher
-from seapost.dispatcher.settings import pool_size
-from seapost.inbox.inbox import Inbox
 from seapost.server.probe import READY_SECONDS_MAX, Probe
 from seapost.telemetry import logging, metrics
 from seapost.telemetry.catalog import LogEvent

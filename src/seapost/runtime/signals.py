@@ -15,7 +15,7 @@ from threading import Event
 from types import FrameType
 from typing import Final
 
-from seapost.cli.event_loop import exit_after
+from seapost.runtime.event_loop import exit_after
 
 STOP_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
 ENDING_SIGNALS: Final = (signal.SIGTERM, signal.SIGHUP)

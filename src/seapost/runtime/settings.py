@@ -14,10 +14,20 @@ from typing import Annotated, Any, ClassVar, Final, Literal, TypeVar
 
 from pydantic import BaseModel, ConfigDict, Field, SecretStr, TypeAdapter, ValidationError
 
-from seapost.cli.layers import MANY, Given, Layer, Place, SettingField, environment_layer, fields_of, file_layer, merged
 from seapost.database.pool import RoleTimeouts
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.layers import (
+    MANY,
+    Given,
+    Layer,
+    Place,
+    SettingField,
+    environment_layer,
+    fields_of,
+    file_layer,
+    merged,
+)
 
 DEFAULT_FILE: Final = Path("seapost.toml")
 FILE_VARIABLE: Final = "SEAPOST_CONFIG"

@@ -180,7 +180,7 @@ class Output:
         if not sys.stderr.isatty():
             yield _NoBar()
             return
-        from seapost.cli import terminal  # noqa: PLC0415 - only where a person looks
+        from seapost.runtime.cli import terminal  # noqa: PLC0415 - only where a person looks
 
         with terminal.bar(inert(description), total) as shown:
             yield shown
@@ -188,7 +188,7 @@ class Output:
     @contextmanager
     def picture(self) -> Generator[Callable[[str], None]]:
         """Give a function that shows a text in the place of the last one; for a terminal."""
-        from seapost.cli import terminal  # noqa: PLC0415 - as above
+        from seapost.runtime.cli import terminal  # noqa: PLC0415 - as above
 
         with terminal.picture() as show:
             yield show
@@ -238,6 +238,6 @@ def _for_pipe(table: Table, rows: list[list[str]]) -> str:
 
 
 def _for_terminal(table: Table, rows: list[list[str]]) -> str:
-    from seapost.cli import terminal  # noqa: PLC0415 - only where a person looks
+    from seapost.runtime.cli import terminal  # noqa: PLC0415 - only where a person looks
 
     return terminal.table(table.columns, rows, None if table.title is None else inert(table.title))

@@ -10,11 +10,11 @@ from contextlib import contextmanager
 import uvicorn
 from fastapi import FastAPI
 
-from seapost.cli.settings import ReceiverSettings, Settings
-from seapost.cli.signals import StopOrders, stop_orders
-from seapost.cli.workers import opened_inboxes, read_file, wait_for_database
 from seapost.inbox.inbox import Inbox
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.settings import ReceiverSettings, Settings
+from seapost.runtime.signals import StopOrders, stop_orders
+from seapost.runtime.workers import opened_inboxes, read_file, wait_for_database
 from seapost.server import receiver
 from seapost.telemetry import logging, metrics
 from seapost.telemetry.catalog import LogEvent

@@ -20,9 +20,6 @@ from typing import Final
 
 import psycopg
 
-from seapost.cli.databases import connected, dsn_of
-from seapost.cli.output import write_stderr
-from seapost.cli.settings import AddressSettings, DatabaseSettings, DestinationEntry, Settings
 from seapost.database.pool import AsyncPool, open_pool, open_sync_pool
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.settings import DestinationSettings
@@ -31,6 +28,9 @@ from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving, needs_sync_pool
 from seapost.inbox.versions import by_place
 from seapost.model.errors import AddressRefused, InvalidSetting
+from seapost.runtime.cli.output import write_stderr
+from seapost.runtime.databases import connected, dsn_of
+from seapost.runtime.settings import AddressSettings, DatabaseSettings, DestinationEntry, Settings
 from seapost.store import backpressure, quarantine, retention, status
 from seapost.telemetry import metrics
 from seapost.transport.address import AddressPolicy

@@ -13,7 +13,6 @@ from typing import Any
 import psycopg
 from psycopg import AsyncConnection, sql
 
-from seapost.cli.settings import DatabaseSettings
 from seapost.database.embedded import EmbeddedServer
 from seapost.database.installer import check_schema_async
 from seapost.database.pool import (
@@ -24,6 +23,7 @@ from seapost.database.pool import (
 )
 from seapost.database.sessions import SessionOptions, connect, connect_async
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.settings import DatabaseSettings
 
 Session = AsyncConnection[Any]
 

@@ -11,10 +11,10 @@ from typing import Final
 import psycopg
 import typer
 
-from seapost.cli.exit_codes import ExitCode
-from seapost.cli.output import OutputLost
 from seapost.model import errors
 from seapost.model.errors import SeapostError
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.output import OutputLost
 
 DEBUG_VARIABLE: Final = "SEAPOST_DEBUG"
 """Set to 1, an unexpected error also shows where it came from: for a report, never for daily use."""

@@ -15,8 +15,8 @@ from typing import Final, NoReturn
 import typer
 from typer.main import get_command
 
-from seapost.cli.failures import Failure, debugging
-from seapost.cli.output import StdoutClosed, to_json, write_stderr, write_stdout
+from seapost.runtime.cli.failures import Failure, debugging
+from seapost.runtime.cli.output import StdoutClosed, to_json, write_stderr, write_stdout
 
 DONE: Final = 0
 FAILED: Final = 1

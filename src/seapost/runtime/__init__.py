@@ -1,0 +1,1 @@
+"""Run and operate Seapost from Python."""
