@@ -11,13 +11,13 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
 pytest_plugins = [
     "tests.kit.database",
     "tests.kit.kernel",
-    "tests.kit.oceanway.database",
-    "tests.kit.orbit.database",
-    "tests.kit.orbit.server",
-    "tests.kit.orbit.callers",  # after what it imports: pytest rewrites the asserts of what it loads itself
-    "tests.kit.orbit.scene",
-    "tests.kit.orbit.schema_histories",
-    "tests.kit.orbit.sdk_flavours",
+    "tests.oceanway.kit.database",
+    "tests.orbit.kit.database",
+    "tests.orbit.kit.server",
+    "tests.orbit.kit.callers",  # after what it imports: pytest rewrites the asserts of what it loads itself
+    "tests.orbit.kit.scene",
+    "tests.orbit.kit.schema_histories",
+    "tests.orbit.kit.sdk_flavours",
     "tests.kit.pgbouncer",
     "tests.kit.sessions",
     "tests.kit.sql_files",

@@ -18,18 +18,18 @@ from oceanway.metering.conflicts import repair
 from oceanway.operations import commands, identity
 from oceanway.reads.call import Caller
 from seapost.database.pool import open_sync_pool
-from tests.kit.oceanway import billing_finalization, billing_settlement
-from tests.kit.oceanway.billing_finalization_commands import chain_for
-from tests.kit.oceanway.billing_settlement_commands import carry_out, grant_for, late_command
-from tests.kit.oceanway.core import new_admission, new_manifest
-from tests.kit.oceanway.execution import end_of
-from tests.kit.oceanway.gateway import DEPLOYMENT, bound_attempt, stating, used
-from tests.kit.oceanway.operations import Life
-from tests.kit.oceanway.operations_cases import REFERENCES, BillingPeer
-from tests.kit.oceanway.operations_direct import Direct
 from tests.kit.standby import absent_standby
 from tests.oceanway.db.test_billing_admission import a_run
 from tests.oceanway.db.test_late_commands import exposed
+from tests.oceanway.kit import billing_finalization, billing_settlement
+from tests.oceanway.kit.billing_finalization_commands import chain_for
+from tests.oceanway.kit.billing_settlement_commands import carry_out, grant_for, late_command
+from tests.oceanway.kit.core import new_admission, new_manifest
+from tests.oceanway.kit.execution import end_of
+from tests.oceanway.kit.gateway import DEPLOYMENT, bound_attempt, stating, used
+from tests.oceanway.kit.operations import Life
+from tests.oceanway.kit.operations_cases import REFERENCES, BillingPeer
+from tests.oceanway.kit.operations_direct import Direct
 
 
 def steps_on(database):

@@ -9,8 +9,8 @@ from tests.kit import builders, old_events
 from tests.kit.clock import Clock
 from tests.kit.eventually import eventually
 from tests.kit.kernel import Kernel
-from tests.kit.oceanway.database import clone_of
-from tests.kit.orbit.database import install_orbit
+from tests.oceanway.kit.database import clone_of
+from tests.orbit.kit.database import install_orbit
 
 # An identity must not contain a generated column, which is not published by default.
 WITHOUT_IDENTITY = """

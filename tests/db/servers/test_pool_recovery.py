@@ -17,10 +17,10 @@ from seapost.database import checkout
 from seapost.database.pool import open_pool, open_sync_pool
 from seapost.database.sessions import connect, connect_async
 from tests.kit.eventually import eventually, eventually_async
-from tests.kit.orbit.database import new_orbit_database
-from tests.kit.orbit.server import serving
 from tests.kit.proxy import Proxy, Way
 from tests.kit.server_defaults import set_defaults, show
+from tests.orbit.kit.database import new_orbit_database
+from tests.orbit.kit.server import serving
 
 TERMINATE = """
 select pg_terminate_backend(pid, 10000) from pg_stat_activity

@@ -11,7 +11,7 @@ from oceanway.contracts.published import CONTRACTS
 from seapost.contracts.goldens import read_goldens, verify_goldens
 from seapost.contracts.schema_export import export_json_schema
 from seapost.contracts.typescript_export import export_typescript
-from tests.kit.oceanway.goldens import FOLDER, OF_THE_KERNEL, documents
+from tests.oceanway.kit.goldens import FOLDER, OF_THE_KERNEL, documents
 
 GOLDENS = list(read_goldens(FOLDER))
 

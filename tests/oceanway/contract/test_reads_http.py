@@ -19,8 +19,9 @@ from oceanway.reads.endpoint import ReadsEndpoint
 from oceanway.reads.errors import OwnerUnreadable, ReadRefused
 from oceanway.reads.http import HttpReader, ReadLimits
 from seapost.model.errors import InvalidSetting
-from tests.kit.oceanway.port import listening_at
-from tests.kit.oceanway.questions import (
+from tests.kit.serving import peer
+from tests.oceanway.kit.port import listening_at
+from tests.oceanway.kit.questions import (
     CALLER,
     OWNER,
     READ_SHIP,
@@ -30,8 +31,7 @@ from tests.kit.oceanway.questions import (
     answer_of,
     question,
 )
-from tests.kit.oceanway.reading import new_signer
-from tests.kit.serving import peer
+from tests.oceanway.kit.reading import new_signer
 
 QUICK = ReadLimits(seconds_max=0.3)
 

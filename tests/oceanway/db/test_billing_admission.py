@@ -15,8 +15,8 @@ from oceanway.billing import admission
 from oceanway.contracts.errors import InvalidArgument, NotCovered, NotFound, OwnerConflict
 from seapost.model.errors import SeapostError
 from tests.kit.database import TestDatabase
-from tests.kit.oceanway.billing_finalization import Billing, running_billing
-from tests.kit.oceanway.billing_finalization_runs import Run, new_run
+from tests.oceanway.kit.billing_finalization import Billing, running_billing
+from tests.oceanway.kit.billing_finalization_runs import Run, new_run
 
 
 @pytest.fixture(scope="module")

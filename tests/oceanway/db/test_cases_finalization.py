@@ -14,10 +14,10 @@ from psycopg import Connection
 from oceanway.operations.answers import KeptAnswers
 from seapost.database.pool import open_sync_pool
 from seapost.testing.databases import TestDatabase
-from tests.kit.oceanway.operations import Life
-from tests.kit.oceanway.operations_cases import BillingPeer, Cases
-from tests.kit.oceanway.operations_consumer import ROLE, Consumer, projecting, shown
-from tests.kit.oceanway.operations_direct import Direct
+from tests.oceanway.kit.operations import Life
+from tests.oceanway.kit.operations_cases import BillingPeer, Cases
+from tests.oceanway.kit.operations_consumer import ROLE, Consumer, projecting, shown
+from tests.oceanway.kit.operations_direct import Direct
 
 DECISION_READ = "readBillingFinalizationDecisionForOperations"
 RESOLUTION_READ = "readFinalizationReconciliationResolutionAppliedForOperations"

@@ -17,12 +17,12 @@ from oceanway.billing import store_settlement as store
 from oceanway.billing.finalization.gate import ROUTES, CommandChain, close_gate, open_gate
 from oceanway.billing.finalization.worker import FinalizationRunner, Pace
 from seapost.model.outcome import Acknowledged
-from tests.kit.oceanway.billing_settlement import Billing, running_billing
-from tests.kit.oceanway.billing_settlement_commands import carry_out, late_command
+from tests.oceanway.kit.billing_settlement import Billing, running_billing
+from tests.oceanway.kit.billing_settlement_commands import carry_out, late_command
 
 if TYPE_CHECKING:
     from seapost.testing.databases import TestDatabase
-    from tests.kit.oceanway.billing_settlement_facts import Told
+    from tests.oceanway.kit.billing_settlement_facts import Told
 
 QUANTITIES = st.sampled_from(["0", "1", "3", "8", "12", "20"])
 

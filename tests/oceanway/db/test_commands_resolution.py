@@ -19,9 +19,9 @@ from oceanway.operations import commands, commands_late
 from seapost.model.errors import ContractError
 from seapost.testing.databases import TestDatabase
 from seapost.transport.token import key_id
-from tests.kit.oceanway.operations import Life
-from tests.kit.oceanway.operations_cases import REFERENCES, BillingPeer, Cases
-from tests.kit.oceanway.operations_direct import Direct
+from tests.oceanway.kit.operations import Life
+from tests.oceanway.kit.operations_cases import REFERENCES, BillingPeer, Cases
+from tests.oceanway.kit.operations_direct import Direct
 
 KEY = Ed25519PrivateKey.generate()
 GATEWAY = "drive.core"

@@ -27,10 +27,10 @@ from seapost.database.pool import open_sync_pool
 from seapost.model.errors import ContractError
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Retryable
 from tests.kit.database import TestDatabase
-from tests.kit.oceanway.billing_finalization import ROLE, Billing, running_billing
-from tests.kit.oceanway.billing_finalization_commands import chain_for
-from tests.kit.oceanway.billing_finalization_runs import Told
-from tests.kit.oceanway.reading import local_reader, new_serving
+from tests.oceanway.kit.billing_finalization import ROLE, Billing, running_billing
+from tests.oceanway.kit.billing_finalization_commands import chain_for
+from tests.oceanway.kit.billing_finalization_runs import Told
+from tests.oceanway.kit.reading import local_reader, new_serving
 
 Receipt = BillingFinalizationCoordinatorConsumerReceipt
 

@@ -18,8 +18,8 @@ from oceanway.contracts.identity import quad_fields
 from oceanway.contracts.subject import RunFields
 from oceanway.core import store
 from oceanway.core.transactions import RunAdmission, admit, admit_many
-from tests.kit.oceanway.core import LATER, NOW, STEPS, new_admission, new_manifest
-from tests.kit.oceanway.core_faults import (
+from tests.oceanway.kit.core import LATER, NOW, STEPS, new_admission, new_manifest
+from tests.oceanway.kit.core_faults import (
     APPENDED,
     DEFERRED,
     FOREIGN_KEY,
@@ -30,7 +30,7 @@ from tests.kit.oceanway.core_faults import (
     rows,
     sqlstate_of,
 )
-from tests.kit.oceanway.database import OwnerDatabase, TestDatabase
+from tests.oceanway.kit.database import OwnerDatabase, TestDatabase
 
 WRITES = ("core.run", "core.event_source", "core.wallet_reservation", *APPENDED)
 

@@ -27,8 +27,8 @@ from oceanway.execution.transactions import (
     start_attempts,
 )
 from seapost.contracts.envelope import new_event_id
-from tests.kit.oceanway.core import LATER, new_manifest
-from tests.kit.oceanway.core_faults import (
+from tests.oceanway.kit.core import LATER, new_manifest
+from tests.oceanway.kit.core_faults import (
     APPENDED,
     DEFERRED,
     FOREIGN_KEY,
@@ -39,9 +39,9 @@ from tests.kit.oceanway.core_faults import (
     rows,
     sqlstate_of,
 )
-from tests.kit.oceanway.database import OwnerDatabase, TestDatabase
-from tests.kit.oceanway.execution import SUCCEEDED, attempt_of, end_of, failed, not_dispatched
-from tests.kit.oceanway.gateway import bound_attempt
+from tests.oceanway.kit.database import OwnerDatabase, TestDatabase
+from tests.oceanway.kit.execution import SUCCEEDED, attempt_of, end_of, failed, not_dispatched
+from tests.oceanway.kit.gateway import bound_attempt
 
 ELIGIBILITY_WRITES = ("execution.eligibility_fact", "execution.event_source", *APPENDED)
 CLOSURE_WRITES = (

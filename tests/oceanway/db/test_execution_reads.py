@@ -40,11 +40,11 @@ from oceanway.execution.transactions import (
 )
 from oceanway.reads.client import LocalReader
 from seapost.database.pool import open_sync_pool
-from tests.kit.oceanway.core import LATER, NOW, new_manifest
-from tests.kit.oceanway.database import OwnerDatabase, TestDatabase
-from tests.kit.oceanway.execution import end_of
-from tests.kit.oceanway.gateway import DEPLOYMENT, bound_attempt
-from tests.kit.oceanway.reading import local_reader, new_serving
+from tests.oceanway.kit.core import LATER, NOW, new_manifest
+from tests.oceanway.kit.database import OwnerDatabase, TestDatabase
+from tests.oceanway.kit.execution import end_of
+from tests.oceanway.kit.gateway import DEPLOYMENT, bound_attempt
+from tests.oceanway.kit.reading import local_reader, new_serving
 
 
 @pytest.fixture(scope="module")

@@ -23,8 +23,8 @@ from oceanway.contracts.errors import Incomplete, InvalidArgument, OwnerConflict
 from oceanway.contracts.works.finalization import OutcomeClosureEventNotApplied
 from seapost.model.errors import SeapostError
 from tests.kit.database import TestDatabase
-from tests.kit.oceanway.billing_finalization import AT_ONCE, Billing, FinalizationRunner, running_billing
-from tests.kit.oceanway.billing_finalization_runs import MOMENT, Run
+from tests.oceanway.kit.billing_finalization import AT_ONCE, Billing, FinalizationRunner, running_billing
+from tests.oceanway.kit.billing_finalization_runs import MOMENT, Run
 
 LEASE = timedelta(seconds=60)
 DAMAGE = "update billing.finalization_fence set {} where billing_finalization_fence_id = %s"

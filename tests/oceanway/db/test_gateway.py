@@ -27,8 +27,8 @@ from oceanway.gateway.transactions import (
     quint,
     record_pre_binding,
 )
-from tests.kit.oceanway.core import LATER, NOW
-from tests.kit.oceanway.core_faults import (
+from tests.oceanway.kit.core import LATER, NOW
+from tests.oceanway.kit.core_faults import (
     APPENDED,
     DEFERRED,
     FOREIGN_KEY,
@@ -39,8 +39,8 @@ from tests.kit.oceanway.core_faults import (
     rows,
     sqlstate_of,
 )
-from tests.kit.oceanway.database import OwnerDatabase, TestDatabase
-from tests.kit.oceanway.gateway import DEPLOYMENT, bound_attempt, cost, new_binding, new_route, stating, used
+from tests.oceanway.kit.database import OwnerDatabase, TestDatabase
+from tests.oceanway.kit.gateway import DEPLOYMENT, bound_attempt, cost, new_binding, new_route, stating, used
 
 WRITES = (
     "gateway.evidence",

@@ -41,10 +41,10 @@ from oceanway.gateway.transactions import (
 )
 from oceanway.reads.client import LocalReader
 from seapost.database.pool import open_sync_pool
-from tests.kit.oceanway.core import LATER, NOW
-from tests.kit.oceanway.database import OwnerDatabase, TestDatabase
-from tests.kit.oceanway.gateway import DEPLOYMENT, bound_attempt, cost, stating, used
-from tests.kit.oceanway.reading import local_reader, new_serving
+from tests.oceanway.kit.core import LATER, NOW
+from tests.oceanway.kit.database import OwnerDatabase, TestDatabase
+from tests.oceanway.kit.gateway import DEPLOYMENT, bound_attempt, cost, stating, used
+from tests.oceanway.kit.reading import local_reader, new_serving
 
 
 @dataclass(frozen=True)

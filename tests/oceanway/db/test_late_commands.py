@@ -25,15 +25,15 @@ from oceanway.contracts.reads_billing import (
 from oceanway.contracts.receipts.catch_up import BillingSettlementCatchUpConsumerReceipt
 from oceanway.reads.errors import ReadRefused
 from seapost.model.errors import InvalidToken
-from tests.kit.oceanway.billing_settlement import Billing, running_billing
-from tests.kit.oceanway.billing_settlement_commands import carry_out, grant_for, late_command
-from tests.kit.oceanway.reading import local_reader, new_serving
+from tests.oceanway.kit.billing_settlement import Billing, running_billing
+from tests.oceanway.kit.billing_settlement_commands import carry_out, grant_for, late_command
+from tests.oceanway.kit.reading import local_reader, new_serving
 
 if TYPE_CHECKING:
     from oceanway.contracts.facts.transitions import LateSettlementCommandResult
     from oceanway.reads.client import Reader
     from seapost.testing.databases import TestDatabase
-    from tests.kit.oceanway.billing_settlement_facts import Run
+    from tests.oceanway.kit.billing_settlement_facts import Run
 
 RESULT = "billing.late-settlement-command-result.committed@1"
 RESOLVED = "billing.case-resolution.applied@1"

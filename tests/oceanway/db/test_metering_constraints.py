@@ -18,8 +18,8 @@ from oceanway.metering.documents import read
 from oceanway.metering.outcomes import Applied, LocalConflict, Processed
 from seapost.contracts.canonical import encode
 from tests.kit.database import TestDatabase
-from tests.kit.oceanway.metering import AT_ONCE, Metering, running_metering
-from tests.kit.oceanway.metering_facts import COST, MOMENT, USAGE, Attempt
+from tests.oceanway.kit.metering import AT_ONCE, Metering, running_metering
+from tests.oceanway.kit.metering_facts import COST, MOMENT, USAGE, Attempt
 
 SERVICE = "oceanway_metering_service"
 

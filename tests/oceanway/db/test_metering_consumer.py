@@ -12,9 +12,9 @@ from oceanway.contracts.errors import OwnerConflict
 from oceanway.metering import store
 from seapost.contracts.canonical import encode
 from tests.kit.database import TestDatabase
-from tests.kit.oceanway.metering import Metering, running_metering
-from tests.kit.oceanway.metering_consumer import codes
-from tests.kit.oceanway.metering_facts import COST, USAGE, Told, new_attempt
+from tests.oceanway.kit.metering import Metering, running_metering
+from tests.oceanway.kit.metering_consumer import codes
+from tests.oceanway.kit.metering_facts import COST, USAGE, Told, new_attempt
 
 MANIFEST = "readAttemptExecutionManifest"
 

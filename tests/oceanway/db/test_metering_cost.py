@@ -8,8 +8,8 @@ import pytest
 
 from oceanway.metering.provider_cost import AVAILABILITY, ROUTE
 from tests.kit.database import TestDatabase
-from tests.kit.oceanway.metering import Metering, running_metering
-from tests.kit.oceanway.metering_facts import COST, conflict_quad
+from tests.oceanway.kit.metering import Metering, running_metering
+from tests.oceanway.kit.metering_facts import COST, conflict_quad
 
 BOOTSTRAP = "readGatewaySourceEvent"
 

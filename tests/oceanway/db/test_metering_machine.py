@@ -24,8 +24,8 @@ from hypothesis.stateful import (
 
 from oceanway.metering.outcomes import Task
 from tests.kit.database import TestDatabase
-from tests.kit.oceanway.metering import Metering, running_metering
-from tests.kit.oceanway.metering_facts import COST, USAGE, Attempt, Told, conflict_quad
+from tests.oceanway.kit.metering import Metering, running_metering
+from tests.oceanway.kit.metering_facts import COST, USAGE, Attempt, Told, conflict_quad
 
 READS = {
     "readExecutionEligibilityFact": "executionEligibilityConflictFact",

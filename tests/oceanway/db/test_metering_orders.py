@@ -9,8 +9,8 @@ from itertools import permutations
 import pytest
 
 from tests.kit.database import TestDatabase
-from tests.kit.oceanway.metering import Metering, running_metering
-from tests.kit.oceanway.metering_facts import COST, USAGE, Attempt, Told
+from tests.oceanway.kit.metering import Metering, running_metering
+from tests.oceanway.kit.metering_facts import COST, USAGE, Attempt, Told
 
 END = ("applied", "availability_processed")
 

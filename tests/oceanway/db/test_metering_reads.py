@@ -24,10 +24,10 @@ from oceanway.metering.reads import register
 from oceanway.reads.client import LocalReader
 from seapost.database.pool import open_sync_pool
 from tests.kit.database import TestDatabase
-from tests.kit.oceanway.metering import Metering, running_metering
-from tests.kit.oceanway.metering_consumer import ROLE
-from tests.kit.oceanway.metering_facts import USAGE, Attempt
-from tests.kit.oceanway.reading import local_reader, new_serving
+from tests.oceanway.kit.metering import Metering, running_metering
+from tests.oceanway.kit.metering_consumer import ROLE
+from tests.oceanway.kit.metering_facts import USAGE, Attempt
+from tests.oceanway.kit.reading import local_reader, new_serving
 
 DIMENSION = (*ATTEMPT, "chargeDimensionKey", "settlementDimensionId")
 QUINT = (*(f"settlementInputSnapshot{name}" for name in QUAD), "settlementInputStateVersion")

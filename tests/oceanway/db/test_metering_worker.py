@@ -11,8 +11,8 @@ from oceanway.metering.documents import read as read_document
 from oceanway.metering.eligibility import VALIDATION
 from oceanway.metering.provider_cost import AVAILABILITY, ROUTE
 from tests.kit.database import TestDatabase
-from tests.kit.oceanway.metering import Metering, running_metering
-from tests.kit.oceanway.metering_facts import COST, USAGE, Attempt, conflict_quad
+from tests.oceanway.kit.metering import Metering, running_metering
+from tests.oceanway.kit.metering_facts import COST, USAGE, Attempt, conflict_quad
 
 BOOTSTRAP = "readGatewaySourceEvent"
 

@@ -17,10 +17,10 @@ from oceanway.contracts.receipts.operations import OperationsProjectionAppliedRe
 from seapost.contracts.canonical import encode
 from seapost.contracts.envelope import new_event_id
 from seapost.testing.databases import TestDatabase
-from tests.kit.oceanway.operations import Life, Told
-from tests.kit.oceanway.operations_cases import BillingPeer
-from tests.kit.oceanway.operations_consumer import Consumer, projecting, shown
-from tests.kit.oceanway.operations_direct import Direct
+from tests.oceanway.kit.operations import Life, Told
+from tests.oceanway.kit.operations_cases import BillingPeer
+from tests.oceanway.kit.operations_consumer import Consumer, projecting, shown
+from tests.oceanway.kit.operations_direct import Direct
 
 SEEDS = (11, 12, 13, 14)
 CHAIN_READ = "readLateSettlementExposureChainForOperations"

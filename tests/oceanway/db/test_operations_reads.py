@@ -27,10 +27,10 @@ from oceanway.reads.server import Serving
 from seapost.database.pool import open_sync_pool
 from seapost.model.errors import DigestMismatch
 from seapost.testing.databases import TestDatabase
-from tests.kit.oceanway.operations import Life
-from tests.kit.oceanway.operations_cases import BillingPeer, Cases
-from tests.kit.oceanway.operations_consumer import ROLE, Consumer, projecting
-from tests.kit.oceanway.reading import local_reader, new_serving
+from tests.oceanway.kit.operations import Life
+from tests.oceanway.kit.operations_cases import BillingPeer, Cases
+from tests.oceanway.kit.operations_consumer import ROLE, Consumer, projecting
+from tests.oceanway.kit.reading import local_reader, new_serving
 
 IDENTITY = "finalization_case_identity_reservation"
 RECEIPT = "operations_projection_applied_receipt"

@@ -21,10 +21,10 @@ from oceanway.contracts.facts.resolution import InvestigationEvidenceReference
 from seapost.model.errors import ContractError, InvalidToken
 from seapost.model.outcome import Acknowledged, NonRetryable
 from tests.kit.database import TestDatabase
-from tests.kit.oceanway.billing_finalization import Billing, running_billing
-from tests.kit.oceanway.billing_finalization_commands import Chain, chain_for
-from tests.kit.oceanway.billing_finalization_runs import Run
-from tests.kit.oceanway.billing_finalization_runs import told as tell
+from tests.oceanway.kit.billing_finalization import Billing, running_billing
+from tests.oceanway.kit.billing_finalization_commands import Chain, chain_for
+from tests.oceanway.kit.billing_finalization_runs import Run
+from tests.oceanway.kit.billing_finalization_runs import told as tell
 
 
 @pytest.fixture(scope="module")

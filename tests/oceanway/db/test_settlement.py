@@ -14,11 +14,11 @@ from oceanway.billing import store_settlement as store
 from oceanway.billing.store_settlement import Advance
 from oceanway.contracts.errors import InvalidArgument, Stale
 from seapost.model.outcome import Acknowledged, NonRetryable, Retryable
-from tests.kit.oceanway.billing_settlement import Billing, running_billing
+from tests.oceanway.kit.billing_settlement import Billing, running_billing
 
 if TYPE_CHECKING:
     from seapost.testing.databases import TestDatabase
-    from tests.kit.oceanway.billing_settlement_facts import Run
+    from tests.oceanway.kit.billing_settlement_facts import Run
 
 TRANSITION = "billing.settlement-transition.committed@1"
 FINALIZED = "billing.finalization.committed@1"

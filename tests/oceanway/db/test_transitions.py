@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING
 import psycopg
 import pytest
 
-from tests.kit.oceanway.billing_settlement import Billing, running_billing
+from tests.oceanway.kit.billing_settlement import Billing, running_billing
 
 if TYPE_CHECKING:
     from seapost.testing.databases import TestDatabase
-    from tests.kit.oceanway.billing_settlement_facts import Run
+    from tests.oceanway.kit.billing_settlement_facts import Run
 
 TRANSITION = "billing.settlement-transition.committed@1"
 REQUESTED = "billing.late-settlement-exposure.case-requested@1"

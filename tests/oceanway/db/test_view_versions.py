@@ -22,11 +22,11 @@ from seapost.model.outcome import Acknowledged
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.loading import load_application, load_projection
 from seapost.testing.databases import DatabaseServer, TestDatabase
-from tests.kit.oceanway.database import new_database
-from tests.kit.oceanway.operations import Life, Told
-from tests.kit.oceanway.operations_cases import BillingPeer
-from tests.kit.oceanway.operations_consumer import ROLE, Consumer, projecting, shown
-from tests.kit.oceanway.operations_versions import Versions, current
+from tests.oceanway.kit.database import new_database
+from tests.oceanway.kit.operations import Life, Told
+from tests.oceanway.kit.operations_cases import BillingPeer
+from tests.oceanway.kit.operations_consumer import ROLE, Consumer, projecting, shown
+from tests.oceanway.kit.operations_versions import Versions, current
 
 LIVES = 8
 ATTEMPTS_MAX = 5_000

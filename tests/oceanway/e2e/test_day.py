@@ -11,8 +11,8 @@ from oceanway.demo import waves
 from oceanway.demo.plan import plan
 from oceanway.installation.layout import Database
 from seapost.testing.databases import DatabaseServer
-from tests.kit.oceanway.execution_day import PlayedDay
-from tests.kit.oceanway.pipeline import Pipeline
+from tests.oceanway.kit.execution_day import PlayedDay
+from tests.oceanway.kit.pipeline import Pipeline
 
 SEED = 41
 RUNS = 30

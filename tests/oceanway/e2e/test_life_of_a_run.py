@@ -10,8 +10,8 @@ import pytest
 
 from oceanway.installation.layout import OWNERS, Database
 from seapost.testing.databases import DatabaseServer
-from tests.kit.oceanway.lives import Life
-from tests.kit.oceanway.pipeline import Pipeline
+from tests.oceanway.kit.lives import Life
+from tests.oceanway.kit.pipeline import Pipeline
 
 _SCHEMAS: Final = """
 select nspname from pg_catalog.pg_namespace where nspname !~ '^(pg_|information_schema$|public$)'"""

@@ -16,8 +16,8 @@ from oceanway.cli.main import run
 from oceanway.execution import documents, transactions
 from oceanway.installation.layout import Database
 from seapost.testing.databases import DatabaseServer
-from tests.kit.oceanway.lives import MOMENT, Life
-from tests.kit.oceanway.pipeline import Pipeline
+from tests.oceanway.kit.lives import MOMENT, Life
+from tests.oceanway.kit.pipeline import Pipeline
 
 WORKLOAD = "drive.operations"
 

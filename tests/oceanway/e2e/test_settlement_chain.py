@@ -21,8 +21,8 @@ from oceanway.metering.store_chain import MeteringChain
 from oceanway.operations.projector import new_projection
 from seapost.projections.completeness import Proof, prove
 from seapost.testing.databases import DatabaseServer
-from tests.kit.oceanway.lives import Attempt, Life
-from tests.kit.oceanway.pipeline import Pipeline
+from tests.oceanway.kit.lives import Attempt, Life
+from tests.oceanway.kit.pipeline import Pipeline
 
 T = TypeVar("T")
 AUDITOR = "oceanway_test_auditor"

@@ -11,9 +11,9 @@ from psycopg import sql
 from oceanway.billing import admission
 from seapost.model.outcome import Acknowledged, Retryable
 from tests.kit.database import TestDatabase
-from tests.kit.oceanway.billing_finalization import Billing, running_billing
-from tests.kit.oceanway.billing_finalization_commands import chain_for
-from tests.kit.oceanway.billing_finalization_runs import Told, new_run
+from tests.oceanway.kit.billing_finalization import Billing, running_billing
+from tests.oceanway.kit.billing_finalization_commands import chain_for
+from tests.oceanway.kit.billing_finalization_runs import Told, new_run
 
 FAULT = """
 create table public.fault (relation text primary key);

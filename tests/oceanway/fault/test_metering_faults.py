@@ -9,8 +9,8 @@ from psycopg import sql
 
 from seapost.model.outcome import Retryable
 from tests.kit.database import TestDatabase
-from tests.kit.oceanway.metering import Metering, running_metering
-from tests.kit.oceanway.metering_facts import COST, USAGE, Attempt, conflict_quad
+from tests.oceanway.kit.metering import Metering, running_metering
+from tests.oceanway.kit.metering_facts import COST, USAGE, Attempt, conflict_quad
 
 TABLES = """
 select c.relname from pg_class as c

@@ -12,10 +12,10 @@ from psycopg import Connection
 from oceanway.operations import identity
 from seapost.model.outcome import Acknowledged
 from seapost.testing.databases import TestDatabase
-from tests.kit.oceanway.core_faults import DEFERRED, failing
-from tests.kit.oceanway.operations import Life, Told
-from tests.kit.oceanway.operations_cases import BillingPeer, Cases
-from tests.kit.oceanway.operations_consumer import Consumer, code_of, projecting, shown
+from tests.oceanway.kit.core_faults import DEFERRED, failing
+from tests.oceanway.kit.operations import Life, Told
+from tests.oceanway.kit.operations_cases import BillingPeer, Cases
+from tests.oceanway.kit.operations_consumer import Consumer, code_of, projecting, shown
 
 ROOM = ("seapost.projection_aggregate", "seapost.inbox_receipt")
 KEPT = ("operations.timeline_entry", "operations.accepted_events", "operations.exact_identifier_index")

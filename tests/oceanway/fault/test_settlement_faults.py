@@ -12,16 +12,16 @@ import pytest
 from oceanway.billing import store_settlement as store
 from oceanway.billing.catch_up.evaluating import Blocked, CaughtUp, Evaluator, LeasedWork, Rebased
 from seapost.model.outcome import Retryable
-from tests.kit.oceanway.billing_settlement import Billing, running_billing
-from tests.kit.oceanway.billing_settlement_commands import carry_out, grant_for, late_command
-from tests.kit.oceanway.billing_settlement_facts import NOW
-from tests.kit.oceanway.core_faults import APPENDED, DEFERRED, INJECTED, failing
+from tests.oceanway.kit.billing_settlement import Billing, running_billing
+from tests.oceanway.kit.billing_settlement_commands import carry_out, grant_for, late_command
+from tests.oceanway.kit.billing_settlement_facts import NOW
+from tests.oceanway.kit.core_faults import APPENDED, DEFERRED, INJECTED, failing
 
 if TYPE_CHECKING:
     from psycopg import Connection
 
     from seapost.testing.databases import TestDatabase
-    from tests.kit.oceanway.billing_settlement_facts import Run
+    from tests.oceanway.kit.billing_settlement_facts import Run
 
 BOOKED: Final = (
     "billing.dimension_state",

@@ -15,10 +15,10 @@ from psycopg import Connection
 from oceanway.operations import identity
 from seapost.testing.databases import TestDatabase
 from tests.kit.eventually import eventually
-from tests.kit.oceanway.operations import Life, Told
-from tests.kit.oceanway.operations_cases import BillingPeer, Cases
-from tests.kit.oceanway.operations_consumer import shown
-from tests.kit.oceanway.operations_direct import Direct
+from tests.oceanway.kit.operations import Life, Told
+from tests.oceanway.kit.operations_cases import BillingPeer, Cases
+from tests.oceanway.kit.operations_consumer import shown
+from tests.oceanway.kit.operations_direct import Direct
 
 
 @pytest.fixture

@@ -21,11 +21,11 @@ from oceanway.execution.transactions import (
 )
 from oceanway.gateway.transactions import advance_availability, bind_routes
 from oceanway.installation.release import activate_release
-from tests.kit.oceanway.core import LATER, NOW, new_manifest
-from tests.kit.oceanway.core_faults import waiting_for
-from tests.kit.oceanway.database import OwnerDatabase, TestDatabase
-from tests.kit.oceanway.execution import end_of, not_dispatched
-from tests.kit.oceanway.gateway import bound_attempt, stating
+from tests.oceanway.kit.core import LATER, NOW, new_manifest
+from tests.oceanway.kit.core_faults import waiting_for
+from tests.oceanway.kit.database import OwnerDatabase, TestDatabase
+from tests.oceanway.kit.execution import end_of, not_dispatched
+from tests.oceanway.kit.gateway import bound_attempt, stating
 
 
 @pytest.fixture(scope="module")

@@ -13,9 +13,9 @@ import pytest
 from oceanway.billing import admission
 from oceanway.contracts.errors import OceanWayError, OwnerConflict, Stale
 from tests.kit.database import TestDatabase
-from tests.kit.oceanway.billing_finalization import Billing, running_billing
-from tests.kit.oceanway.billing_finalization_commands import chain_for
-from tests.kit.oceanway.billing_finalization_runs import Run, new_run
+from tests.oceanway.kit.billing_finalization import Billing, running_billing
+from tests.oceanway.kit.billing_finalization_commands import chain_for
+from tests.oceanway.kit.billing_finalization_runs import Run, new_run
 
 if TYPE_CHECKING:
     from psycopg import Connection

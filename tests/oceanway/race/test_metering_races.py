@@ -15,8 +15,8 @@ from oceanway.metering import lanes, store
 from oceanway.metering.committing import commit
 from oceanway.metering.outcomes import Task
 from tests.kit.database import TestDatabase
-from tests.kit.oceanway.metering import AT_ONCE, Metering, running_metering
-from tests.kit.oceanway.metering_facts import COST, MOMENT, USAGE, Attempt
+from tests.oceanway.kit.metering import AT_ONCE, Metering, running_metering
+from tests.oceanway.kit.metering_facts import COST, MOMENT, USAGE, Attempt
 
 BLOCKED_BY = "select 1 from pg_stat_activity as a where %s = any (pg_blocking_pids(a.pid))"
 WAITING = "select exists (select from pg_locks as l where not l.granted and l.pid = %s)"

@@ -21,15 +21,15 @@ from oceanway.contracts.errors import Incomplete, InvalidArgument, NotCovered, S
 from oceanway.contracts.identity import Quad
 from oceanway.contracts.reads_metering import SettlementInputValidation
 from seapost.model.outcome import Acknowledged
-from tests.kit.oceanway.billing_settlement import AT_ONCE, Billing, running_billing
-from tests.kit.oceanway.billing_settlement_commands import CALLER, carry_out, grant_for, grant_key, late_command
-from tests.kit.oceanway.billing_settlement_facts import NOW
-from tests.kit.oceanway.billing_settlement_peers import current_receipt
-from tests.kit.oceanway.core_faults import waiting_for
+from tests.oceanway.kit.billing_settlement import AT_ONCE, Billing, running_billing
+from tests.oceanway.kit.billing_settlement_commands import CALLER, carry_out, grant_for, grant_key, late_command
+from tests.oceanway.kit.billing_settlement_facts import NOW
+from tests.oceanway.kit.billing_settlement_peers import current_receipt
+from tests.oceanway.kit.core_faults import waiting_for
 
 if TYPE_CHECKING:
     from seapost.testing.databases import TestDatabase
-    from tests.kit.oceanway.billing_settlement_facts import Run
+    from tests.oceanway.kit.billing_settlement_facts import Run
 
 WAITS_MAX = 5_000
 

@@ -27,7 +27,7 @@ from oceanway.contracts.works.catch_up import BillingSettlementCatchUpWork
 from seapost.contracts.envelope import read_envelope
 from seapost.inbox.received import Received
 from seapost.model.errors import ContractError, DigestMismatch
-from tests.kit.oceanway.billing_settlement_facts import NOW, STEP, Run, Told
+from tests.oceanway.kit.billing_settlement_facts import NOW, STEP, Run, Told
 
 LATER = "2026-03-02T08:00:00.000000Z"
 NAMES = ("settlement_input_snapshot", "settlement_input_state_version")

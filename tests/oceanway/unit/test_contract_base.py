@@ -15,8 +15,8 @@ from oceanway.contracts.base import Contract
 from oceanway.contracts.fields import Amount, Currency, Quantity
 from oceanway.contracts.published import CONTRACTS
 from seapost.model.errors import ContractError
-from tests.kit.oceanway.documents import valid
-from tests.kit.oceanway.goldens import OF_THE_KERNEL
+from tests.oceanway.kit.documents import valid
+from tests.oceanway.kit.goldens import OF_THE_KERNEL
 
 THREADS = 8
 

@@ -29,8 +29,8 @@ from oceanway.contracts.receipts.registry import RECEIPTS
 from oceanway.contracts.subject import TenantFields
 from seapost.contracts.envelope import Envelope, Tenant, read_envelope
 from seapost.model.errors import ContractError
-from tests.kit.oceanway.documents import EVENT_ID, valid
-from tests.kit.oceanway.lanes import cost_lane, eligibility_lane
+from tests.oceanway.kit.documents import EVENT_ID, valid
+from tests.oceanway.kit.lanes import cost_lane, eligibility_lane
 
 CoordinatorReceipt = coordinator.BillingFinalizationCoordinatorConsumerReceipt
 CatchUpReceipt = catch_up.BillingSettlementCatchUpConsumerReceipt

@@ -12,7 +12,7 @@ from oceanway.contracts.identity import ALGORITHM, det
 from oceanway.contracts.reads_billing import ExposureChainFound, StepTransition
 from oceanway.contracts.reads_operations import RESERVE_FINALIZATION_RECONCILIATION_CASE_IDENTITY
 from seapost.model.errors import ContractError
-from tests.kit.oceanway.documents import valid, variants
+from tests.oceanway.kit.documents import valid, variants
 from tests.oceanway.unit.test_contract_works import refuse
 
 IDENTITY = cases.FinalizationReconciliationCaseIdentityReservation

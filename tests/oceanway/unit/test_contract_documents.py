@@ -28,8 +28,8 @@ from seapost.contracts.content_addressed import ContentAddressed
 from seapost.contracts.contract import StrictModel
 from seapost.contracts.digest import sha256_hex
 from seapost.model.errors import ContractError, DigestMismatch, UnknownContract
-from tests.kit.oceanway.documents import valid, variants
-from tests.kit.oceanway.goldens import OF_THE_KERNEL
+from tests.oceanway.kit.documents import valid, variants
+from tests.oceanway.kit.goldens import OF_THE_KERNEL
 
 PUBLISHED: list[type[StrictModel]] = [
     *(entry.model for entry in CONTRACTS.contracts if entry.name not in OF_THE_KERNEL),

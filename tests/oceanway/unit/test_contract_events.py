@@ -17,7 +17,7 @@ from oceanway.contracts.release import application
 from oceanway.contracts.subject import TenantFields
 from seapost.contracts.envelope import Tenant, read_envelope
 from seapost.model.errors import ContractError, UnknownContract
-from tests.kit.oceanway.documents import EVENT_ID, valid
+from tests.oceanway.kit.documents import EVENT_ID, valid
 
 TENANT = Tenant("organization", "tenant_id-1", "workspace_id-1", "project_id-1")
 DIMENSION = settlement_dimension_id(

@@ -15,8 +15,8 @@ from oceanway.contracts.receipts.metering import (
 from seapost.contracts.canonical import encode
 from seapost.contracts.digest import sha256_hex
 from seapost.model.errors import ContractError, DigestMismatch
-from tests.kit.oceanway.documents import valid
-from tests.kit.oceanway.lanes import COST_STATES, ELIGIBILITY_STATES, cost_lane, cost_source, eligibility_lane
+from tests.oceanway.kit.documents import valid
+from tests.oceanway.kit.lanes import COST_STATES, ELIGIBILITY_STATES, cost_lane, cost_source, eligibility_lane
 
 LANES = [eligibility_lane(kind) for kind in ELIGIBILITY_STATES] + [cost_lane(kind) for kind in COST_STATES]
 

@@ -14,7 +14,7 @@ from seapost.contracts.canonical import encode
 from seapost.contracts.content_addressed import ContentAddressed
 from seapost.contracts.digest import sha256_hex
 from seapost.model.errors import ContractError, DigestMismatch
-from tests.kit.oceanway.documents import valid, variants
+from tests.oceanway.kit.documents import valid, variants
 
 CAUSES = {
     "eligibility_and_settlement_input": [

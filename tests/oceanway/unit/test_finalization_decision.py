@@ -17,8 +17,8 @@ from oceanway.contracts.identity import quad_fields
 from oceanway.contracts.reads_execution import RunFinalizationFound
 from oceanway.contracts.reads_metering import SettlementInputFound
 from seapost.contracts.content_addressed import Quad
-from tests.kit.oceanway.billing_finalization_peers import Peers
-from tests.kit.oceanway.billing_finalization_runs import ALGORITHM, DIGEST, MOMENT, Run, new_run
+from tests.oceanway.kit.billing_finalization_peers import Peers
+from tests.oceanway.kit.billing_finalization_runs import ALGORITHM, DIGEST, MOMENT, Run, new_run
 
 PRICES = {PriceKey("prices", "1", "token", "EUR"): Decimal("0.25")}
 

@@ -12,7 +12,7 @@ from oceanway.metering.documents import Document, quad
 from oceanway.metering.eligibility import Basis
 from oceanway.metering.outcomes import LocalConflict, OwnerConflicting, Processed, Task, Waiting
 from oceanway.metering.provider_cost import Candidate
-from tests.kit.oceanway.metering_facts import COST, MOMENT, USAGE, Attempt, Told, new_attempt
+from tests.oceanway.kit.metering_facts import COST, MOMENT, USAGE, Attempt, Told, new_attempt
 
 
 def task_of(attempt: Attempt, *told: Told) -> Task:

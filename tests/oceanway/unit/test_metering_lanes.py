@@ -11,7 +11,7 @@ import pytest
 from oceanway.contracts.errors import OwnerConflict
 from oceanway.metering import lanes
 from oceanway.metering.lanes import Source
-from tests.kit.oceanway.metering_facts import COST, USAGE, Attempt, Told, new_attempt
+from tests.oceanway.kit.metering_facts import COST, USAGE, Attempt, Told, new_attempt
 
 
 def source_of(told: Told) -> Source:

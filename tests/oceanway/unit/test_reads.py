@@ -16,7 +16,7 @@ from oceanway.reads.errors import CallRefused, OwnerUnreadable, ReadRefused
 from seapost.model.errors import InvalidSetting, Retry
 from seapost.model.outcome import UNCOUNTED_CODES
 from seapost.transport.token import TokenSigner
-from tests.kit.oceanway.questions import (
+from tests.oceanway.kit.questions import (
     CALLER,
     INSPECT_SHIP,
     OWNER,
@@ -28,7 +28,7 @@ from tests.kit.oceanway.questions import (
     answer_of,
     question,
 )
-from tests.kit.oceanway.reading import ISSUER, local_reader, new_serving, new_signer, signing_key
+from tests.oceanway.kit.reading import ISSUER, local_reader, new_serving, new_signer, signing_key
 
 CHANGES: dict[str, Callable[[ShipQuestion], ShipQuestion]] = {
     "ship_ref": lambda one: one.model_copy(update={"ship_ref": "Ghost"}),

@@ -13,7 +13,7 @@ from websockets.exceptions import ConnectionClosed, InvalidStatus
 
 from orbit.model.limits import SERVER_FRAME_BYTES_MAX
 from orbit.wire.frames import PROTOCOL
-from tests.kit.orbit.frames import is_valid, parsed
+from tests.orbit.kit.frames import is_valid, parsed
 
 SECONDS_MAX: Final = 20.0
 SERVER_KINDS: Final = ("hello_ok", "delivery", "pull_done", "ack_result", "error", "pong")

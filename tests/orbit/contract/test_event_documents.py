@@ -13,8 +13,8 @@ from orbit.model.codes import CODES
 from orbit.wire.asyncapi import CLOSE_CODES, asyncapi_document, error_codes
 from orbit.wire.publish import DOCUMENTS
 from orbit.wire.schema import frame_schema
-from tests.kit.orbit.frames import assert_valid
 from tests.kit.tree import ROOT
+from tests.orbit.kit.frames import assert_valid
 
 SPECIFICATION: Final = ROOT / "docs" / "spec" / "subscriptions.md"
 

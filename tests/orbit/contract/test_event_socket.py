@@ -17,7 +17,7 @@ from orbit.model.limits import CLIENT_FRAME_BYTES_MAX
 from orbit.server.ws.channel import Channel, Gone, Heard
 from orbit.wire.frames import PROTOCOL
 from tests.kit.eventually import eventually_async
-from tests.kit.orbit.sockets import listening, raw_socket
+from tests.orbit.kit.sockets import listening, raw_socket
 
 PIECE: Final = "x" * 1_000_000
 

@@ -22,8 +22,8 @@ from orbit.server.http.publish import DOCUMENTS
 from orbit.server.services import open_services
 from orbit.wire import answers
 from orbit.wire.answers import AnswerBody
-from tests.kit.orbit.callers import SUBSCRIPTIONS, Caller, HttpScene, done
 from tests.kit.tree import ROOT
+from tests.orbit.kit.callers import SUBSCRIPTIONS, Caller, HttpScene, done
 
 SEED = 20_261_201
 EXAMPLES = 8

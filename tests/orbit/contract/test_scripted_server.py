@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 from websockets.exceptions import ConnectionClosed
 
-from tests.kit.orbit.scripted_server import (
+from tests.orbit.conformance.client import event_client, refused
+from tests.orbit.kit.scripted_server import (
     Peer,
     acked,
     delivery,
@@ -14,7 +15,6 @@ from tests.kit.orbit.scripted_server import (
     rejected,
     scripted_server,
 )
-from tests.orbit.conformance.client import event_client, refused
 
 
 async def good(peer: Peer) -> None:

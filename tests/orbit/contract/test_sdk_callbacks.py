@@ -11,9 +11,9 @@ import pytest
 
 from orbit.sdk import HistoryExpired
 from tests.kit.eventually import eventually_async
-from tests.kit.orbit.consumer_scripts import base_url, give, hasty, refuses_the_first_event, serve_acks
-from tests.kit.orbit.scripted_server import acked, delivery, error, pull_done, scripted_server
-from tests.kit.orbit.sdk_flavours import Consuming
+from tests.orbit.kit.consumer_scripts import base_url, give, hasty, refuses_the_first_event, serve_acks
+from tests.orbit.kit.scripted_server import acked, delivery, error, pull_done, scripted_server
+from tests.orbit.kit.sdk_flavours import Consuming
 
 pytestmark = pytest.mark.req("orbit:SDK-09")
 

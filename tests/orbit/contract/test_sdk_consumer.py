@@ -9,7 +9,7 @@ import pytest
 
 from orbit.sdk import HistoryExpired, ReceivedEvent
 from tests.kit.eventually import eventually_async
-from tests.kit.orbit.consumer_scripts import (
+from tests.orbit.kit.consumer_scripts import (
     SECRETS,
     base_url,
     collecting,
@@ -18,7 +18,7 @@ from tests.kit.orbit.consumer_scripts import (
     refuses_the_first_event,
     serve_acks,
 )
-from tests.kit.orbit.scripted_server import (
+from tests.orbit.kit.scripted_server import (
     Frame,
     Peer,
     acked,
@@ -28,7 +28,7 @@ from tests.kit.orbit.scripted_server import (
     rejected,
     scripted_server,
 )
-from tests.kit.orbit.sdk_flavours import Flavour
+from tests.orbit.kit.sdk_flavours import Flavour
 
 
 @pytest.mark.req("orbit:T-E09", "orbit:T-E12", "orbit:SDK-13")

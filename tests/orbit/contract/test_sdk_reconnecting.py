@@ -10,14 +10,14 @@ import pytest
 from orbit.sdk import ConnectionClosed, Forbidden, ReceivedEvent, Unauthenticated, Unreachable
 from orbit.sdk import consuming as consuming_module
 from tests.kit.eventually import eventually_async
-from tests.kit.orbit.consumer_scripts import (
+from tests.orbit.kit.consumer_scripts import (
     base_url,
     collecting,
     give,
     hasty,
     serve_acks,
 )
-from tests.kit.orbit.scripted_server import (
+from tests.orbit.kit.scripted_server import (
     Peer,
     acked,
     delivery,
@@ -26,7 +26,7 @@ from tests.kit.orbit.scripted_server import (
     pull_done,
     scripted_server,
 )
-from tests.kit.orbit.sdk_flavours import Flavour
+from tests.orbit.kit.sdk_flavours import Flavour
 
 
 @pytest.mark.req("orbit:T-E09", "orbit:T-E12", "orbit:SDK-14", "F60")

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from tests.kit.orbit.scene import Scene
 from tests.kit.tree import ORBIT_SQL
+from tests.orbit.kit.scene import Scene
 
 Row = tuple[Any, ...]
 

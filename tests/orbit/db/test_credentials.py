@@ -12,7 +12,7 @@ import pytest
 
 from orbit.access.token import new_token
 from orbit.model.states import Action
-from tests.kit.orbit.scene import Credential, Scene
+from tests.orbit.kit.scene import Credential, Scene
 
 PREFIXES = ("ns", "app", "cred", "q", "task", "att", "permit", "evt", "rcpt", "audit", "sub", "dlv", "conn", "req")
 IDENTIFIER = re.compile(r"([a-z]+)_([0-9a-f]{12})7[0-9a-f]{3}[89ab][0-9a-f]{15}")

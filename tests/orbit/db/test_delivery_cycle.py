@@ -11,9 +11,9 @@ import psycopg
 import pytest
 
 from orbit.access.token import new_secret
-from tests.kit.orbit.consuming import change, delivery, exhausted, retry, subscription
-from tests.kit.orbit.invariants import assert_invariants
-from tests.kit.orbit.scene import CONNECTION, Lease, Scene
+from tests.orbit.kit.consuming import change, delivery, exhausted, retry, subscription
+from tests.orbit.kit.invariants import assert_invariants
+from tests.orbit.kit.scene import CONNECTION, Lease, Scene
 
 OTHER_CONNECTION = "conn_" + "1" * 32
 

@@ -9,9 +9,9 @@ from typing import Any
 import psycopg
 import pytest
 
-from tests.kit.orbit.consuming import change, delivery, exhausted, retry, subscription
-from tests.kit.orbit.invariants import assert_invariants
-from tests.kit.orbit.scene import CONNECTION, Credential, Lease, Scene
+from tests.orbit.kit.consuming import change, delivery, exhausted, retry, subscription
+from tests.orbit.kit.invariants import assert_invariants
+from tests.orbit.kit.scene import CONNECTION, Credential, Lease, Scene
 
 
 def refused(call: Callable[[], object]) -> tuple[str | None, dict[str, Any]]:

@@ -16,9 +16,9 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 from hypothesis.stateful import run_state_machine_as_test as run_machine
 
 from tests.kit.database import TestDatabase
-from tests.kit.orbit.consuming import change, retry
-from tests.kit.orbit.invariants import assert_invariants
-from tests.kit.orbit.scene import Lease, Scene
+from tests.orbit.kit.consuming import change, retry
+from tests.orbit.kit.invariants import assert_invariants
+from tests.orbit.kit.scene import Lease, Scene
 
 CONNECTIONS: Final = ("conn_" + "a" * 32, "conn_" + "b" * 32)
 LATER: Final = 40.0

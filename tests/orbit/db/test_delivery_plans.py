@@ -13,9 +13,9 @@ from psycopg.errors import Diagnostic
 
 from orbit.access.token import new_secret
 from tests.kit.database import TestDatabase
-from tests.kit.orbit.consuming import seed_results
-from tests.kit.orbit.scene import CONNECTION, Scene
 from tests.kit.plans import SETTINGS
+from tests.orbit.kit.consuming import seed_results
+from tests.orbit.kit.scene import CONNECTION, Scene
 
 ROWS: Final = 20_000
 REMOVED_MAX: Final = 100

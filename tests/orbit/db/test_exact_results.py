@@ -17,7 +17,7 @@ from orbit.model.exact_json import raw_members
 from orbit.model.limits import RESULT_BYTES_MAX
 from orbit.tasks.exact_text import checked_text
 from tests.kit.database import TestDatabase
-from tests.kit.orbit.platform import Platform, assert_tasks_whole, found
+from tests.orbit.kit.platform import Platform, assert_tasks_whole, found
 
 DIGITS = st.integers(1, 10_000).flatmap(
     lambda length: st.integers(1, 9).map(

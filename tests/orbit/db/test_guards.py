@@ -13,8 +13,8 @@ import pytest
 from psycopg import sql
 
 from tests.kit.database import DatabaseServer
-from tests.kit.orbit.database import new_orbit_database
-from tests.kit.orbit.scene import Scene, opened_scene
+from tests.orbit.kit.database import new_orbit_database
+from tests.orbit.kit.scene import Scene, opened_scene
 
 EVENT = (
     "insert into orbit.events (event_id, namespace_id, queue_id, task_id, type, task_revision)"

@@ -15,7 +15,7 @@ from orbit.history.reading import History, parse_line, read_history
 from orbit.history.verdict import Invariant, Verdict
 from orbit.store.history import history_lines
 from tests.kit.database import TestDatabase
-from tests.kit.orbit.scene import Scene, request_sha256
+from tests.orbit.kit.scene import Scene, request_sha256
 
 SECRET_RESULT: Final = '{"secret":"the result"}'
 

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.kit.orbit.scene import Scene
+from tests.orbit.kit.scene import Scene
 
 CHECKED: Final = ("ns_1", "cred_1", "event_subscription.create", "event-subscriptions", "k-1")
 CHECK_VALUE: Final = "1b81b0af9cdd16fe80ae8bc01c6925c3b44825a71eff09ff584ce79b9aaca4cf"

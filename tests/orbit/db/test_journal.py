@@ -6,7 +6,7 @@ import psycopg
 import pytest
 
 from seapost.testing.databases import TestDatabase
-from tests.kit.orbit.scene import QUEUE, Scene, opened_scene
+from tests.orbit.kit.scene import QUEUE, Scene, opened_scene
 
 
 @pytest.mark.req("orbit:JRN-14", "orbit:JRN-06", "orbit:JRN-03")

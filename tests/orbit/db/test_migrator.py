@@ -16,8 +16,8 @@ from seapost.database.installer import SqlTree
 from seapost.model.errors import InvalidSetting
 from seapost.testing.databases import TestDatabase
 from tests.kit.eventually import eventually_row
-from tests.kit.orbit.schema_histories import NEWEST, HistoryUpTo
 from tests.kit.sessions import SessionFactory, wait_until_blocked
+from tests.orbit.kit.schema_histories import NEWEST, HistoryUpTo
 
 MIGRATING: Final = """
 select pid from pg_stat_activity where application_name = 'seapost-migrate' and datname = current_database()"""

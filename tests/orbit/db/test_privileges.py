@@ -10,8 +10,8 @@ import psycopg
 import pytest
 
 from tests.kit.database import DatabaseServer
-from tests.kit.orbit.database import new_orbit_database
-from tests.kit.orbit.scene import Scene, opened_scene
+from tests.orbit.kit.database import new_orbit_database
+from tests.orbit.kit.scene import Scene, opened_scene
 
 ROLES: Final = ("orbit_server", "orbit_operator", "orbit_auditor")
 READS_FOR_ALL: Final = {"schema_migrations", "schema_versions"}

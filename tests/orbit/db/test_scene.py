@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.kit.orbit.scene import Scene
+from tests.orbit.kit.scene import Scene
 
 
 def test_a_scene_carries_a_result_from_a_task_to_its_acknowledgement(orbit_scene: Scene) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.kit.orbit.scene import Scene
+from tests.orbit.kit.scene import Scene
 
 
 @pytest.mark.req("orbit:SRC-10", "orbit:SRC-11", "orbit:TSK-03")

@@ -9,8 +9,8 @@ import psycopg
 import pytest
 
 from orbit.model.states import ResultType
-from tests.kit.orbit.invariants import assert_invariants
-from tests.kit.orbit.scene import Credential, Scene
+from tests.orbit.kit.invariants import assert_invariants
+from tests.orbit.kit.scene import Credential, Scene
 
 ALL_TYPES = [str(one) for one in ResultType]
 

@@ -15,7 +15,7 @@ from hypothesis.stateful import Bundle, RuleBasedStateMachine, initialize, invar
 from psycopg import Connection
 
 from tests.kit.database import TestDatabase
-from tests.kit.orbit.platform import Held, Platform, assert_tasks_whole, found
+from tests.orbit.kit.platform import Held, Platform, assert_tasks_whole, found
 
 FINAL: Final = {"succeeded", "failed", "cancelled"}
 AUDITED: Final = {

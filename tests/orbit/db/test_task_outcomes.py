@@ -10,7 +10,7 @@ import psycopg
 import pytest
 
 from tests.kit.database import TestDatabase
-from tests.kit.orbit.platform import Platform, assert_tasks_whole, found
+from tests.orbit.kit.platform import Platform, assert_tasks_whole, found
 
 SNAPSHOT_MEMBERS = [
     "schema_version",

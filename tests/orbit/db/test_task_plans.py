@@ -9,8 +9,8 @@ import pytest
 from psycopg import Connection
 
 from tests.kit.database import TestDatabase
-from tests.kit.orbit.platform import Held, Platform, found
-from tests.kit.orbit.task_plans import Plans, faults
+from tests.orbit.kit.platform import Held, Platform, found
+from tests.orbit.kit.task_plans import Plans, faults
 
 FILLED: Final = 20_000
 FILL: Final[LiteralString] = """

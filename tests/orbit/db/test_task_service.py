@@ -22,7 +22,7 @@ from orbit.store.database import Database
 from orbit.tasks.fence import CommitMode, session_dsn
 from orbit.tasks.service import Tasks
 from tests.kit.database import TestDatabase
-from tests.kit.orbit.platform import ANY_REQUEST, Platform, assert_tasks_whole, found
+from tests.orbit.kit.platform import ANY_REQUEST, Platform, assert_tasks_whole, found
 
 RECORD_COMMITS: Final = """
 create table public.commits (action text, synchronous text);

@@ -9,8 +9,8 @@ import pytest
 
 from orbit.store import migrations
 from seapost.testing.databases import TestDatabase
-from tests.kit.orbit.scene import Scene, opened_scene
-from tests.kit.orbit.schema_histories import NEWEST, HistoryUpTo
+from tests.orbit.kit.scene import Scene, opened_scene
+from tests.orbit.kit.schema_histories import NEWEST, HistoryUpTo
 
 Row = tuple[Any, ...]
 

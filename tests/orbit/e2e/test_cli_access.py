@@ -16,7 +16,7 @@ from orbit.cli import main
 from orbit.cli.exit_codes import ExitCode
 from tests.kit.commands import orbit
 from tests.kit.database import TestDatabase
-from tests.kit.orbit.scene import Credential, Scene
+from tests.orbit.kit.scene import Credential, Scene
 
 Row = tuple[Any, ...]
 Command = Callable[..., dict[str, Any]]

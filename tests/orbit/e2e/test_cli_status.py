@@ -17,8 +17,8 @@ from orbit.store import status
 from tests.kit.commands import ORBIT, Running
 from tests.kit.database import TestDatabase
 from tests.kit.eventually import eventually
-from tests.kit.orbit.scene import Scene
 from tests.kit.sessions import SessionFactory
+from tests.orbit.kit.scene import Scene
 
 Look = Callable[..., dict[str, Any]]
 

@@ -8,12 +8,12 @@ import pytest
 
 from orbit.model.states import Action
 from tests.kit.database import DatabaseServer
-from tests.kit.orbit.database import new_orbit_database
-from tests.kit.orbit.scene import QUEUE, Scene, opened_scene
-from tests.kit.orbit.server import Serving, serving
 from tests.orbit.conformance import exchanges
 from tests.orbit.conformance.registry import EXCHANGES, Exchange
 from tests.orbit.conformance.world import world
+from tests.orbit.kit.database import new_orbit_database
+from tests.orbit.kit.scene import QUEUE, Scene, opened_scene
+from tests.orbit.kit.server import Serving, serving
 
 EXCHANGES_MIN = 60
 

@@ -9,10 +9,10 @@ import pytest
 
 from orbit.server.ws.channel import Channel, Gone
 from tests.kit.database import TestDatabase
-from tests.kit.orbit.events import EventServer, event_server
-from tests.kit.orbit.frames import parsed
-from tests.kit.orbit.scene import Scene
 from tests.orbit.conformance.client import EventClient, Frame
+from tests.orbit.kit.events import EventServer, event_server
+from tests.orbit.kit.frames import parsed
+from tests.orbit.kit.scene import Scene
 
 
 @pytest.fixture

@@ -12,9 +12,9 @@ from orbit.server.ws.connection import SessionLimits
 from orbit.subscriptions.deliveries import Deliveries
 from tests.kit.database import TestDatabase
 from tests.kit.eventually import eventually_async
-from tests.kit.orbit.events import event_server
-from tests.kit.orbit.scene import QUEUE, Scene
 from tests.orbit.conformance.client import EventClient
+from tests.orbit.kit.events import event_server
+from tests.orbit.kit.scene import QUEUE, Scene
 
 NEVER = 3600.0
 """A repetition that no test waits for: only a wake-up can end a pull."""

@@ -8,7 +8,7 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.kit.orbit.callers import (
+from tests.orbit.kit.callers import (
     EVENT_ACTIONS,
     NAMESPACE,
     SUBSCRIPTIONS,

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.kit.orbit.callers import SUBSCRIPTIONS, Caller, HttpScene, code_of, done
+from tests.orbit.kit.callers import SUBSCRIPTIONS, Caller, HttpScene, code_of, done
 
 
 def pages(caller: Caller, path: str, limit: int, **query: Any) -> list[list[dict[str, Any]]]:

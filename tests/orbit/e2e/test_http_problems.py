@@ -12,7 +12,7 @@ import pytest
 from orbit.model.codes import CODES, ErrorCode
 from orbit.wire.problems import Problem
 from tests.kit.eventually import eventually_row
-from tests.kit.orbit.callers import SUBSCRIPTIONS, HttpScene, code_of
+from tests.orbit.kit.callers import SUBSCRIPTIONS, HttpScene, code_of
 
 LOCKED = """
 create sequence test_tries;

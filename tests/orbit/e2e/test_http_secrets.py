@@ -12,8 +12,8 @@ from orbit.server.run import ServerSettings
 from seapost.telemetry import logging
 from tests.kit.database import TestDatabase
 from tests.kit.eventually import eventually
-from tests.kit.orbit.callers import SUBSCRIPTIONS, Caller, HttpScene, done, open_http_scene
-from tests.kit.orbit.server import serving
+from tests.orbit.kit.callers import SUBSCRIPTIONS, Caller, HttpScene, done, open_http_scene
+from tests.orbit.kit.server import serving
 
 INPUT, RESULT = "inputWithinATask", "resultOfATask"
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.kit.orbit.callers import SUBSCRIPTIONS, Caller, HttpScene, code_of, created, done
+from tests.orbit.kit.callers import SUBSCRIPTIONS, Caller, HttpScene, code_of, created, done
 
 RESULT_TYPES = ["task.succeeded", "task.failed", "task.cancelled", "task.needs_review"]
 

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from orbit.wire.answers import Receipt, Task, TaskClaim
-from tests.kit.orbit.callers import Caller, HttpScene, code_of, created, done
+from tests.orbit.kit.callers import Caller, HttpScene, code_of, created, done
 
 DIGITS = "123456789012345678901234567890"
 ODD_RESULT = '{ "n":1.00, "big":' + "9" * 5000 + ',"z":-0,"e":1E+2,"s":"\\u0000\\ud800 é" }'

@@ -23,7 +23,7 @@ from orbit.sdk import EventConnection, ReceivedEvent
 from orbit.store.database import Database
 from tests.kit.database import DatabaseServer, TestDatabase
 from tests.kit.drivers.urls import url_of
-from tests.kit.orbit.server import Serving, serving
+from tests.orbit.kit.server import Serving, serving
 
 QUEUE: Final = "billing"
 Documents = list[dict[str, Any]]

@@ -13,8 +13,8 @@ import pytest
 from examples.orbit.inbox_store import open_store
 from orbit.sdk import Category, EventConnection, ReceivedEvent
 from tests.kit.database import TestDatabase
-from tests.kit.orbit.scene import Attempt, Scene, request_sha256
-from tests.kit.orbit.server import serving
+from tests.orbit.kit.scene import Attempt, Scene, request_sha256
+from tests.orbit.kit.server import serving
 
 
 def _running(scene: Scene, policy: str, *, attempts: int | None = None) -> Attempt:

@@ -9,9 +9,9 @@ import pytest
 from orbit.sdk import ReceivedEvent
 from tests.kit.database import TestDatabase
 from tests.kit.eventually import eventually_async
-from tests.kit.orbit.events import EventServer, event_server
-from tests.kit.orbit.scene import QUEUE, Scene
-from tests.kit.orbit.sdk_flavours import Flavour
+from tests.orbit.kit.events import EventServer, event_server
+from tests.orbit.kit.scene import QUEUE, Scene
+from tests.orbit.kit.sdk_flavours import Flavour
 
 
 @pytest.fixture

@@ -16,9 +16,9 @@ from orbit.server.services import open_services
 from seapost.model.errors import InvalidSetting
 from tests.kit.database import TestDatabase
 from tests.kit.eventually import eventually, eventually_row
-from tests.kit.orbit.callers import SUBSCRIPTIONS, HttpScene, code_of, open_http_scene
-from tests.kit.orbit.database import install_orbit
-from tests.kit.orbit.server import Serving, serving, serving_process
+from tests.orbit.kit.callers import SUBSCRIPTIONS, HttpScene, code_of, open_http_scene
+from tests.orbit.kit.database import install_orbit
+from tests.orbit.kit.server import Serving, serving, serving_process
 
 
 def codes(server: Serving, *paths: str) -> list[str]:

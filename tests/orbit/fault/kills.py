@@ -26,7 +26,7 @@ from orbit.history.verdict import Verdict
 from seapost.testing.databases import serve_databases
 from tests.kit.database import SERVER_VARIABLE, DatabaseServer
 from tests.kit.drivers.urls import url_of
-from tests.kit.orbit.receivers import FAILPOINTS, Receiver, Stage, assert_received, stage
+from tests.orbit.kit.receivers import FAILPOINTS, Receiver, Stage, assert_received, stage
 
 RANDOM: Final = "random"
 STORES: Final = ("sqlite", "postgresql")

@@ -21,13 +21,13 @@ from orbit.subscriptions.service import Subscriptions
 from orbit.wire.asyncapi import CLOSE_CODES
 from tests.kit.database import TestDatabase
 from tests.kit.eventually import eventually_async
-from tests.kit.orbit.events import EventServer, event_server
-from tests.kit.orbit.invariants import assert_invariants
-from tests.kit.orbit.scene import Scene
-from tests.kit.orbit.server import serving_process
-from tests.kit.orbit.sockets import raw_socket
 from tests.kit.tree import ROOT
 from tests.orbit.conformance.client import event_client, refused
+from tests.orbit.kit.events import EventServer, event_server
+from tests.orbit.kit.invariants import assert_invariants
+from tests.orbit.kit.scene import Scene
+from tests.orbit.kit.server import serving_process
+from tests.orbit.kit.sockets import raw_socket
 
 
 @pytest.fixture(autouse=True)

@@ -28,11 +28,11 @@ from orbit.tasks.fence import CommitMode, session_dsn
 from orbit.tasks.service import Tasks
 from seapost.database.embedded import EmbeddedServer
 from seapost.testing.databases import DatabaseServer, TestDatabase, open_directory
-from tests.kit.orbit.database import new_orbit_database
-from tests.kit.orbit.invariants import assert_invariants
-from tests.kit.orbit.platform import ANY_REQUEST, TASK_ACTIONS, Place, assert_tasks_whole, found
-from tests.kit.orbit.server_death import family_of, kill_server
 from tests.kit.seeds import new_seed
+from tests.orbit.kit.database import new_orbit_database
+from tests.orbit.kit.invariants import assert_invariants
+from tests.orbit.kit.platform import ANY_REQUEST, TASK_ACTIONS, Place, assert_tasks_whole, found
+from tests.orbit.kit.server_death import family_of, kill_server
 
 ROUNDS: Final = int(os.environ.get("ORBIT_CRASH_ROUNDS", "2"))
 WORKERS: Final = 6

@@ -11,9 +11,9 @@ import pytest
 
 from tests.kit.database import TestDatabase
 from tests.kit.eventually import eventually, eventually_row
-from tests.kit.orbit.callers import SUBSCRIPTIONS, Caller, HttpScene, done, open_http_scene
-from tests.kit.orbit.server import Serving, serving_process
 from tests.kit.proxy import Proxy, Way
+from tests.orbit.kit.callers import SUBSCRIPTIONS, Caller, HttpScene, done, open_http_scene
+from tests.orbit.kit.server import Serving, serving_process
 
 
 def post_and_lose(

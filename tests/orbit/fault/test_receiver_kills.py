@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from tests.kit.database import DatabaseServer
-from tests.kit.orbit.receivers import FAILPOINTS, Receiver, assert_received, stage
 from tests.orbit.fault.kills import Victim, make_victims
+from tests.orbit.kit.receivers import FAILPOINTS, Receiver, assert_received, stage
 
 REAL_LEASE_SECONDS_MIN = 30
 

@@ -12,7 +12,7 @@ from psycopg import Connection, sql
 
 from tests.kit.database import TestDatabase
 from tests.kit.eventually import eventually
-from tests.kit.orbit.platform import Held, Platform, assert_tasks_whole, found
+from tests.orbit.kit.platform import Held, Platform, assert_tasks_whole, found
 
 TABLES: Final = (
     "tasks", "task_attempts", "permits", "events", "result_events", "execution_receipts", "audit_log",

@@ -18,9 +18,9 @@ from orbit.subscriptions.bounds import Bounds, ConnectionBounds
 from orbit.subscriptions.deliveries import Claim, Deliveries
 from orbit.subscriptions.service import Subscriptions
 from tests.kit.database import TestDatabase
-from tests.kit.orbit.consuming import delivery, exhausted, retry, seed_results
-from tests.kit.orbit.invariants import assert_invariants
-from tests.kit.orbit.scene import CONNECTION, Scene
+from tests.orbit.kit.consuming import delivery, exhausted, retry, seed_results
+from tests.orbit.kit.invariants import assert_invariants
+from tests.orbit.kit.scene import CONNECTION, Scene
 
 SECONDS_MAX: Final = 3.0
 

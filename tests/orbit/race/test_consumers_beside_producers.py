@@ -11,10 +11,10 @@ from psycopg import Connection, sql
 
 from tests.kit.database import TestDatabase
 from tests.kit.eventually import eventually
-from tests.kit.orbit.consuming import change, exhausted, on, retry, subscription
-from tests.kit.orbit.invariants import assert_invariants
-from tests.kit.orbit.scene import Scene
 from tests.kit.sessions import SessionFactory
+from tests.orbit.kit.consuming import change, exhausted, on, retry, subscription
+from tests.orbit.kit.invariants import assert_invariants
+from tests.orbit.kit.scene import Scene
 
 PAUSE_POINTS: Final = ("before the journal row", "after the journal row", "before the commit")
 

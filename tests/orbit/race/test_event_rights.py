@@ -13,10 +13,10 @@ from websockets.exceptions import ConnectionClosed
 from orbit.server.ws.connection import SessionLimits
 from tests.kit.database import TestDatabase
 from tests.kit.eventually import eventually_async
-from tests.kit.orbit.events import EventServer, event_server
-from tests.kit.orbit.invariants import assert_invariants
-from tests.kit.orbit.scene import Scene
 from tests.orbit.conformance.client import EventClient, Frame, refused
+from tests.orbit.kit.events import EventServer, event_server
+from tests.orbit.kit.invariants import assert_invariants
+from tests.orbit.kit.scene import Scene
 
 
 @pytest.fixture(autouse=True)

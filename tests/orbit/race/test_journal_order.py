@@ -14,9 +14,9 @@ from psycopg import Connection
 
 from tests.kit.database import TestDatabase
 from tests.kit.eventually import eventually
-from tests.kit.orbit.platform import Confirmed, Held, Place, Platform, assert_tasks_whole, found
 from tests.kit.seeds import new_seed
 from tests.kit.sessions import SessionFactory, Step
+from tests.orbit.kit.platform import Confirmed, Held, Place, Platform, assert_tasks_whole, found
 
 HEAD: Final[LiteralString] = "select last_sequence from orbit.event_streams where namespace_id = %s"
 SCAN: Final[LiteralString] = """

@@ -7,9 +7,9 @@ from datetime import timedelta
 import pytest
 
 from tests.kit.eventually import eventually
-from tests.kit.orbit.consuming import delivery
-from tests.kit.orbit.invariants import assert_invariants
-from tests.kit.orbit.scene import Scene
+from tests.orbit.kit.consuming import delivery
+from tests.orbit.kit.invariants import assert_invariants
+from tests.orbit.kit.scene import Scene
 
 LEASE_SECONDS = 30
 

@@ -12,10 +12,10 @@ from psycopg import Connection
 
 from tests.kit.database import TestDatabase
 from tests.kit.eventually import eventually
-from tests.kit.orbit.consuming import at_once, change, delivery, exhausted, on, retry, subscription
-from tests.kit.orbit.invariants import assert_invariants
-from tests.kit.orbit.scene import CONNECTION, Scene
 from tests.kit.sessions import Session, SessionFactory
+from tests.orbit.kit.consuming import at_once, change, delivery, exhausted, on, retry, subscription
+from tests.orbit.kit.invariants import assert_invariants
+from tests.orbit.kit.scene import CONNECTION, Scene
 
 
 def counted(answers: list[Any], code: str) -> int:

@@ -19,10 +19,10 @@ import psycopg
 import pytest
 
 from tests.kit.database import TestDatabase
-from tests.kit.orbit.consuming import change, on, retry
-from tests.kit.orbit.invariants import assert_invariants
-from tests.kit.orbit.scene import Lease, Scene
 from tests.kit.seeds import new_seed
+from tests.orbit.kit.consuming import change, on, retry
+from tests.orbit.kit.invariants import assert_invariants
+from tests.orbit.kit.scene import Lease, Scene
 
 SECONDS: Final = float(os.environ.get("ORBIT_STRESS_SECONDS", "10"))
 QUEUES: Final = ("orders", "refunds")

@@ -18,9 +18,9 @@ import pytest
 from psycopg import Connection
 
 from tests.kit.database import TestDatabase
-from tests.kit.orbit.platform import Held, Place, Platform, Row, assert_tasks_whole, found
 from tests.kit.seeds import new_seed
 from tests.kit.sessions import SessionFactory
+from tests.orbit.kit.platform import Held, Place, Platform, Row, assert_tasks_whole, found
 
 LOCKS: Final[dict[str, LiteralString]] = {
     "application_quotas": "select from orbit.application_quotas where application_id = %(application)s for update",

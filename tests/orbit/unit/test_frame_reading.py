@@ -13,7 +13,7 @@ from orbit.model.codes import ErrorCode
 from orbit.server.ws import reading
 from orbit.server.ws.reading import FrameRefused, read_frame
 from orbit.wire.frames import CLIENT_FRAME, Ack, Hello, Ping, Pull
-from tests.kit.orbit.frames import is_valid
+from tests.orbit.kit.frames import is_valid
 
 PROOF: Final = "Zm9vYmFyYmF6cXV4Zm9vYmFyYmF6cXV4Zm9vYmFyYmE"
 ACK: Final[dict[str, Any]] = {

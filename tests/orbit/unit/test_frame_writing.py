@@ -16,7 +16,7 @@ from orbit.server.ws import writing
 from orbit.server.ws.reading import FrameRefused, read_frame
 from orbit.wire.frames import SERVER_FRAME
 from orbit.wire.times import time_text
-from tests.kit.orbit.frames import assert_valid
+from tests.orbit.kit.frames import assert_valid
 
 AT: Final = datetime(2026, 1, 5, 8, 30, 0, 1, tzinfo=UTC)
 IDS: Final = st.text("abcXYZ019._-", min_size=1, max_size=64)

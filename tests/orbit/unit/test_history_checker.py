@@ -29,7 +29,7 @@ from orbit.history.operations import (
 from orbit.history.reading import History
 from orbit.history.verdict import PROMISES, VIOLATIONS_KEPT_MAX, Invariant
 from orbit.model.states import DeliveryState, ResultType, SubscriptionStatus
-from tests.kit.orbit.histories import at, clean_history
+from tests.orbit.kit.histories import at, clean_history
 
 LineT = TypeVar("LineT", bound=AnyLine)
 Lines = list[AnyLine]

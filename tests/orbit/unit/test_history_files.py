@@ -9,7 +9,7 @@ import pytest
 from orbit.history.operations import LINE, Aged, Claim, Confirm, Switch, digest_of
 from orbit.history.reading import HistoryUnreadable, read_history
 from orbit.history.recorder import HistoryRecorder
-from tests.kit.orbit.histories import at, clean_history
+from tests.orbit.kit.histories import at, clean_history
 
 
 def test_what_a_recorder_wrote_is_read_again(tmp_path: Path) -> None:
