@@ -24,7 +24,6 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 
 from seapost.model.errors import InvalidSetting, InvalidToken
-from seapost.transport.token_text import KnownHeads
 
 ALGORITHM: Final = "EdDSA"
 LIFETIME_SECONDS_MAX: Final = 60
@@ -142,7 +141,6 @@ class TokenVerifier:
             raise InvalidSetting("A token verifier needs at least one public key.")
         self.issuer = issuer
         self._workloads = None if workloads is None else frozenset(workloads)
-        self._known = KnownHeads(issuer=issuer, names=frozenset(_REQUIRED), leeway=LEEWAY_SECONDS)
 
     def verify(self, token: str) -> TokenClaims:
         """Verify a token's signature and expiry, and return its claims.
@@ -152,11 +150,7 @@ class TokenVerifier:
         """
         if len(token) > TOKEN_LENGTH_MAX:
             raise InvalidToken("The workload token is too long")
-        claims = self._known.claims(token)
-        if claims is None:
-            key = self._key_of(token)
-            claims = _read_claims(token, key, self.issuer)
-            self._known.learn(token, key)
+        claims = _read_claims(token, self._key_of(token), self.issuer)
         for name in _TEXTS:
             text = claims[name]
             if not isinstance(text, str) or not 0 < len(text) <= TEXT_LENGTH_MAX:

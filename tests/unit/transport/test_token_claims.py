@@ -1,4 +1,4 @@
-"""Tokens that are recognised by a known header: the verdict is always the library's."""
+"""Well-signed tokens with unusual claims, and altered tokens."""
 
 from __future__ import annotations
 
@@ -19,15 +19,8 @@ SIGNER = TokenSigner(KEY, issuer="house", workload="dispatcher-1")
 ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_=.+/ é"
 
 
-def verifier(*, is_warm: bool) -> TokenVerifier:
-    """One that has seen a token under the usual header, or none at all."""
-    made = TokenVerifier([KEY.public_key()], issuer="house")
-    if is_warm:
-        _ = made.verify(SIGNER.mint(audience="a", scope="b", purpose="c", bindings={}))
-    return made
-
-
-WARM = verifier(is_warm=True)
+VERIFIER = TokenVerifier([KEY.public_key()], issuer="house")
+VALID = [{}, {"iat": 4, "exp": 30}, {"more": "than asked for"}]
 
 
 def verdict(verifier: TokenVerifier, token: str) -> TokenClaims | str:
@@ -42,9 +35,8 @@ def verdict(verifier: TokenVerifier, token: str) -> TokenClaims | str:
 @pytest.mark.parametrize(
     "changes",
     [
-        {},
+        *VALID,
         {"iat": -50, "exp": -20},
-        {"iat": 4, "exp": 30},
         {"iat": 100, "exp": 130},
         {"exp": 3_600},
         {"exp": 1.5},
@@ -52,29 +44,27 @@ def verdict(verifier: TokenVerifier, token: str) -> TokenClaims | str:
         {"iss": "elsewhere"},
         {"sub": ""},
         {"nbf": 4_000_000_000},
-        {"more": "than asked for"},
         {"bindings": []},
     ],
 )
-def test_a_known_header_changes_no_verdict(changes: dict[str, Any]) -> None:
-    """Whatever a well signed token says, a verifier that knows its header judges it as one that does not."""
+def test_a_signature_alone_is_not_enough(changes: dict[str, Any]) -> None:
+    """Only valid claims are accepted."""
     now = int(time.time())
     times = {name: now + value for name, value in changes.items() if name in {"iat", "exp"} and value is not True}
     claims = {"iss": "house", "sub": "dispatcher-1", "aud": "a", "scope": "b", "purpose": "c", "jti": "one"}
     claims |= {"iat": now, "exp": now + 30, "bindings": {}, **changes, **times}
     token = jwt.encode(claims, KEY, algorithm="EdDSA", headers={"kid": key_id(KEY.public_key())})
-    assert verdict(WARM, token) == verdict(verifier(is_warm=False), token)
+    assert isinstance(verdict(VERIFIER, token), TokenClaims) == (changes in VALID)
 
 
 @pytest.mark.req("REF-11", "NEG-11")
 @given(place=st.integers(0, 10_000), text=st.text(ALPHABET, max_size=2), cut=st.integers(0, 2))
 def test_a_token_spelled_otherwise_is_refused(place: int, text: str, cut: int) -> None:
-    """A token that differs in any character is refused by both, for the same reason."""
+    """A token that differs in any character is refused."""
     token = SIGNER.mint(audience="a", scope="b", purpose="c", bindings={"eventId": "1"})
     at = place % (len(token) + 1)
     other = token[:at] + text + token[at + cut :]
-    found = verdict(WARM, other)
-    assert found == verdict(TokenVerifier([KEY.public_key()], issuer="house"), other)
+    found = verdict(VERIFIER, other)
     assert other == token or isinstance(found, str)
 
 
