@@ -76,6 +76,7 @@ nav:
       - guides/append.md
       - guides/routing.md
       - guides/consumers.md
+      - guides/runtime.md
       - guides/projections.md
       - guides/testing.md
       - guides/migrate-an-outbox.md

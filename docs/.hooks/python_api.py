@@ -15,6 +15,7 @@ from typing import Final
 
 MODULES: Final[dict[str, tuple[str, ...] | None]] = {
     "seapost": None,
+    "seapost.runtime": None,
     "seapost.outbox.append": ("EventOptions",),
     "seapost.adapters.sqlalchemy": (
         "append",

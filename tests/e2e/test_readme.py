@@ -2,21 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 from typing import Any, Final
 
-import psycopg
 import pytest
 
 import seapost
-from seapost.database.pool import open_pool, open_sync_pool
-from seapost.dispatcher.destination import Destination
-from seapost.dispatcher.dispatcher import Dispatcher
-from seapost.dispatcher.settings import DestinationSettings
-from seapost.inbox.receive import Receiving
-from seapost.outbox import routes
-from seapost.transport.inprocess import InProcessTransport
+from seapost.runtime import Worker, apply_routes, load_settings
 from tests.kit.database import DatabaseServer, TestDatabase
 from tests.kit.documents import ROOT
 from tests.kit.eventually import eventually_async
@@ -32,13 +24,6 @@ def _example() -> str:
     return str(blocks[0])
 
 
-async def _route(database: TestDatabase, application: seapost.Application, *, activate: bool) -> None:
-    async with await psycopg.AsyncConnection.connect(database.dsn, autocommit=True) as connection:
-        found = await routes.plan(connection, application)
-        step = routes.apply if activate else routes.register
-        await step(connection, found.definition, source_release="readme", actor="tester")
-
-
 async def _deliver(producer: TestDatabase, consumer: TestDatabase, inbox: seapost.Inbox) -> None:
     """Run a dispatcher until the delivery is acknowledged."""
     watching = await producer.connect_async(autocommit=True)
@@ -47,19 +32,11 @@ async def _deliver(producer: TestDatabase, consumer: TestDatabase, inbox: seapos
         cursor = await watching.execute("select status from seapost.outbox_deliveries")
         return [row[0] for row in await cursor.fetchall()] == ["acknowledged"]
 
-    async with (
-        open_pool(producer.dsn, part="dispatcher", role="seapost_dispatcher") as pool,
-        open_pool(consumer.dsn, part="inbox") as inbox_pool,
-    ):
-        with open_sync_pool(consumer.dsn, part="inbox-sync") as sync_pool:
-            async with Receiving(inbox, inbox_pool, sync_pool) as receiving:
-                transport = InProcessTransport(receiving.receive)
-                destination = Destination(DestinationSettings(name=inbox.destination), transport)
-                dispatcher = Dispatcher(pool, [destination])
-                running = asyncio.create_task(dispatcher.run())
-                await eventually_async(acknowledged, what="the acknowledgement")
-                dispatcher.stop()
-                await running
+    settings = load_settings(
+        {"database": {"dsn": producer.dsn, "role": "seapost_dispatcher"}, "consumer": {"dsn": consumer.dsn}}
+    )
+    async with Worker(inbox, settings=settings):
+        await eventually_async(acknowledged, what="the acknowledgement")
 
 
 def test_the_example_is_short() -> None:
@@ -80,8 +57,10 @@ async def test_the_example_delivers(database_server: DatabaseServer, database: T
         declare, found, append = _example().partition(APPENDS)
         assert found
         exec(compile(declare, str(README), "exec", dont_inherit=True), names)  # noqa: S102 - our own page
-        await _route(consumer, names["shop"], activate=False)
-        await _route(database, names["shop"], activate=True)
+        apply_routes(
+            names["shop"],
+            settings=load_settings({"database": {"dsn": database.dsn}, "consumer": {"dsn": consumer.dsn}}),
+        )
         exec(compile(found + append, str(README), "exec", dont_inherit=True), names)  # noqa: S102 - our own page
         await _deliver(database, consumer, names["billing"])
 

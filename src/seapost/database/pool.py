@@ -18,6 +18,7 @@ from psycopg_pool import AsyncConnectionPool, ConnectionPool
 from seapost.database.checkout import AsyncPool, Connector, SyncPool
 from seapost.database.parameters import DEFAULT_TIMEOUTS, NO_TIMEOUTS, TIMEOUT_SECONDS_MAX, RoleTimeouts, session_setup
 from seapost.database.sessions import PREPARE_THRESHOLD, SessionOptions, refuse_role
+from seapost.database.urls import to_libpq
 from seapost.model.errors import InvalidSetting, UnsupportedDatabase
 
 __all__ = [
@@ -77,7 +78,7 @@ def part_dsn(dsn: str, part: str, *, program: str = "seapost") -> str:
 def redact_dsn(dsn: str) -> str:
     """The connection string without its secrets, for logs and messages; never the input itself."""
     try:
-        parameters = conninfo.conninfo_to_dict(dsn)
+        parameters = conninfo.conninfo_to_dict(to_libpq(dsn))
     except psycopg.Error:
         return "(unreadable connection string)"
     shown = {name: value for name, value in parameters.items() if name not in SECRET_PARAMETERS}
@@ -85,7 +86,8 @@ def redact_dsn(dsn: str) -> str:
 
 
 def check_dsn(dsn: str) -> str:
-    """Return `dsn` when libpq can read it; raise InvalidSetting, without quoting it, when not."""
+    """Return `dsn` in a form that libpq reads; raise InvalidSetting, without quoting it, when there is none."""
+    dsn = to_libpq(dsn)
     try:
         conninfo.conninfo_to_dict(dsn)
     except psycopg.Error:

@@ -141,7 +141,7 @@ class Dispatcher:
             InvalidSetting: the active delivery set is not `expected_delivery_set_version`.
             UnsupportedDatabase: `listen_dsn` points to a connection pooler.
         """
-        await self._check_delivery_set()
+        await self.check_delivery_set()
         _LOG.info(LogEvent.DISPATCHER_STARTED, owner=self.owner, destinations=sorted(self._loops))
         try:
             async with asyncio.TaskGroup() as background:
@@ -229,7 +229,7 @@ class Dispatcher:
         if loops is not None:
             loops.nudge()
 
-    async def _check_delivery_set(self) -> None:
+    async def check_delivery_set(self) -> None:
         """Refuse to start on another delivery set than expected; wait for a database that is not there yet."""
         expected = self._context.settings.expected_delivery_set_version
         failures = 0

@@ -8,11 +8,13 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from pathlib import Path
 from typing import Any
 
 import psycopg
 from psycopg import AsyncConnection, sql
 
+from seapost.database import sessions
 from seapost.database.embedded import EmbeddedServer
 from seapost.database.installer import check_schema_async
 from seapost.database.pool import (
@@ -21,11 +23,24 @@ from seapost.database.pool import (
     part_dsn,
     redact_dsn,
 )
-from seapost.database.sessions import SessionOptions, connect, connect_async
+from seapost.database.sessions import SessionOptions, connect_async
+from seapost.database.urls import to_url
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.settings import DatabaseSettings
+from seapost.runtime.settings import DatabaseSettings, Settings, resolve_settings
 
 Session = AsyncConnection[Any]
+
+_SERVERS: dict[tuple[Path, str], EmbeddedServer] = {}
+
+
+def connect(dsn: str | None = None, *, settings: Settings | None = None) -> psycopg.Connection[Any]:
+    """Open a plain psycopg connection to the configured outbox database, or else to that of `seapost dev`."""
+    return psycopg.connect(dsn_of(resolve_settings(dsn, settings).database))
+
+
+def database_url(scheme: str = "postgresql", *, settings: Settings | None = None) -> str:
+    """The URL of the database that `connect` uses, with its password. For SQLAlchemy, pass `postgresql+psycopg`."""
+    return to_url(dsn_of(resolve_settings(None, settings).database), scheme)
 
 
 def dsn_of(database: DatabaseSettings, section: str = "database") -> str:
@@ -39,7 +54,7 @@ def dsn_of(database: DatabaseSettings, section: str = "database") -> str:
     if database.dsn is None:
         variable = f"SEAPOST_{section.upper()}_DSN"
         flag = "--dsn, " if section == "database" else ""
-        raise InvalidSetting(f"{section}.dsn: must be set; use {flag}{variable} or seapost.toml.")
+        raise InvalidSetting(f"{section}.dsn: must be set; use {flag}{variable}, seapost.toml or DATABASE_URL.")
     return check_dsn(database.dsn.get_secret_value())
 
 
@@ -52,14 +67,18 @@ def direct_dsn_of(database: DatabaseSettings, section: str = "database") -> str:
 
 def _embedded_dsn(database: DatabaseSettings) -> str:
     assert database.embedded is not None  # noqa: S101 - asked just before
-    server = EmbeddedServer(database.embedded)
-    server.start()
-    _ensure_database(server, database.name)
+    key = database.embedded.absolute(), database.name
+    server = _SERVERS.get(key)
+    if server is None or server.process_id is None:
+        server = EmbeddedServer(database.embedded)
+        server.start()
+        _ensure_database(server, database.name)
+        _SERVERS[key] = server
     return server.dsn(database.name)
 
 
 def _ensure_database(server: EmbeddedServer, name: str) -> None:
-    with connect(part_dsn(server.dsn(), "init"), autocommit=True) as connection:
+    with sessions.connect(part_dsn(server.dsn(), "init"), autocommit=True) as connection:
         if connection.execute("select from pg_catalog.pg_database where datname = %s", (name,)).fetchone() is None:
             with suppress(psycopg.errors.DuplicateDatabase):
                 connection.execute(sql.SQL("create database {} encoding 'UTF8'").format(sql.Identifier(name)))

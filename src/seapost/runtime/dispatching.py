@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 import gc
 import time
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import AsyncExitStack, suppress
-from dataclasses import dataclass
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from dataclasses import dataclass, replace
 
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, ReceiptRegistry
 from seapost.database.pool import open_pool
@@ -30,6 +30,7 @@ from seapost.runtime.workers import (
 from seapost.server.probe import READY_SECONDS_MAX, Probe
 from seapost.telemetry import logging, metrics
 from seapost.telemetry.catalog import LogEvent
+from seapost.transport.observed import ObservedTransport, Observer
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +42,7 @@ class Work:
     inboxes: Sequence[Inbox]
     receipts: ReceiptRegistry
     wait_seconds: float
+    on_outcome: Observer | None = None
 
 
 def plan_work(settings: Settings, *, names: Sequence[str], loaded: Sequence[Loaded], wait_seconds: float) -> Work:
@@ -75,7 +77,9 @@ async def run(work: Work) -> tuple[dict[str, object], ExitCode]:
     return {"destinations": sorted(work.destinations), "drained": True, "summary": summary}, ExitCode.DONE
 
 
-async def _work(work: Work, orders: StopOrders) -> tuple[dict[str, object], ExitCode]:
+@asynccontextmanager
+async def opened_dispatcher(work: Work) -> AsyncGenerator[Dispatcher]:
+    """A dispatcher that is ready to run, with its pools, inboxes, transports and monitor."""
     settings = work.settings
     database = settings.database
     dsn = await wait_for_database(database, "database", wait_seconds=work.wait_seconds)
@@ -98,6 +102,8 @@ async def _work(work: Work, orders: StopOrders) -> tuple[dict[str, object], Exit
             )
         )
         destinations = await stack.enter_async_context(opened_destinations(settings, work.destinations, receivings))
+        if (observer := work.on_outcome) is not None:
+            destinations = [replace(one, transport=ObservedTransport(one.transport, observer)) for one in destinations]
         dispatcher = Dispatcher(
             pool,
             destinations,
@@ -116,6 +122,12 @@ async def _work(work: Work, orders: StopOrders) -> tuple[dict[str, object], Exit
             logging.get_logger("seapost.monitor").info(LogEvent.SERVER_STARTED, address=address)
             backlog = asyncio.create_task(show_backlog(pool, every_seconds=settings.monitor.backlog_seconds))
             stack.push_async_callback(_ended, backlog)
+        yield dispatcher
+
+
+async def _work(work: Work, orders: StopOrders) -> tuple[dict[str, object], ExitCode]:
+    settings = work.settings
+    async with opened_dispatcher(work) as dispatcher:
         gc.freeze()  # what is loaded stays to the end; each look through it would stop the process for about 50 ms
         stopped_at = await _until_stopped(dispatcher, orders)
     patience = settings.dispatcher.drain_seconds + settings.dispatcher.give_back_seconds

@@ -9,13 +9,10 @@ import sys
 from collections.abc import Coroutine
 from enum import StrEnum
 from importlib.util import find_spec
-from threading import Timer
-from typing import Annotated, Any, Final, TypeVar
-
-import typer
+from threading import Timer, current_thread, main_thread
+from typing import Any, Final, TypeVar
 
 from seapost.telemetry.catalog import LogEvent
-from seapost.telemetry.logging import get_logger
 from seapost.telemetry.sink import SINK
 
 CLEANUP_SECONDS: Final = 5.0
@@ -32,14 +29,11 @@ class Loop(StrEnum):
     ASYNCIO = "asyncio"
 
 
-LoopOption = Annotated[
-    Loop,
-    typer.Option("--loop", help="Event loop. auto uses uvloop unless the application has configured asyncio itself."),
-]
-
-
 def run_worker(main: Coroutine[Any, Any, ResultT], loop: Loop) -> ResultT:
     """Like `asyncio.run`, which would wait for ever for a task or executor thread that a handler left behind."""
+    if current_thread() is not main_thread():
+        main.close()
+        raise RuntimeError("run() handles signals and must be called in the main thread; use `async with` instead.")
     timers: list[Timer] = []
 
     async def bounded() -> ResultT:
@@ -64,6 +58,7 @@ def run_worker(main: Coroutine[Any, Any, ResultT], loop: Loop) -> ResultT:
 
 def exit_after(seconds: float, reason: str) -> Timer:
     """End the process with exit code 1 unless the timer is cancelled. Open transactions roll back; leases expire."""
+    from seapost.telemetry.logging import get_logger  # noqa: PLC0415 - slow to import, and `--help` loads this module
 
     def exit_now() -> None:
         get_logger("seapost.cli").error(LogEvent.EXIT_FORCED, reason=reason)

@@ -1,24 +1,16 @@
-"""Where settings come from: flags, then the environment, then a TOML file; the first that names a setting wins.
-
-Each value keeps its source, so that a refusal says where the mistake stands. Values themselves are never quoted: one
-of them may be a secret.
-"""
+"""Describes settings: their place, type, default and environment variable, and where a given value came from."""
 
 from __future__ import annotations
 
 import dataclasses
-import difflib
 import re
-import tomllib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from pathlib import Path
+from importlib import import_module
 from typing import Any, Final, cast, get_type_hints
 
 from pydantic import BaseModel
-
-from seapost.model.errors import InvalidSetting
 
 PREFIX: Final = "SEAPOST_"
 MANY: Final = "*"
@@ -51,11 +43,16 @@ class SettingField:
     kind: str
     default: str | None
     description: str
+    prefix: str = PREFIX
 
     @property
     def variable(self) -> str:
         """The environment variable; `<NAME>` stands for the name of one of many."""
-        return PREFIX + "_".join("<NAME>" if part == MANY else _shouted(part) for part in self.place)
+        return self.prefix + "_".join("<NAME>" if part == MANY else _shouted(part) for part in self.place)
+
+    def named(self, name: str) -> SettingField:
+        """This setting for one of many, such as one destination."""
+        return dataclasses.replace(self, place=tuple(name if part == MANY else part for part in self.place))
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +61,7 @@ class Given:
 
     value: object
     source: str
+    overrides: Given | None = None
 
 
 Layer = dict[Place, Given]
@@ -130,118 +128,8 @@ def _shouted(part: str) -> str:
     return re.sub(r"[^A-Z0-9]", "_", part.upper())
 
 
-# The three layers ---------------------------------------------------------------------------------------
-
-
-def file_layer(path: Path, known: Sequence[SettingField]) -> Layer:
-    """Everything a TOML file says.
-
-    Raises:
-        InvalidSetting: the file cannot be read, is no TOML, or holds something that no setting is called.
-    """
-    try:
-        document = tomllib.loads(path.read_text(encoding="utf-8"))
-    except OSError as error:
-        raise InvalidSetting(f"{path} cannot be read: {error.strerror}.") from None
-    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
-        raise InvalidSetting(f"{path} is not valid TOML: {error}.") from None
-    shapes = {field.place: field.shape for field in known}
-    folder = path.absolute().parent
-    layer: Layer = {}
-    for place, value in _leaves(document, known):
-        shape = shapes.get(_pattern(place))
-        if shape is None:
-            raise _unknown(place, known, str(path))
-        layer[place] = Given(_under(folder, value, shape), str(path))
-    return layer
-
-
-def _leaves(document: Mapping[str, object], known: Sequence[SettingField]) -> Iterator[tuple[Place, object]]:
-    """The values of the file by place; how deep a table goes is decided by what may stand in it."""
-    depths = {field.place[0]: len(field.place) for field in known}
-
-    def walk(node: Mapping[str, object], place: Place, depth: int) -> Iterator[tuple[Place, object]]:
-        for name, value in node.items():
-            here = (*place, name)
-            if isinstance(value, dict) and len(here) < depth:
-                yield from walk(cast("dict[str, object]", value), here, depth)
-            else:
-                yield here, value
-
-    for name, value in document.items():
-        if isinstance(value, dict) and name in depths:
-            yield from walk(cast("dict[str, object]", value), (name,), depths[name])
-        else:
-            yield (name,), value
-
-
-def _under(folder: Path, value: object, shape: Shape) -> object:
-    """Paths of a file start at its own folder; what is no path is left to validation."""
-    if shape is Shape.PATH and isinstance(value, str):
-        return folder / value
-    if shape is Shape.PATHS and isinstance(value, list):
-        items = cast("list[object]", value)
-        return [folder / item if isinstance(item, str) else item for item in items]
-    return value
-
-
-def _pattern(place: Place) -> Place:
-    return (place[0], MANY, *place[2:]) if len(place) == 3 else place  # noqa: PLR2004 - section, name, field
-
-
-def environment_layer(environment: Mapping[str, str], known: Sequence[SettingField], names: Sequence[str]) -> Layer:
-    """Every variable that names a setting; `names` are those of one of many, such as the destinations of the file.
-
-    Variables of other programs that start alike are left alone, but one that starts like a section and names nothing
-    in it is a mistake.
-
-    Raises:
-        InvalidSetting: such a variable.
-    """
-    expected: dict[str, tuple[Place, Shape]] = {}
-    for field in known:
-        for name in names if MANY in field.place else ("",):
-            variable = field.variable.replace("<NAME>", _shouted(name))
-            expected[variable] = (tuple(name if part == MANY else part for part in field.place), field.shape)
-    sections = tuple(sorted({f"{PREFIX}{_shouted(field.place[0])}_" for field in known}))
-    layer: Layer = {}
-    for variable, text in environment.items():
-        if variable in expected:
-            place, shape = expected[variable]
-            layer[place] = Given(_read(text, shape), variable)
-        elif variable.startswith(sections):
-            close = difflib.get_close_matches(variable, expected, n=1)
-            raise InvalidSetting(f"{variable}: unknown setting{f'; did you mean {close[0]}?' if close else '.'}")
-    return layer
-
-
-def _read(text: str, shape: Shape) -> object:
-    match shape:
-        case Shape.LIST:
-            return [part.strip() for part in text.split(",") if part.strip()]
-        case Shape.PATH:
-            return Path(text).absolute()
-        case Shape.PATHS:
-            return [Path(part.strip()).absolute() for part in text.split(",") if part.strip()]
-        case Shape.ONE:
-            return text
-
-
-def _unknown(place: Place, known: Sequence[SettingField], source: str) -> InvalidSetting:
-    dotted = ".".join(place)
-    candidates = [".".join(_named(field.place, place)) for field in known]
-    close = difflib.get_close_matches(dotted, candidates, n=1)
-    return InvalidSetting(f"{dotted}: unknown setting{f'; did you mean {close[0]}?' if close else ''} ({source})")
-
-
-def _named(pattern: Place, place: Place) -> Place:
-    name = place[1] if len(place) > 1 else MANY
-    return tuple(name if part == MANY else part for part in pattern)
-
-
-def merged(*layers: Layer) -> Layer:
-    """The layers as one; the first that names a setting wins."""
-    result: Layer = {}
-    for layer in reversed(layers):
-        result.update(layer)
-    return result
+def __getattr__(name: str) -> object:
+    """Released names that moved to `loader`, which imports this module."""
+    if name in {"environment_layer", "file_layer", "merged"}:
+        return getattr(import_module("seapost.runtime.loader"), name)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -38,7 +38,11 @@ def load(name: str) -> Loaded:
     Raises:
         InvalidSetting: the name has another form, the module cannot be imported, or it holds something else there.
     """
-    found = _attribute(name)
+    return classify(name, _attribute(name))
+
+
+def classify(name: str, found: object) -> Loaded:
+    """Accept an application, an inbox or a list of inboxes; otherwise raise `InvalidSetting`, naming `name`."""
     if isinstance(found, Application):
         return Loaded(name, application=found)
     if isinstance(found, Inbox):
@@ -46,6 +50,30 @@ def load(name: str) -> Loaded:
     if isinstance(found, list | tuple):
         return Loaded(name, inboxes=_inboxes(name, cast("list[object]", found)))
     raise InvalidSetting(f"{name} must be an Application, an Inbox or a list of inboxes, not {_kind(found)}.")
+
+
+def discover(target: str) -> list[Loaded]:
+    """The applications and inboxes among the globals of `file.py` or `module`, or at `module:attribute`.
+
+    Raises:
+        InvalidSetting: the target cannot be imported.
+    """
+    name, colon, attribute = target.partition(":")
+    if name.endswith(".py"):
+        name = _module_name(Path(name))
+    if colon:
+        return [load(f"{name}:{attribute}")]
+    members = vars(_import(name)).items()
+    return [classify(f"{name}:{key}", one) for key, one in members if issubclass(type(one), Application | Inbox)]
+
+
+def _module_name(file: Path) -> str:
+    """Put the root of the file's package on the import path."""
+    root, parts = file.absolute().parent, [] if file.stem == "__init__" else [file.stem]
+    while (root / "__init__.py").exists():
+        root, parts = root.parent, [root.name, *parts]
+    sys.path.insert(0, str(root))
+    return ".".join(parts)
 
 
 def load_application(name: str) -> Application:

@@ -1,32 +1,96 @@
-"""The receiver's process: its keys, its inboxes, its socket, and how it stops. Needs the extra `server`."""
+"""Receives deliveries over HTTP, in an application's ASGI server or in its own. Needs the `server` extra."""
 
 from __future__ import annotations
 
 import asyncio
-import socket
-from collections.abc import Generator, Sequence
-from contextlib import contextmanager
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
+from http import HTTPStatus
+from typing import Self
 
-import uvicorn
-from fastapi import FastAPI
+from starlette.routing import Router
+from starlette.types import ASGIApp, Receive, Scope, Send
 
 from seapost.inbox.inbox import Inbox
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.settings import ReceiverSettings, Settings
+from seapost.runtime.event_loop import Loop, run_worker
+from seapost.runtime.http import HttpServer, listen, url_of
+from seapost.runtime.loading import classify
+from seapost.runtime.settings import ReceiverSettings, Settings, resolve_settings
 from seapost.runtime.signals import StopOrders, stop_orders
 from seapost.runtime.workers import opened_inboxes, read_file, wait_for_database
 from seapost.server import receiver
+from seapost.server.problems import problem
 from seapost.telemetry import logging, metrics
 from seapost.telemetry.catalog import LogEvent
 from seapost.transport.token import TokenVerifier, load_public_key
 
 
-class _Server(uvicorn.Server):
-    """Leaves the signals to us."""
+class Receiver:
+    """An ASGI application that applies a dispatcher's deliveries to inboxes.
 
-    @contextmanager
-    def capture_signals(self) -> Generator[None]:
-        yield
+    Served directly, it opens its pools at startup. Starlette does not start mounted applications, so when mounting it,
+    use `lifespan` or `async with receiver` in the parent's lifespan. Until then it answers 503.
+
+    Args:
+        inboxes: the consumers to serve.
+        dsn: the consumers' database.
+        settings: instead of `dsn`. With neither, settings come from the environment and `seapost.toml` at startup.
+            `receiver.public_key_files` must list the dispatcher's key.
+        wait_seconds: how long startup waits for the database.
+    """
+
+    def __init__(
+        self, *inboxes: Inbox, dsn: str | None = None, settings: Settings | None = None, wait_seconds: float = 30.0
+    ) -> None:
+        self._inboxes = classify("inboxes", inboxes).inboxes
+        self._dsn, self._settings = dsn, settings
+        self._wait_seconds = wait_seconds
+        self._stack = AsyncExitStack()
+        self._app: ASGIApp | None = None
+
+    def run(self, *, loop: Loop | str = Loop.AUTO) -> dict[str, object]:
+        """Listen on `receiver.host` and `receiver.port` until SIGTERM or SIGINT. Call it in the main thread.
+
+        Returns:
+            The report of `seapost serve --json`.
+        """
+        settings = resolve_settings(self._dsn, self._settings, "consumer")
+        return run_worker(run(settings, self._inboxes, wait_seconds=self._wait_seconds), Loop(loop))
+
+    @asynccontextmanager
+    async def lifespan(self, _app: object = None) -> AsyncGenerator[None]:
+        """Stay open for as long as the parent application runs: `FastAPI(lifespan=receiver.lifespan)`."""
+        async with self:
+            yield
+
+    async def __aenter__(self) -> Self:
+        if self._app is not None:
+            raise RuntimeError("This Receiver is already running.")
+        settings = resolve_settings(self._dsn, self._settings, "consumer")
+        verifier = _verifier(settings.receiver)
+        limits = receiver.ReceiverSettings(**settings.receiver.limits)  # pyright: ignore[reportArgumentType]
+        dsn = await wait_for_database(settings.consumer, "consumer", wait_seconds=self._wait_seconds)
+        async with AsyncExitStack() as stack:
+            receivings = await stack.enter_async_context(opened_inboxes(self._inboxes, settings.consumer, dsn))
+            self._app = receiver.create_app(receivings, verifier=verifier, settings=limits)
+            self._stack = stack.pop_all()
+        metrics.worker("receiver", region=settings.monitor.region)
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self._app = None
+        await self._stack.aclose()
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Handle one ASGI connection."""
+        if scope["type"] == "lifespan":
+            await Router(lifespan=self.lifespan).lifespan(scope, receive, send)
+        elif self._app is None:
+            detail = "The receiver is not started; use its lifespan in the application that mounts it."
+            await problem(HTTPStatus.SERVICE_UNAVAILABLE, "not-ready", detail)(scope, receive, send)
+        else:
+            await self._app(scope, receive, send)
 
 
 def _verifier(receiver: ReceiverSettings) -> TokenVerifier | None:
@@ -47,69 +111,26 @@ async def run(settings: Settings, inboxes: Sequence[Inbox], *, wait_seconds: flo
     Raises:
         InvalidSetting: a key is missing or malformed, or the address cannot be listened on.
     """
-    verifier = _verifier(settings.receiver)
-    report: dict[str, object] = {"consumers": sorted(inbox.name for inbox in inboxes), "stopped": True}
+    consumers = sorted(inbox.name for inbox in inboxes)
+    report: dict[str, object] = {"consumers": consumers, "stopped": True}
+    app = Receiver(*inboxes, settings=settings, wait_seconds=wait_seconds)
     with stop_orders() as orders:
         try:
-            report["address"] = await _serve(settings, inboxes, verifier, wait_seconds, orders)
+            report["address"] = await _serve(app, settings.receiver, consumers, orders)
         except asyncio.CancelledError:
             if not orders.count:
                 raise
     return report
 
 
-async def _serve(
-    settings: Settings,
-    inboxes: Sequence[Inbox],
-    verifier: TokenVerifier | None,
-    wait_seconds: float,
-    orders: StopOrders,
-) -> str:
+async def _serve(app: Receiver, settings: ReceiverSettings, consumers: list[str], orders: StopOrders) -> str:
     log = logging.get_logger("seapost.server")
-    dsn = await wait_for_database(settings.consumer, "consumer", wait_seconds=wait_seconds)
-    async with opened_inboxes(inboxes, settings.consumer, dsn) as receivings:
-        limits = receiver.ReceiverSettings(**settings.receiver.limits)  # pyright: ignore[reportArgumentType]
-        app = receiver.create_app(receivings, verifier=verifier, settings=limits)
-        metrics.worker("receiver", region=settings.monitor.region)
-        with _listening(settings.receiver) as listening:
-            address = "http://{}:{}".format(*listening.getsockname()[:2])
-            server = _server(app, settings.receiver.drain_seconds)
-            orders.passed_to(lambda: _stop(server))
-            log.info(LogEvent.SERVER_STARTED, address=address, consumers=sorted(one.name for one in inboxes))
-            await server.serve(sockets=[listening])
+    async with app:
+        with listen(settings.host, settings.port, setting="receiver.port") as listener:
+            address = url_of(listener)
+            server = HttpServer(app, drain_seconds=settings.drain_seconds)
+            orders.passed_to(server.stop)
+            log.info(LogEvent.SERVER_STARTED, address=address, consumers=consumers)
+            await server.serve([listener])
     log.info(LogEvent.SERVER_STOPPED, address=address)
     return address
-
-
-def _server(app: FastAPI, drain_seconds: float) -> uvicorn.Server:
-    return _Server(
-        uvicorn.Config(
-            app,
-            access_log=False,
-            lifespan="off",
-            log_config=None,
-            server_header=False,
-            timeout_graceful_shutdown=max(1, round(drain_seconds)),
-        )
-    )
-
-
-def _stop(server: uvicorn.Server) -> None:
-    """The first order drains, the second ends what runs."""
-    server.force_exit = server.should_exit
-    server.should_exit = True
-
-
-@contextmanager
-def _listening(settings: ReceiverSettings) -> Generator[socket.socket]:
-    try:
-        family = socket.AF_INET6 if ":" in settings.host else socket.AF_INET
-        listening = socket.create_server((settings.host, settings.port), family=family, backlog=2048)
-    except OSError as error:
-        raise InvalidSetting(
-            f"receiver.port: cannot listen on {settings.host}:{settings.port}: {error.strerror}"
-        ) from None
-    # asyncio does this itself only where a socket names its protocol; else a small answer may wait 40 ms
-    listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    with listening:
-        yield listening

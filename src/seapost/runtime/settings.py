@@ -7,30 +7,25 @@ classes that own the setting and nowhere else; the reference page of the documen
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
-from typing import Annotated, Any, ClassVar, Final, Literal, TypeVar
+from typing import Annotated, Any, ClassVar, Final, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, SecretStr, TypeAdapter, ValidationError
+from pydantic import BaseModel, ConfigDict, Field, SecretStr
 
-from seapost.database.pool import RoleTimeouts
+from seapost.database.pool import RoleTimeouts, redact_dsn
+from seapost.database.urls import FALLBACK_VARIABLE, fallback_dsn
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.layers import (
-    MANY,
-    Given,
-    Layer,
-    Place,
-    SettingField,
-    environment_layer,
-    fields_of,
-    file_layer,
-    merged,
-)
+from seapost.runtime.layers import MANY, Given, Layer, Place, SettingField, fields_of
+from seapost.runtime.loader import find_file, read_layers, validate_section
 
 DEFAULT_FILE: Final = Path("seapost.toml")
 FILE_VARIABLE: Final = "SEAPOST_CONFIG"
+DEV_DIRECTORY: Final = Path(".seapost/dev")
+"""Data directory of `seapost dev`. If it exists, it is the database of a process that has no other."""
 
 Seconds = Annotated[float, Field(ge=0, le=86_400)]
 Port = Annotated[int, Field(ge=0, le=65_535)]
@@ -224,6 +219,11 @@ class Settings:
     display: DisplaySettings
     log: LogSettings
 
+    @property
+    def is_one_database(self) -> bool:
+        """Whether consumers are configured to use the outbox database."""
+        return all(getattr(self.consumer, name) == getattr(self.database, name) for name in ("dsn", "embedded", "name"))
+
 
 SECTIONS: Final[Mapping[str, type[Any]]] = {
     "database": DatabaseSettings,
@@ -237,9 +237,8 @@ SECTIONS: Final[Mapping[str, type[Any]]] = {
 }
 _DESTINATIONS: Final[Place] = ("destinations", MANY)
 
-SectionT = TypeVar("SectionT")
 
-
+@cache
 def known_fields() -> tuple[SettingField, ...]:
     """Every setting there is."""
     return tuple(_known_fields())
@@ -253,58 +252,86 @@ def _known_fields() -> Iterator[SettingField]:
 
 
 def load_settings(
+    values: Mapping[str, Mapping[str, object]] | None = None,
     *,
     file: Path | None = None,
     flags: Mapping[Place, object] | None = None,
     environment: Mapping[str, str] | None = None,
     destinations: tuple[str, ...] = (),
 ) -> Settings:
-    """Read, merge and validate every layer.
+    """Read settings from `values`, then `SEAPOST_*` variables, then a TOML file. The first that has a setting wins.
+
+    Without a database, `DATABASE_URL` is used. Without a consumer database, consumers use the outbox database.
 
     Args:
-        file: the TOML file; absent, `SEAPOST_CONFIG`, else `seapost.toml` if there is one.
-        flags: what the command line says, by place; None values were not given.
-        environment: absent, the process's own.
-        destinations: names that variables may speak of though no file does.
+        values: settings in the shape of the file, such as `{"consumer": {"pool_size": 4}}`.
+        file: by default `SEAPOST_CONFIG`, else `seapost.toml` if it exists.
+        flags: command-line values by section and name, which override all others. None values are ignored.
+        environment: by default the process's own.
+        destinations: further destination names that variables may configure.
 
     Raises:
         InvalidSetting: a setting is unknown or breaks its rule; the message names it, its rule and where it stands.
     """
     variables = os.environ if environment is None else environment
-    known = known_fields()
-    path = _file(file, variables)
-    from_file = {} if path is None else file_layer(path, known)
-    names = {place[1] for place in from_file if place[0] == "destinations"} | set(destinations)
-    from_environment = environment_layer(variables, known, sorted(names))
-    from_flags = {
-        place: Given(value, f"--{place[-1].replace('_', '-')}")
-        for place, value in (flags or {}).items()
-        if value is not None
-    }
-    layer = merged(from_flags, from_environment, from_file)
+    path = find_file(file, variables.get(FILE_VARIABLE), DEFAULT_FILE)
+    layer = read_layers(
+        known_fields(), file=path, environment=variables, flags=flags, names=destinations, values=values
+    )
     _refuse_two_databases(layer)
+    _drop_foreign_direct_dsn(layer)
+    _default_databases(layer, variables)
     named = sorted({place[1] for place in layer if place[0] == "destinations"})
     return Settings(
         file=path,
-        database=_section(DatabaseSettings, ("database",), layer),
-        consumer=_section(DatabaseSettings, ("consumer",), layer),
-        dispatcher=_section(DispatcherSettings, ("dispatcher",), layer),
+        database=validate_section(DatabaseSettings, ("database",), layer),
+        consumer=validate_section(DatabaseSettings, ("consumer",), layer),
+        dispatcher=validate_section(DispatcherSettings, ("dispatcher",), layer),
         destinations={name: _destination(name, layer) for name in named},
-        workload=_section(WorkloadSettings, ("workload",), layer),
-        receiver=_section(ReceiverSettings, ("receiver",), layer),
-        monitor=_section(MonitorSettings, ("monitor",), layer),
-        display=_section(DisplaySettings, ("display",), layer),
-        log=_section(LogSettings, ("log",), layer),
+        workload=validate_section(WorkloadSettings, ("workload",), layer),
+        receiver=validate_section(ReceiverSettings, ("receiver",), layer),
+        monitor=validate_section(MonitorSettings, ("monitor",), layer),
+        display=validate_section(DisplaySettings, ("display",), layer),
+        log=validate_section(LogSettings, ("log",), layer),
     )
 
 
-def _file(given: Path | None, variables: Mapping[str, str]) -> Path | None:
-    """The file somebody named must exist; the default file may be absent."""
-    if given is not None:
-        return given
-    if variables.get(FILE_VARIABLE):
-        return Path(variables[FILE_VARIABLE])
-    return DEFAULT_FILE if DEFAULT_FILE.exists() else None
+def resolve_settings(
+    dsn: str | None, settings: Settings | None, section: str = "database", *, destinations: tuple[str, ...] = ()
+) -> Settings:
+    """The settings for the `dsn` and `settings` arguments of the runtime API."""
+    if settings is None:
+        return load_settings(flags={(section, "dsn"): dsn}, destinations=destinations)
+    if not isinstance(settings, Settings):
+        raise InvalidSetting("settings: must be the result of load_settings().")
+    if dsn is not None:
+        raise InvalidSetting("dsn: must not be passed together with settings.")
+    return settings
+
+
+def _default_databases(layer: Layer, variables: Mapping[str, str]) -> None:
+    def has_database(section: str) -> bool:
+        return any((section, name) in layer for name in ("dsn", "direct_dsn", "embedded"))
+
+    if not any(("database", name) in layer for name in ("dsn", "embedded")):
+        if dsn := fallback_dsn(variables):
+            layer["database", "dsn"] = Given(dsn, FALLBACK_VARIABLE)
+        elif DEV_DIRECTORY.exists() and not has_database("database"):
+            layer["database", "embedded"] = Given(DEV_DIRECTORY.resolve(), "seapost dev")
+    if not has_database("consumer"):
+        for name in ("dsn", "direct_dsn", "embedded", "name", "behind_pooler"):
+            if given := layer.get(("database", name)):
+                layer.setdefault(("consumer", name), given)
+
+
+def _drop_foreign_direct_dsn(layer: Layer) -> None:
+    """If `--dsn` replaces the configured database, the configured `direct_dsn` must not lead back to that one."""
+    for section in ("database", "consumer"):
+        dsn = layer.get((section, "dsn"))
+        if dsn is None or dsn.source != "--dsn" or dsn.overrides is None:
+            continue
+        if sorted(redact_dsn(str(dsn.value)).split()) != sorted(redact_dsn(str(dsn.overrides.value)).split()):
+            layer.pop((section, "direct_dsn"), None)
 
 
 def _refuse_two_databases(layer: Layer) -> None:
@@ -320,7 +347,7 @@ def _refuse_two_databases(layer: Layer) -> None:
 
 
 def _strength(given: Given) -> int:
-    if given.source.startswith("--"):
+    if given.source.startswith("--") or given.source == "values":
         return 2
     return 1 if given.source.startswith("SEAPOST_") else 0
 
@@ -332,28 +359,10 @@ def _destination(name: str, layer: Layer) -> DestinationEntry:
     worker = {key: given for key, given in mine.items() if key not in address}
     try:
         return DestinationEntry(
-            _section(DestinationSettings, place, worker, name=name), _section(AddressSettings, place, address)
+            validate_section(DestinationSettings, place, worker, name=name),
+            validate_section(AddressSettings, place, address),
         )
     except InvalidSetting as error:
         if "(" not in error.message:  # the name of the table itself is the mistake
             raise InvalidSetting(f"{error.message} ({next(iter(mine.values())).source})") from None
         raise
-
-
-def _section(model: type[SectionT], place: Place, layer: Layer, **fixed: object) -> SectionT:
-    given = {key[-1]: item for key, item in layer.items() if key[:-1] == place}
-    values = {name: item.value for name, item in given.items()} | fixed
-    dotted = ".".join(place)
-    try:
-        return TypeAdapter(model).validate_python(values)
-    except ValidationError as error:
-        problem = error.errors(include_url=False, include_context=False, include_input=False)[0]
-        path = [str(part) for part in problem["loc"]]
-        raise InvalidSetting(f"{dotted}.{'.'.join(path)}: {problem['msg']}{_where(given, path[:1])}") from None
-    except InvalidSetting as error:
-        field = error.message.partition(":")[0]
-        raise InvalidSetting(f"{dotted}.{error.message}{_where(given, [field])}") from None
-
-
-def _where(given: Mapping[str, Given], names: Sequence[str]) -> str:
-    return "".join(f" ({given[name].source})" for name in names if name in given)

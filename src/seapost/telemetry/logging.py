@@ -64,6 +64,7 @@ class _Sink(NamedTuple):
 
     level: int
     stream: TextIO | None
+    readable: bool = False
 
 
 class _Output:
@@ -86,11 +87,11 @@ class _Output:
 _OUTPUT: Final = _Output()
 
 
-def configure(level: str = "info", stream: TextIO | None = None) -> None:
+def configure(level: str = "info", stream: TextIO | None = None, *, readable: bool = False) -> None:
     """Set the lowest level that is written (`debug`, `info`, `warning` or `error`) and the stream.
 
     Without a stream, records go to what `sys.stderr` is at that moment. Level `debug` adds exception messages,
-    which may contain application data.
+    which may contain application data. `readable` is for development: text with full tracebacks instead of JSON.
 
     Raises:
         ValueError: the level has another name.
@@ -98,7 +99,7 @@ def configure(level: str = "info", stream: TextIO | None = None) -> None:
     if level not in LEVELS:
         raise ValueError(f"The log level must be one of {', '.join(LEVELS)}, not {level!r}")
     SINK.flush()
-    _OUTPUT.sink = _Sink(LEVELS[level], stream)
+    _OUTPUT.sink = _Sink(LEVELS[level], stream, readable)
 
 
 def get_logger(name: str, *, database_messages: bool = True) -> FilteringBoundLogger:
@@ -196,13 +197,23 @@ def _compose(_logger: WrappedLogger, method: str, record: MutableMapping[str, An
     }
     if not isinstance(error, BaseException):
         error = sys.exception() if error else None
-    if error is not None:
+    if error is not None and not _OUTPUT.sink.readable:
         line["error"] = _describe(error, 0, messages=shows_messages(), database_messages=database_messages)
         if not shows_messages():
             line["error_messages"] = MESSAGES_HINT
     for name, value in list(record.items())[:FIELDS_MAX]:
         line.setdefault(name, WITHHELD if name.lower() in _SECRET_FIELDS else _safe(value, 0))
+    if _OUTPUT.sink.readable:
+        return _as_text(line, error)
     return json.dumps(line, ensure_ascii=True, allow_nan=False).replace("\x7f", "\\u007f")
+
+
+def _as_text(line: dict[str, Any], error: BaseException | None) -> str:
+    fields = (f"{name}={value}" for name, value in line.items() if name not in {"at", "level", "event", "logger"})
+    text = f"{line['level']}: {line['event']} {' '.join(fields)}"
+    if error is not None:
+        text += "\n" + _CREDENTIALS.sub(rf"\1\2{WITHHELD}", "".join(traceback.format_exception(error)).rstrip())
+    return "".join(one if one.isprintable() or one == "\n" else ascii(one)[1:-1] for one in text)
 
 
 def _safe(value: object, depth: int) -> object:

@@ -9,14 +9,11 @@ from typing import Annotated
 import typer
 from pydantic.alias_generators import to_camel
 
-from seapost.model.errors import UnknownDelivery
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DestinationArgument, DsnOption, EventArgument, JsonOption
 from seapost.runtime.cli.output import Fields, Output, Table
-from seapost.runtime.databases import looking
+from seapost.runtime.operator import Operator
 from seapost.runtime.settings import load_settings
-from seapost.store import status
-from seapost.store.status import AttemptRecord, DeliveryRecord
 
 app = typer.Typer(help="Inspect a delivery and its attempts.", no_args_is_help=True)
 
@@ -39,17 +36,8 @@ def show(
 ) -> ExitCode:
     """Show a delivery, its attempts and, once acknowledged, its receipt."""
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
-
-    async def look() -> tuple[DeliveryRecord | None, list[AttemptRecord]]:
-        async with looking(settings.database) as connection:
-            return (
-                await status.delivery(connection, event_id=event_id, destination=destination),
-                await status.attempts(connection, event_id=event_id, destination=destination, limit=attempts),
-            )
-
-    delivery, tries = asyncio.run(look())
-    if delivery is None:
-        raise UnknownDelivery(f"There is no delivery of event {event_id} to {destination} in this database.")
+    found = asyncio.run(Operator(settings=settings).delivery(event_id, destination, attempts=attempts))
+    delivery, tries = found.delivery, found.attempts
     fields = dataclasses.asdict(delivery)
     Output(as_json=as_json).emit(
         {

@@ -6,14 +6,13 @@ from typing import Annotated
 
 import typer
 
+from seapost import runtime
 from seapost.runtime.cli.exit_codes import ExitCode
-from seapost.runtime.cli.options import ConfigOption, DsnOption, JsonOption, LogLevelOption
+from seapost.runtime.cli.options import ConfigOption, DsnOption, JsonOption, LogLevelOption, LoopOption
 from seapost.runtime.cli.output import Output
-from seapost.runtime.event_loop import Loop, LoopOption, run_worker
+from seapost.runtime.event_loop import Loop
 from seapost.runtime.loading import load
 from seapost.runtime.settings import load_settings
-from seapost.telemetry import logging
-from seapost.telemetry.libraries import adopt_library_logs
 
 
 def dispatch(
@@ -64,12 +63,8 @@ def dispatch(
         },
         destinations=tuple(destination or ()),
     )
-    logging.configure(settings.log.level)
-    adopt_library_logs()
-    loaded = [load(name) for name in application or ()]
-    from seapost.runtime import dispatching  # noqa: PLC0415 - a third of the program's start, for this command alone
-
-    work = dispatching.plan_work(settings, names=destination or (), loaded=loaded, wait_seconds=wait)
-    report, code = run_worker(dispatching.run(work), loop)
+    runtime.configure_logging(settings.log.level)
+    apps = [one.application or one.inboxes for one in map(load, application or ())]
+    report = runtime.Worker(*apps, settings=settings, destinations=destination or (), wait_seconds=wait).run(loop=loop)
     Output(as_json=as_json).emit(report, str(report["summary"]))
-    return code
+    return ExitCode.DONE if report["drained"] else ExitCode.NOT_DRAINED

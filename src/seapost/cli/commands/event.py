@@ -8,14 +8,12 @@ from typing import Annotated, cast
 
 import typer
 
-from seapost.model.errors import UnknownEvent
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, EventArgument, JsonOption
 from seapost.runtime.cli.output import Fields, Output, Table
-from seapost.runtime.databases import looking
+from seapost.runtime.operator import Operator
 from seapost.runtime.settings import load_settings
-from seapost.store import status
-from seapost.store.status import DeliveryRecord, EventRecord
+from seapost.store.status import EventRecord
 
 MASK = "***"
 
@@ -39,17 +37,8 @@ def show(
 ) -> ExitCode:
     """Show an event, its routing version (delivery set) and its deliveries."""
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
-
-    async def look() -> tuple[EventRecord | None, list[DeliveryRecord]]:
-        async with looking(settings.database) as connection:
-            return (
-                await status.event(connection, event_id=event_id),
-                await status.deliveries(connection, event_id=event_id),
-            )
-
-    event, deliveries = asyncio.run(look())
-    if event is None:
-        raise UnknownEvent(f"There is no event {event_id} in this database.")
+    found = asyncio.run(Operator(settings=settings).event(event_id))
+    event, deliveries = found.event, found.deliveries
     document = _document(event)
     if payload:
         document["payload"] = masked(json.loads(event.event_envelope)["payload"], settings.display.masked_fields)

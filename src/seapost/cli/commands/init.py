@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import os
+import shutil
+from collections.abc import Generator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, Final
@@ -11,6 +14,7 @@ import typer
 from psycopg import conninfo
 
 from seapost.database import installer
+from seapost.database.embedded import EmbeddedServer
 from seapost.database.installer import GuardLevel
 from seapost.database.pool import SECRET_PARAMETERS, check_dsn
 from seapost.runtime.cli.exit_codes import ExitCode
@@ -60,22 +64,24 @@ def init(
     folder = file.absolute().parent
     from seapost.runtime import keys  # noqa: PLC0415 - cryptography is slow to load, and other commands need none
 
-    written = keys.ensure_pair(folder / PRIVATE_KEY, folder / PUBLIC_KEY)
-    done = [
-        *(Done(name, "written" if folder / name in written else "kept") for name in (PRIVATE_KEY, PUBLIC_KEY)),
-        _settings_file(file, dsn, consumer_dsn, embedded),
-    ]
-    settings = load_settings(file=file, flags={("database", "dsn"): dsn, ("consumer", "dsn"): consumer_dsn})
-    databases: dict[str, str] = {}
-    for section, database in (("database", settings.database), ("consumer", settings.consumer)):
-        if section == "consumer" and database.dsn is None and database.embedded is None:
-            continue
-        with output.progress(f"preparing [{section}]"):
-            given = dsn if section == "database" else consumer_dsn
-            address = direct_dsn_of(database, section) if given is None else dsn_of(database, section)
-            report = installer.migrate(address, guards=guards)
-        databases[section] = database_name(address)
-        done.append(Done(f"[{section}] {database_name(address)}", "migrated" if report.changed else "current"))
+    with _removed_on_failure(
+        file, folder / PRIVATE_KEY, folder / PUBLIC_KEY, folder / ".seapost/.gitignore", data=embedded
+    ):
+        written = keys.ensure_pair(folder / PRIVATE_KEY, folder / PUBLIC_KEY)
+        done = [
+            *(Done(name, "written" if folder / name in written else "kept") for name in (PRIVATE_KEY, PUBLIC_KEY)),
+            _settings_file(file, dsn, consumer_dsn, embedded),
+        ]
+        settings = load_settings(file=file, flags={("database", "dsn"): dsn, ("consumer", "dsn"): consumer_dsn})
+        addresses = {"database": (direct_dsn_of if dsn is None else dsn_of)(settings.database)}
+        if consumer_dsn is not None or not settings.is_one_database:
+            addresses["consumer"] = (direct_dsn_of if consumer_dsn is None else dsn_of)(settings.consumer, "consumer")
+            installer.migrate(addresses["consumer"], guards=guards, dry_run=True)  # fail before the outbox changes
+        databases = {section: database_name(address) for section, address in addresses.items()}
+        for section, address in addresses.items():
+            with output.progress(f"preparing [{section}]"):
+                report = installer.migrate(address, guards=guards)
+            done.append(Done(f"[{section}] {databases[section]}", "migrated" if report.changed else "current"))
     output.emit(
         {
             "databases": databases,
@@ -85,6 +91,25 @@ def init(
         Table(("item", "result"), [(one.what, one.result) for one in done]),
     )
     return ExitCode.DONE
+
+
+@contextmanager
+def _removed_on_failure(*files: Path, data: Path) -> Generator[None]:
+    """If the block fails, remove those of the files, the data directory and their parents that it created."""
+    paths = [path.absolute() for path in (*files, data)]
+    new = {step for path in paths for step in (path, *path.parents) if not os.path.lexists(step)}
+    try:
+        yield
+    except BaseException:
+        if data.absolute() in new:
+            if (server := EmbeddedServer(data)).process_id is not None:
+                server.start()  # attaches to it
+                server.stop()
+            shutil.rmtree(data, ignore_errors=True)
+        for path in sorted(new, reverse=True):
+            with suppress(OSError):
+                (path.rmdir if path.is_dir() else path.unlink)()
+        raise
 
 
 def _settings_file(file: Path, dsn: str | None, consumer_dsn: str | None, embedded: Path) -> Done:

@@ -10,14 +10,13 @@ import asyncio
 import dataclasses
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from typing import Annotated
 from uuid import UUID
 
 import typer
 from pydantic.alias_generators import to_camel
 
-from seapost.model.errors import ImmutableFact, UnknownDelivery
+from seapost.model.errors import InvalidSetting
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import (
     ActorOption,
@@ -27,15 +26,11 @@ from seapost.runtime.cli.options import (
     EventArgument,
     JsonOption,
     LimitOption,
-    actor_name,
 )
-from seapost.runtime.cli.output import Advance, Fields, Output, Table
-from seapost.runtime.databases import Session, acting, looking
+from seapost.runtime.cli.output import Fields, Output, Table
+from seapost.runtime.operator import Operator, parse_quarantine_cursor
 from seapost.runtime.settings import load_settings
-from seapost.store import quarantine as store
-from seapost.store import status
-from seapost.store.quarantine import LegacyRecord
-from seapost.store.status import QuarantineKey, QuarantineRecord
+from seapost.store.status import QuarantineRecord
 
 app = typer.Typer(
     help="Inspect quarantined (dead-lettered) deliveries and mark them as reviewed.",
@@ -64,13 +59,12 @@ def _delivery_key(text: str) -> DeliveryKey:
     raise typer.BadParameter(f"must be EVENT_ID/DESTINATION, not {text!r}.")
 
 
-def _page_key(text: str) -> QuarantineKey:
-    parts = text.split("/", 2)
+def _page_key(text: str) -> str:
     try:
-        moment = datetime.fromisoformat(parts[0])
-        return QuarantineKey(moment.astimezone(UTC), UUID(parts[1]), parts[2])
-    except (ValueError, IndexError):
+        parse_quarantine_cursor(text)
+    except InvalidSetting:
         raise typer.BadParameter("must be the complete `next` cursor of the previous page.") from None
+    return text
 
 
 @app.command("list")
@@ -81,7 +75,7 @@ def list_(
     open_only: Annotated[bool, typer.Option("--open", help="Only unacknowledged deliveries.")] = False,
     limit: LimitOption = 50,
     before: Annotated[
-        QuarantineKey | None,
+        str | None,
         typer.Option("--before", metavar="NEXT", parser=_page_key, help="The `next` cursor of the previous page."),
     ] = None,
     dsn: DsnOption = None,
@@ -90,21 +84,10 @@ def list_(
 ) -> ExitCode:
     """List quarantined deliveries, newest first, one page at a time."""
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
-
-    aside: list[tuple[str, int]] = []
-
-    async def look() -> list[QuarantineRecord]:
-        async with looking(settings.database) as connection:
-            aside.extend(await store.set_aside(connection))
-            return await status.quarantine_page(
-                connection, limit=limit + 1, before=before, destination=destination, open_only=open_only
-            )
-
-    found = asyncio.run(look())
-    page, following = found[:limit], None
-    if len(found) > limit:
-        last = page[-1]
-        following = f"{last.quarantined_at.astimezone(UTC).isoformat()}/{last.event_id}/{last.destination}"
+    operator = Operator(settings=settings)
+    found = asyncio.run(operator.quarantine(destination=destination, open_only=open_only, limit=limit, cursor=before))
+    page, following = found.items, found.next
+    aside = asyncio.run(operator.legacy_counts()).items()
     blocks: list[str | Fields | Table] = [
         Table(
             ("delivery", "reason", "quarantined", "acknowledged", "case"),
@@ -146,19 +129,12 @@ def rows(
     The rows are preserved byte for byte.
     """
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
-    source, slash, key = (after or "/").partition("/")
-    if not slash:
+    if after and "/" not in after:
         raise typer.BadParameter("--after must be the complete `next` cursor of the previous page.")
-
-    async def look() -> list[LegacyRecord]:
-        async with looking(settings.database) as connection:
-            return await store.legacy_page(
-                connection, limit=limit + 1, after=(source, key), classification=classification
-            )
-
-    found = asyncio.run(look())
-    page = found[:limit]
-    following = f"{page[-1].source_name}/{page[-1].legacy_key}" if len(found) > limit else None
+    found = asyncio.run(
+        Operator(settings=settings).legacy_rows(classification=classification, limit=limit, cursor=after)
+    )
+    page, following = found.items, found.next
     columns = ("source", "row", "class", "reason", "quarantined")
     lines = [(one.source_name, one.legacy_key, one.classification, one.reason, one.quarantined_at) for one in page]
     blocks: list[str | Fields | Table] = [Table(columns, lines)]
@@ -179,14 +155,7 @@ def show(
 ) -> ExitCode:
     """Show a quarantined delivery; use `delivery show` for its attempts."""
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
-
-    async def look() -> QuarantineRecord | None:
-        async with looking(settings.database) as connection:
-            return await status.quarantined(connection, event_id=event_id, destination=destination)
-
-    found = asyncio.run(look())
-    if found is None:
-        raise UnknownDelivery(f"Event {event_id} is not in quarantine for {destination}.")
+    found = asyncio.run(Operator(settings=settings).quarantined(event_id, destination))
     Output(as_json=as_json).emit(
         _document(found),
         Fields({name.replace("_", " "): value for name, value in dataclasses.asdict(found).items()}),
@@ -218,17 +187,10 @@ def acknowledge(
     """
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
     output = Output(as_json=as_json)
-
-    async def act(advance: Advance) -> list[tuple[DeliveryKey, str]]:
-        results: list[tuple[DeliveryKey, str]] = []
-        async with acting(settings.database) as connection:
-            for key in dict.fromkeys(deliveries):
-                results.append((key, await _acknowledge(connection, key, case, actor_name(actor))))
-                advance()
-        return results
-
-    with output.progress("acknowledging", total=len(deliveries)) as advance:
-        results = asyncio.run(act(advance))
+    operator, keys = Operator(settings=settings, actor=actor), list(dict.fromkeys(deliveries))
+    with output.progress("acknowledging"):
+        reviews = asyncio.run(operator.acknowledge([(key.event_id, key.destination) for key in keys], case=case))
+    results = list(zip(keys, reviews, strict=True))
     output.emit(
         {
             "results": [
@@ -238,19 +200,6 @@ def acknowledge(
         Table(("delivery", "result"), results),
     )
     return _judge([result for _, result in results])
-
-
-async def _acknowledge(connection: Session, key: DeliveryKey, case: str | None, actor: str) -> str:
-    try:
-        await store.acknowledge(
-            connection, event_id=key.event_id, destination=key.destination, case_id=case, actor=actor
-        )
-    except UnknownDelivery:
-        return "not_found"
-    except ImmutableFact:
-        stored = await status.quarantined(connection, event_id=key.event_id, destination=key.destination)
-        return "unchanged" if stored is not None and stored.case_id == case else "acknowledged_otherwise"
-    return "acknowledged"
 
 
 def _judge(results: Sequence[str]) -> ExitCode:

@@ -7,15 +7,14 @@ from typing import Annotated
 
 import typer
 
+from seapost import runtime
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.cli.exit_codes import ExitCode
-from seapost.runtime.cli.options import ConfigOption, JsonOption, LogLevelOption
+from seapost.runtime.cli.options import ConfigOption, JsonOption, LogLevelOption, LoopOption
 from seapost.runtime.cli.output import Output
-from seapost.runtime.event_loop import Loop, LoopOption, run_worker
+from seapost.runtime.event_loop import Loop
 from seapost.runtime.loading import load_inboxes
 from seapost.runtime.settings import load_settings
-from seapost.telemetry import logging
-from seapost.telemetry.libraries import adopt_library_logs
 
 
 def serve(
@@ -51,13 +50,10 @@ def serve(
             ("log", "level"): log_level and log_level.value,
         },
     )
-    logging.configure(settings.log.level)
-    adopt_library_logs()
+    runtime.configure_logging(settings.log.level)
     _require_server()
     inboxes = [inbox for name in application for inbox in load_inboxes(name)]
-    from seapost.runtime import serving  # noqa: PLC0415 - needs the extra `server`
-
-    report = run_worker(serving.run(settings, inboxes, wait_seconds=wait), loop)
+    report = runtime.Receiver(*inboxes, settings=settings, wait_seconds=wait).run(loop=loop)
     Output(as_json=as_json).emit(report, "stopped")
     return ExitCode.DONE
 

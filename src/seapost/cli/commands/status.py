@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from dataclasses import dataclass
-from datetime import UTC, datetime
 from typing import Annotated
 
 import typer
@@ -13,26 +11,12 @@ import typer
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, JsonOption
 from seapost.runtime.cli.output import Block, Fields, Output, Table, rendered
-from seapost.runtime.databases import Session, acting, looking
+from seapost.runtime.operator import DEFECTS_MAX, Operator, Status
 from seapost.runtime.settings import load_settings
-from seapost.store import delivery_set, quarantine
-from seapost.store import status as store
-from seapost.store.status import COUNT_CEILING, Defect, DestinationRecord
+from seapost.store.status import COUNT_CEILING
 
-DEFECTS_SHOWN = 100
-
-
-@dataclass(frozen=True, slots=True)
-class Picture:
-    """What `status` shows at one moment."""
-
-    database: str
-    at: datetime
-    delivery_set_version: str | None
-    guard_level: str | None
-    destinations: Sequence[DestinationRecord]
-    defects: Sequence[Defect] | None
-    set_aside: Sequence[tuple[str, int]] = ()
+DEFECTS_SHOWN = DEFECTS_MAX
+Picture = Status
 
 
 def status(
@@ -58,50 +42,28 @@ def status(
     """
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
     output = Output(as_json=as_json)
-    wanted = frozenset(destination or ())
-
-    async def look() -> ExitCode:
-        # The audit may take longer than a look may.
-        session = acting if audit else looking
-        async with session(settings.database) as connection:
-            if watch:
-                await _watch(output, connection, wanted, every)
-                return ExitCode.DONE
-            with output.progress("checking data consistency") if audit else output.quiet():
-                picture = await _picture(connection, wanted, audit=audit)
-            output.emit(_document(picture), *_blocks(picture))
-            return ExitCode.CHECK_FAILED if picture.defects else ExitCode.DONE
-
-    return asyncio.run(look())
+    operator, wanted = Operator(settings=settings), destination or ()
+    if watch:
+        asyncio.run(_watch(output, operator, wanted, every))
+        return ExitCode.DONE
+    with output.progress("checking data consistency") if audit else output.quiet():
+        picture = asyncio.run(operator.status(*wanted, audit=audit))
+    output.emit(_document(picture), *_blocks(picture))
+    return ExitCode.CHECK_FAILED if picture.defects else ExitCode.DONE
 
 
-async def _watch(output: Output, connection: Session, wanted: frozenset[str], every: float) -> None:
+async def _watch(output: Output, operator: Operator, wanted: Sequence[str], every: float) -> None:
     """Until interrupted; lines of JSON for a machine, one picture that changes for a person."""
     if output.as_json or not output.is_terminal:
         while True:
-            picture = await _picture(connection, wanted, audit=False)
+            picture = await operator.status(*wanted)
             output.emit(_document(picture), *_blocks(picture), "")
             await asyncio.sleep(every)
     with output.picture() as show:
         while True:
-            picture = await _picture(connection, wanted, audit=False)
+            picture = await operator.status(*wanted)
             show("".join(rendered(block) for block in _blocks(picture)))
             await asyncio.sleep(every)
-
-
-async def _picture(connection: Session, wanted: frozenset[str], *, audit: bool) -> Picture:
-    versions = await delivery_set.versions(connection)
-    guards = await store.guards(connection)
-    found = await store.destinations(connection)
-    return Picture(
-        database=f"{connection.info.dbname} at {connection.info.host or 'a local socket'}:{connection.info.port}",
-        at=datetime.now(UTC),
-        delivery_set_version=next((one.delivery_set_version for one in versions if one.status == "active"), None),
-        guard_level=None if guards is None else guards.level,
-        destinations=[one for one in found if not wanted or one.destination in wanted],
-        defects=await store.audit(connection, limit=DEFECTS_SHOWN) if audit else None,
-        set_aside=await quarantine.set_aside(connection),
-    )
 
 
 def _document(picture: Picture) -> dict[str, object]:

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-import getpass
-import os
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated
 from uuid import UUID
 
 import typer
+
+from seapost.runtime.event_loop import Loop
+from seapost.runtime.identity import actor_name as actor_name  # noqa: PLC0414 - re-exported
 
 
 class LogLevel(StrEnum):
@@ -27,6 +28,10 @@ LogLevelOption = Annotated[
         "--log-level",
         help="Minimum log level; by default info. debug adds exception messages, which may contain application data.",
     ),
+]
+LoopOption = Annotated[
+    Loop,
+    typer.Option("--loop", help="Event loop. auto uses uvloop unless the application has configured asyncio itself."),
 ]
 JsonOption = Annotated[bool, typer.Option("--json", help="Write only JSON to standard output.")]
 ConfigOption = Annotated[
@@ -55,13 +60,3 @@ AppArgument = Annotated[
 EventArgument = Annotated[UUID, typer.Argument(metavar="EVENT_ID", help="Event ID.")]
 DestinationArgument = Annotated[str, typer.Argument(metavar="DESTINATION", help="Name of the destination.")]
 LimitOption = Annotated[int, typer.Option("--limit", min=1, max=1_000, help="Maximum rows to show.")]
-
-
-def actor_name(given: str | None) -> str:
-    """Who acts: the name given, else the system user; only ever written into the audit."""
-    if given is not None:
-        return given
-    try:
-        return getpass.getuser()
-    except (KeyError, OSError):
-        return f"user-{os.getuid()}"

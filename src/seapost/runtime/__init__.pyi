@@ -1,0 +1,9 @@
+from .databases import connect, database_url
+from .deploy import apply_routes, apply_routes_async, migrate
+from .logs import configure_logging
+from .operator import DeliveryDetails, EventDetails, Operator, Page, Status
+from .serving import Receiver
+from .settings import Settings, load_settings
+from .worker import Worker
+
+__all__ = ["DeliveryDetails", "EventDetails", "Operator", "Page", "Receiver", "Settings", "Status", "Worker", "apply_routes", "apply_routes_async", "configure_logging", "connect", "database_url", "load_settings", "migrate"]

@@ -1,0 +1,165 @@
+"""Reads the settings of all three packages from flags, environment variables and a TOML file.
+
+Each value keeps its source, so that an error can name it. Errors never quote a value, which may be a secret.
+"""
+
+from __future__ import annotations
+
+import difflib
+import tomllib
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, TypeVar, cast
+
+from pydantic import TypeAdapter, ValidationError
+from pydantic_settings import BaseSettings, InitSettingsSource, SettingsConfigDict, TomlConfigSettingsSource
+
+from seapost.model.errors import InvalidSetting
+from seapost.runtime.layers import MANY, Given, Layer, Place, SettingField, Shape
+
+SectionT = TypeVar("SectionT")
+
+
+def find_file(given: Path | None, variable: str | None, default: Path) -> Path | None:
+    """The settings file. A named file must exist; the default may be absent."""
+    if named := given or variable:
+        return Path(named)
+    return default if default.exists() else None
+
+
+def read_layers(
+    known: Sequence[SettingField],
+    *,
+    file: Path | None,
+    environment: Mapping[str, str],
+    flags: Mapping[Place, object] | None = None,
+    values: Mapping[str, object] | None = None,
+    names: Iterable[str] = (),
+) -> Layer:
+    """Merge all sources. Flags override `values`, which override variables, which override the file.
+
+    Raises:
+        InvalidSetting: the file is unreadable, or a source has an unknown setting.
+    """
+    from_file = {} if file is None else file_layer(file, known)
+    from_values = _document_layer(values or {}, known, "values", Path())
+    tables = {place[1] for place in (*from_file, *from_values) if place[2:]}
+    from_flags = {
+        place: Given(value, f"--{place[-1].replace('_', '-')}")
+        for place, value in (flags or {}).items()
+        if value is not None
+    }
+    configured = merged(from_values, environment_layer(environment, known, sorted({*tables, *names})), from_file)
+    return merged(
+        {place: replace(one, overrides=configured.get(place)) for place, one in from_flags.items()}, configured
+    )
+
+
+class _Merged(BaseSettings):
+    """Takes its sources from the `layers` argument, strongest first."""
+
+    model_config = SettingsConfigDict(case_sensitive=True)
+
+    given: dict[Place, Any]
+
+    @classmethod
+    def settings_customise_sources(  # pyright: ignore[reportIncompatibleMethodOverride]
+        cls, settings_cls: type[BaseSettings], init_settings: InitSettingsSource, **_: object
+    ) -> tuple[InitSettingsSource, ...]:
+        return tuple(InitSettingsSource(settings_cls, {"given": layer}) for layer in init_settings()["layers"])
+
+
+def merged(*layers: Layer) -> Layer:
+    """The layers as one; the first that has a setting wins."""
+    return _Merged(layers=layers).given  # pyright: ignore[reportCallIssue]
+
+
+def file_layer(path: Path, known: Sequence[SettingField]) -> Layer:
+    """The settings of a TOML file. Relative paths start at its directory."""
+    try:
+        document = _File(BaseSettings).read(path)
+    except OSError as error:
+        raise InvalidSetting(f"{path} cannot be read: {error.strerror}.") from None
+    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
+        raise InvalidSetting(f"{path} is not valid TOML: {error}.") from None
+    return _document_layer(document, known, str(path), path.absolute().parent)
+
+
+class _File(TomlConfigSettingsSource):
+    def read(self, path: Path) -> dict[str, Any]:
+        """Unlike `toml_file`, this reports a missing file and accepts a pipe."""
+        return self._read_file(path)
+
+
+def _document_layer(document: Mapping[str, object], known: Sequence[SettingField], source: str, folder: Path) -> Layer:
+    shapes = {field.place: field.shape for field in known}
+    tables = {place[:depth] for place in shapes for depth in range(1, len(place))}
+
+    def walk(node: Mapping[str, object], parent: Place, pattern: Place) -> Iterator[tuple[Place, Given]]:
+        for name, value in node.items():
+            place = (*parent, name)
+            here = (*pattern, MANY if (*pattern, MANY) in tables else name)
+            if here in shapes:
+                yield place, Given(_under(folder, value, shapes[here]), source)
+            elif here not in tables:
+                dotted = ".".join(place)
+                hint = _hint(dotted, [".".join(field.named(place[:2][-1]).place) for field in known])
+                raise InvalidSetting(f"{dotted}: unknown setting{hint} ({source})")
+            elif isinstance(value, Mapping):
+                yield from walk(cast("Mapping[str, object]", value), place, here)
+            else:
+                raise InvalidSetting(f"{'.'.join(place)}: must be a TOML table ({source})")
+
+    return dict(walk(document, (), ()))
+
+
+def environment_layer(environment: Mapping[str, str], known: Sequence[SettingField], names: Sequence[str]) -> Layer:
+    """The settings in environment variables; `names` are those of the destinations.
+
+    A variable that starts like a section must name one of its settings. Other variables are ignored.
+    """
+    fields = [field.named(name) for field in known for name in (names if MANY in field.place else ("",))]
+    expected = {field.variable: field for field in fields}
+    sections = tuple({f"{field.prefix}{field.place[0].upper()}_" for field in known})
+    layer: Layer = {}
+    for variable, text in environment.items():
+        if field := expected.get(variable):
+            is_list = field.shape in {Shape.LIST, Shape.PATHS}
+            value = [part.strip() for part in text.split(",") if part.strip()] if is_list else text
+            layer[field.place] = Given(_under(Path(), value, field.shape), variable)
+        elif variable.startswith(sections):
+            raise InvalidSetting(f"{variable}: unknown setting{_hint(variable, expected) or '.'}")
+    return layer
+
+
+def _under(folder: Path, value: object, shape: Shape) -> object:
+    if shape is Shape.PATH and isinstance(value, str):
+        return (folder / value).absolute()
+    if shape is Shape.PATHS and isinstance(value, list):
+        return [_under(folder, item, Shape.PATH) for item in cast("list[object]", value)]
+    return value
+
+
+def _hint(name: str, candidates: Iterable[str]) -> str:
+    return "".join(f"; did you mean {close}?" for close in difflib.get_close_matches(name, candidates, n=1))
+
+
+def validate_section(model: type[SectionT], place: Place, layer: Layer, **fixed: object) -> SectionT:
+    """Build one section, or raise `InvalidSetting` naming the setting, its rule and its source."""
+    given = {key[-1]: item for key, item in layer.items() if key[:-1] == place}
+    values = {name: item.value for name, item in given.items()} | fixed
+    dotted = ".".join(place)
+    try:
+        return TypeAdapter(model).validate_python(values)
+    except ValidationError as error:
+        problem = error.errors(include_url=False, include_context=False, include_input=False)[0]
+        path = [str(part) for part in problem["loc"]]
+        raise InvalidSetting(f"{dotted}.{'.'.join(path)}: {problem['msg']}{_where(given, path[:1])}") from None
+    except InvalidSetting as error:
+        field = error.message.partition(":")[0]
+        raise InvalidSetting(f"{dotted}.{error.message}{_where(given, [field])}") from None
+
+
+def _where(given: Mapping[str, Given], names: Sequence[str]) -> str:
+    return "".join(f" ({given[name].source})" for name in names if name in given)

@@ -1,0 +1,119 @@
+"""The dispatcher and in-process inboxes as one object, for an application's own process."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import replace
+from typing import Self
+
+from seapost.dispatcher.dispatcher import Dispatcher
+from seapost.inbox.inbox import Inbox
+from seapost.model.errors import InvalidSetting
+from seapost.outbox.application import Application
+from seapost.runtime import dispatching
+from seapost.runtime.event_loop import Loop, run_worker
+from seapost.runtime.loading import classify
+from seapost.runtime.settings import Settings, resolve_settings
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
+from seapost.transport.observed import Observer
+
+
+class Worker:
+    """Delivers outbox events to the given inboxes and to the destinations in the settings.
+
+    `async with worker` delivers in the background of the running event loop, and leaves signals and logging alone.
+    `worker.run()` takes over the process. Any number of workers can share a database.
+
+    Args:
+        apps: inboxes to run in this process, and an `Application` if it has its own receipt types.
+        dsn: the outbox database. Inboxes use it too, unless the settings name a `consumer` database.
+        settings: instead of `dsn`. With neither, settings come from the environment and `seapost.toml` at startup.
+        destinations: deliver only to these.
+        wait_seconds: how long startup waits for the database.
+        on_outcome: called in the event loop with each claim and its consumer's answer, before that is verified and
+            stored. Exceptions are logged.
+    """
+
+    def __init__(
+        self,
+        *apps: Inbox | Sequence[Inbox] | Application,
+        dsn: str | None = None,
+        settings: Settings | None = None,
+        destinations: Sequence[str] = (),
+        wait_seconds: float = 30.0,
+        on_outcome: Observer | None = None,
+    ) -> None:
+        if isinstance(destinations, str):
+            raise InvalidSetting("destinations: must be a list of names, not a string.")
+        self._loaded = [classify(f"apps[{position}]", app) for position, app in enumerate(apps)]
+        self._dsn, self._settings = dsn, settings
+        self._destinations = tuple(destinations)
+        self._wait_seconds = wait_seconds
+        self._on_outcome = on_outcome
+        self._stack: AsyncExitStack | None = None
+        self._running: tuple[Dispatcher, asyncio.Task[None]] | None = None
+
+    def run(self, *, loop: Loop | str = Loop.AUTO) -> dict[str, object]:
+        """Deliver until SIGTERM or SIGINT, then shut down gracefully. Call it in the main thread.
+
+        Args:
+            loop: `auto` prefers uvloop; `asyncio` uses the standard event loop.
+
+        Returns:
+            The report of `seapost dispatch --json`. `drained` says whether all leases were released.
+        """
+        report, _ = run_worker(dispatching.run(self._plan()), Loop(loop))
+        return report
+
+    @asynccontextmanager
+    async def lifespan(self, _app: object = None) -> AsyncGenerator[None]:
+        """Run for as long as an ASGI application does: `FastAPI(lifespan=worker.lifespan)`."""
+        async with self:
+            yield
+
+    def problems(self) -> list[str]:
+        """Why a worker in an `async with` block cannot deliver, for a readiness probe. Empty if it can."""
+        if self._running is None or self._running[1].done():
+            return ["not running"]
+        return self._running[0].obstacles()
+
+    async def __aenter__(self) -> Self:
+        if self._stack is not None:
+            raise RuntimeError("This Worker is already running.")
+        self._stack = AsyncExitStack()
+        try:
+            dispatcher = await self._stack.enter_async_context(dispatching.opened_dispatcher(self._plan()))
+            await dispatcher.check_delivery_set()
+        except BaseException:
+            await self.__aexit__()
+            raise
+        task = asyncio.create_task(dispatcher.run(), name="seapost-worker")
+        task.add_done_callback(_log_failure)
+        self._running = dispatcher, task
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        stack, running = self._stack, self._running
+        self._stack = self._running = None
+        async with stack or AsyncExitStack():
+            if running is not None:
+                dispatcher, task = running
+                dispatcher.stop()
+                await task
+
+    def _plan(self) -> dispatching.Work:
+        local = [inbox.destination for one in self._loaded for inbox in one.inboxes]
+        settings = resolve_settings(self._dsn, self._settings, destinations=(*self._destinations, *local))
+        work = dispatching.plan_work(
+            settings, names=self._destinations, loaded=self._loaded, wait_seconds=self._wait_seconds
+        )
+        return replace(work, on_outcome=self._on_outcome)
+
+
+def _log_failure(task: asyncio.Task[None]) -> None:
+    """The error is raised only when the block ends, which may be days later."""
+    if not task.cancelled() and (error := task.exception()) is not None:
+        get_logger("seapost.dispatcher").error(LogEvent.DISPATCHER_STOPPED, exc_info=error)
