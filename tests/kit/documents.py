@@ -6,6 +6,8 @@
 | `<!-- run async -->` | python with `await` at the top |
 | `<!-- run until: TEXT -->` | sh: is repeated until its output holds the text |
 | `<!-- run in background -->` | sh: is started and ended with the page |
+| `<!-- run in background until: TEXT -->` | the same, and the page continues once it prints the text |
+| `<!-- run, and the background prints: TEXT -->` | sh: is run, then the last background command must print it |
 | `<!-- file: NAME -->` | is saved under the name, in the page's own folder |
 
 Comments are invisible in the rendered page. `tests/contract/test_documented_usage.py` checks unmarked blocks.
@@ -21,6 +23,7 @@ import re
 import signal
 import subprocess
 import sys
+import threading
 from collections.abc import Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass, field
@@ -93,6 +96,7 @@ class PageRun:
     variables: dict[str, str] = field(default_factory=dict[str, str])
     names: dict[str, Any] = field(default_factory=dict[str, Any])
     _background: ExitStack = field(default_factory=ExitStack)
+    _latest: _Process | None = None
     _ports: dict[str, str] = field(default_factory=lambda: {port: str(free_port()) for port in PORTS_IN_TEXT})
 
     def __enter__(self) -> Self:
@@ -116,7 +120,7 @@ class PageRun:
     def _run(self, block: Block) -> None:
         text = self._with_free_ports(block.text)
         verb, _, rest = block.order.partition(" ")
-        match verb.rstrip(":"), block.language:
+        match verb.rstrip(":,"), block.language:
             case "file", _:
                 (self.folder / rest).write_text(text, encoding="utf-8")
             case "run", "python":
@@ -144,13 +148,16 @@ class PageRun:
         settings = self.folder / "seapost.toml"
         if settings.exists():  # `seapost init` wrote the port that the page speaks of
             settings.write_text(self._with_free_ports(settings.read_text(encoding="utf-8")), encoding="utf-8")
-        if how == "in background":
-            self._background.enter_context(_Process(self._start(text)))
+        if how.startswith("in background"):
+            self._latest = self._background.enter_context(_Process(self._start(text)))
+            self._latest.wait_for(how.partition("until: ")[2])
             return
         wanted = how.removeprefix("until: ") if how.startswith("until: ") else None
         if wanted is None:
             code, output = self._finish(text)
             assert code == 0, f"{text.strip()} ended with code {code}:\n{output}"
+            if "prints: " in how:
+                self._latest.wait_for(how.partition("prints: ")[2])
             return
         seen: list[str] = [""]
 
@@ -170,7 +177,9 @@ class PageRun:
             return process.returncode, output
 
     def _start(self, text: str) -> subprocess.Popen[str]:
-        environment = {name: value for name, value in os.environ.items() if not name.startswith(("SEAPOST_", "PG"))} | {
+        environment = {
+            name: value for name, value in os.environ.items() if not name.startswith(("SEAPOST_", "PG", "DATABASE_URL"))
+        } | {
             "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
             **({} if self.dsn is None else {"DSN": url_of(self.dsn)}),
             **self.variables,
@@ -192,6 +201,18 @@ class _Process:
 
     def __init__(self, process: subprocess.Popen[str]) -> None:
         self._process = process
+        self._lines: list[str] = []
+        self._reader = threading.Thread(target=self._lines.extend, args=(process.stdout,), daemon=True)
+        self._reader.start()
+
+    def wait_for(self, text: str) -> None:
+        """Wait until the command has printed the text."""
+
+        def printed() -> bool:
+            assert self._process.poll() is None, f"{self._process.args!r} ended early"
+            return text in "".join(self._lines)
+
+        eventually(printed, what=f"{text!r} in the output", deadline_seconds=REPEAT_SECONDS_MAX)
 
     def __enter__(self) -> Self:
         return self
@@ -202,12 +223,13 @@ class _Process:
         ended_early = self._process.poll() is not None
         if not ended_early:
             os.killpg(self._process.pid, signal.SIGTERM)
-        try:
-            output, _ = self._process.communicate(timeout=STOP_SECONDS_MAX)
-        except subprocess.TimeoutExpired:
+        self._reader.join(STOP_SECONDS_MAX)
+        if self._reader.is_alive():
             os.killpg(self._process.pid, signal.SIGKILL)
-            output, _ = self._process.communicate()
             ended_early = True
+        with self._process:
+            self._reader.join()
+        output = "".join(self._lines)
         if error is not None:
             error.add_note(f"output of {self._process.args!r}:\n{output}")
         else:

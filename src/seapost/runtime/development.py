@@ -1,0 +1,178 @@
+"""The development server. The parent process keeps the database up and restarts a worker when the code changes."""
+
+from __future__ import annotations
+
+import multiprocessing
+import os
+import signal
+import sys
+import tempfile
+import traceback
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from importlib.util import find_spec
+from logging import getLogger
+from pathlib import Path
+from threading import Thread
+from typing import Final
+
+from seapost.database.embedded import is_reachable
+from seapost.dispatcher.settings import DestinationSettings
+from seapost.model.delivery import Claim
+from seapost.model.errors import InvalidSetting, SeapostError
+from seapost.model.outcome import NonRetryable, Outcome, Retryable
+from seapost.runtime.cli.output import Output, write_stderr
+from seapost.runtime.databases import database_name, dsn_of
+from seapost.runtime.deploy import apply_routes, migrate
+from seapost.runtime.loading import discover
+from seapost.runtime.settings import DEV_DIRECTORY, AddressSettings, DestinationEntry, Settings, load_settings
+from seapost.runtime.signals import interruptible
+from seapost.runtime.worker import Worker
+from seapost.telemetry import logging
+
+BACKOFF_MAX_SECONDS: Final = 10.0
+DRAIN_SECONDS: Final = 2.0
+"""Shorter than the five seconds after which a reload kills the worker, so that it releases its leases."""
+
+
+@dataclass(frozen=True)
+class _Say:
+    """Prints one line, as text or as a JSON object."""
+
+    as_json: bool
+
+    def __call__(self, message: str, **fields: object) -> None:
+        Output(as_json=self.as_json).emit({"message": message, **fields}, message)
+
+
+def develop(
+    targets: Sequence[str], *, dsn: str | None, config: Path | None, reload: bool, as_json: bool = False
+) -> None:
+    """Run until SIGINT or SIGTERM."""
+    files = [Path(name) for target in targets if (name := target.partition(":")[0]).endswith(".py")]
+    for file in files:
+        if not file.is_file():
+            raise InvalidSetting(f"APP: there is no file {file}.")
+    if reload and find_spec("watchfiles") is None:
+        raise InvalidSetting("Reloading needs watchfiles: install seapost's `reload` extra, or pass --no-reload.")
+    say = _Say(as_json=as_json)
+    with suppress(KeyboardInterrupt), interruptible():
+        _prepare_databases(dsn, config, say)
+        if not reload:
+            _work(targets, dsn, config, say)
+            return
+        import watchfiles  # noqa: PLC0415 - optional
+
+        getLogger("watchfiles").setLevel("ERROR")
+        watchfiles.run_process(
+            *{Path.cwd(), *(file.absolute().parent for file in files)},
+            target=_child,
+            args=(targets, dsn, config, say),
+            watch_filter=watchfiles.PythonFilter(extra_extensions=[".toml"]),
+            callback=lambda _: say("Reloading"),
+            ignore_permission_denied=True,
+        )
+
+
+def _prepare_databases(dsn: str | None, config: Path | None, say: _Say) -> None:
+    settings = load_settings(file=config, flags={("database", "dsn"): dsn})
+    if settings.database.dsn is None and settings.database.embedded is None:
+        _create_data_directory()
+        settings = load_settings(file=config)
+    address = dsn_of(settings.database)
+    say(f"Database: {address if settings.database.embedded else database_name(address)}")
+    migrate(settings=settings)
+    if not settings.is_one_database:
+        migrate(settings=settings, consumer=True)
+
+
+def _create_data_directory() -> None:
+    folder = DEV_DIRECTORY.parent
+    folder.mkdir(exist_ok=True)
+    if not (folder / ".gitignore").exists():
+        (folder / ".gitignore").write_text("*\n")
+    DEV_DIRECTORY.unlink(missing_ok=True)  # a link to a temporary directory that was cleaned up
+    if is_reachable(folder):
+        DEV_DIRECTORY.mkdir(mode=0o700)
+    else:
+        DEV_DIRECTORY.symlink_to(tempfile.mkdtemp(prefix="seapost-dev-"))
+
+
+def _child(targets: Sequence[str], dsn: str | None, config: Path | None, say: _Say) -> None:
+    Thread(target=_stop_with_parent, daemon=True).start()
+    sys.dont_write_bytecode = True  # cached bytecode would hide a second edit within one second
+    try:
+        with suppress(KeyboardInterrupt):
+            _work(targets, dsn, config, say)
+    except Exception as error:  # noqa: BLE001 - the next edit may fix it
+        if isinstance(error, SeapostError):
+            write_stderr(f"seapost: {error}")
+        else:
+            traceback.print_exception(error)
+        say("Waiting for a file to change")
+
+
+def _stop_with_parent() -> None:
+    if (parent := multiprocessing.parent_process()) is not None:
+        parent.join()
+        os.kill(os.getpid(), signal.SIGTERM)
+
+
+def _work(targets: Sequence[str], dsn: str | None, config: Path | None, say: _Say) -> None:
+    logging.configure("warning", readable=True)
+    # The application's own calls of connect() and database_url() must find the same database.
+    os.environ.update({"SEAPOST_DATABASE_DSN": dsn} if dsn else {})
+    os.environ.update({"SEAPOST_CONFIG": str(config)} if config else {})
+    try:
+        loaded = [one for target in targets for one in discover(target)]
+    except InvalidSetting as error:
+        if error.__cause__ is not None:
+            traceback.print_exception(error.__cause__)
+        raise
+    applications = list(dict.fromkeys(one.application for one in loaded if one.application is not None))
+    inboxes = list(dict.fromkeys(inbox for one in loaded for inbox in one.inboxes))
+    if not loaded:
+        raise InvalidSetting(f"APP: {', '.join(targets)} must define a seapost.Application or a seapost.Inbox.")
+    settings = _settings(dsn, config, tuple(inbox.destination for inbox in inboxes))
+    for application in applications:
+        plan = apply_routes(application, settings=settings)
+        for route in plan.removed:
+            say(f"Removed route: {route.event_type} -> {route.destination}")
+        for route in application:
+            note = "" if route.destination in settings.destinations else " (no inbox or URL, so its events will wait)"
+            say(f"Route: {route.event_type} -> {route.destination}{note}")
+    say("Ready. Press Ctrl-C to stop.")
+    Worker(*applications, *inboxes, settings=settings, on_outcome=partial(_show, say)).run()
+
+
+def _settings(dsn: str | None, config: Path | None, local: tuple[str, ...]) -> Settings:
+    """The configured settings, with retries frequent enough that a fixed handler soon gets its events."""
+    environment = {name: value for name, value in os.environ.items() if not (dsn and name == "SEAPOST_DATABASE_DSN")}
+    settings = load_settings(file=config, flags={("database", "dsn"): dsn}, environment=environment, destinations=local)
+    defaults = {
+        name: DestinationEntry(
+            DestinationSettings(name=name, backoff_max_seconds=BACKOFF_MAX_SECONDS), AddressSettings()
+        )
+        for name in local
+    }
+    dispatcher = replace(settings.dispatcher, drain_seconds=DRAIN_SECONDS)
+    return replace(settings, destinations={**defaults, **settings.destinations}, dispatcher=dispatcher)
+
+
+def _show(say: _Say, claim: Claim, outcome: Outcome) -> None:
+    match outcome:
+        case Retryable():
+            result = f"attempt {claim.attempt_number} failed ({outcome.code})"
+        case NonRetryable():
+            result = f"quarantined ({outcome.code})"
+        case _:
+            result = "delivered"
+    member = claim.member
+    say(
+        f"{member.event_type} {claim.fence.event_id} -> {claim.destination}: {result}",
+        eventId=claim.fence.event_id,
+        destination=claim.destination,
+        result=result,
+    )
