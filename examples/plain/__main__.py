@@ -17,14 +17,7 @@ import psycopg
 
 import seapost
 from seapost.database.embedded import EmbeddedServer
-from seapost.database.installer import migrate
-from seapost.database.pool import open_pool, open_sync_pool
-from seapost.dispatcher.destination import Destination
-from seapost.dispatcher.dispatcher import Dispatcher
-from seapost.dispatcher.settings import DestinationSettings
-from seapost.inbox.receive import Receiving
-from seapost.outbox import routes
-from seapost.transport.inprocess import InProcessTransport
+from seapost.runtime import Operator, Settings, Worker, apply_routes, load_settings, migrate
 
 ORDERS: Final = 50
 SECONDS_MAX: Final = 30.0
@@ -55,38 +48,12 @@ def place_order(connection: psycopg.Connection[Any], order_id: str, cents: int) 
     seapost.append(connection, OrderPlaced(order_id=order_id, cents=cents), key=order_id, revision=1)
 
 
-async def deliver(orders_dsn: str, billing_dsn: str, number: int) -> None:
-    """Run a dispatcher until the expected invoices exist, then shut it down gracefully."""
-    async with (
-        open_pool(orders_dsn, part="dispatcher", role="seapost_dispatcher", size_max=8) as pool,
-        open_pool(billing_dsn, part="inbox", role="seapost_consumer") as inbox_pool,
-    ):
-        with open_sync_pool(billing_dsn, part="inbox-threads", role="seapost_consumer") as threads:
-            async with Receiving(billing, inbox_pool, threads) as receiving:
-                destination = Destination(DestinationSettings(name="billing"), InProcessTransport(receiving.receive))
-                dispatcher = Dispatcher(pool, [destination], listen_dsn=orders_dsn, listen_role="seapost_dispatcher")
-                running = asyncio.create_task(dispatcher.run())
-                async with asyncio.timeout(SECONDS_MAX), await psycopg.AsyncConnection.connect(billing_dsn) as looking:
-                    await looking.set_autocommit(True)
-                    while await count(looking) < number:  # noqa: ASYNC110 - the database is another process
-                        await asyncio.sleep(0.05)
-                dispatcher.stop()
-                await running
-
-
-async def count(connection: psycopg.AsyncConnection[Any]) -> int:
-    """How many invoices there are."""
-    [number] = await (await connection.execute("select count(*) from invoices")).fetchone() or (0,)
-    return int(number)
-
-
-async def declare(orders_dsn: str, billing_dsn: str) -> None:
-    """Register the routes in billing's database first, then activate them in the producer's."""
-    definition = application.definition("1")
-    async with await psycopg.AsyncConnection.connect(billing_dsn) as connection:
-        await routes.register(connection, definition, source_release="example", actor="example")
-    async with await psycopg.AsyncConnection.connect(orders_dsn) as connection:
-        await routes.apply(connection, definition, source_release="example", actor="example")
+async def deliver(settings: Settings) -> None:
+    """Run a worker until the backlog is empty."""
+    operator = Operator(settings=settings)
+    async with Worker(billing, settings=settings), asyncio.timeout(SECONDS_MAX):
+        while any(one.pending or one.leased for one in (await operator.status()).destinations):  # noqa: ASYNC110
+            await asyncio.sleep(0.05)
 
 
 def main() -> None:
@@ -96,8 +63,8 @@ def main() -> None:
             connection.execute("create table orders (id text primary key, cents int not null)")
         with psycopg.connect(billing_dsn) as connection:
             connection.execute("create table invoices (order_id text primary key, cents int not null)")
-            connection.execute("grant insert on invoices to seapost_consumer")
-        asyncio.run(declare(orders_dsn, billing_dsn))
+        settings = load_settings({"database": {"dsn": orders_dsn}, "consumer": {"dsn": billing_dsn}})
+        apply_routes(application, settings=settings)
 
         for number in range(ORDERS):
             with psycopg.connect(orders_dsn) as connection:
@@ -106,7 +73,7 @@ def main() -> None:
             place_order(connection, "order-regretted", 999)
             connection.rollback()  # the event goes with the order
 
-        asyncio.run(deliver(orders_dsn, billing_dsn, ORDERS))
+        asyncio.run(deliver(settings))
         with psycopg.connect(orders_dsn) as one, psycopg.connect(billing_dsn) as other:
             orders = one.execute("select id, cents from orders order by 1").fetchall()
             invoices = other.execute("select order_id, cents from invoices order by 1").fetchall()

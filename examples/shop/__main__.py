@@ -54,11 +54,10 @@ def main() -> int:
         environment = {
             orders.DSN_VARIABLE: server.dsn("outbox"),
             billing.DSN_VARIABLE: server.dsn("consumer"),
-            billing.KEY_VARIABLE: str(folder / ".seapost" / "workload-public.pem"),
+            "SEAPOST_CONFIG": str(folder / "seapost.toml"),
         }
         stack.enter_context(service("examples.shop.orders", orders_port, environment))
         stack.enter_context(service("examples.shop.billing", billing_port, environment))
-        stack.enter_context(running(folder, [SEAPOST, "dispatch"], {}))
         wrong = trade(f"http://127.0.0.1:{orders_port}", f"http://127.0.0.1:{billing_port}")
     print(f"orders={ORDERS} cancelled={CANCELLED} wrong_invoices={wrong}")
     return int(wrong > 0)

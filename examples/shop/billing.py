@@ -10,7 +10,6 @@ import os
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 from http import HTTPStatus
-from pathlib import Path
 from typing import Final
 
 from fastapi import FastAPI, HTTPException
@@ -22,14 +21,9 @@ from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, sess
 import seapost
 from examples.shop.contracts import OrderCancelled, OrderPlaced
 from seapost.adapters.sqlalchemy import SessionTransactions
-from seapost.database.pool import open_pool
-from seapost.inbox.receive import Receiving
-from seapost.server.receiver import create_app as create_receiver
-from seapost.transport.token import TokenVerifier, load_public_key
+from seapost.runtime import Receiver
 
 DSN_VARIABLE: Final = "BILLING_DSN"
-KEY_VARIABLE: Final = "DISPATCHER_PUBLIC_KEY"
-ISSUER: Final = "seapost"
 MOUNT: Final = "/events"
 
 
@@ -75,27 +69,21 @@ def create_inbox(sessions: sessionmaker[Session]) -> seapost.Inbox:
     return inbox
 
 
-def create_app(dsn: str, *, verifier: TokenVerifier | None) -> FastAPI:
-    """The service on one database; the dispatcher's calls come in below `/events`.
-
-    Args:
-        dsn: connection string of the service's own database, which holds the inbox's schema.
-        verifier: checks the token of each call; None is for tests inside one process.
-    """
+def create_app(dsn: str) -> FastAPI:
+    """The service on its own database. Deliveries arrive below `/events`, signed with the key in `seapost.toml`."""
     engine = create_engine("postgresql+psycopg://", connect_args=conninfo_to_dict(dsn))
     sessions = sessionmaker(engine)
-    pool = open_pool(dsn, part="inbox")
-    receiving = Receiving(create_inbox(sessions), pool)
+    receiver = Receiver(create_inbox(sessions), dsn=dsn)
 
     @asynccontextmanager
     async def lifespan(_: FastAPI) -> AsyncGenerator[None]:
         Base.metadata.create_all(engine)
-        async with pool, receiving:
+        async with receiver:
             yield
         engine.dispose()
 
     app = FastAPI(title="Billing", lifespan=lifespan)
-    app.mount(MOUNT, create_receiver([receiving], verifier=verifier))
+    app.mount(MOUNT, receiver)
 
     @app.get("/invoices/{order_id}")
     def invoice(order_id: str) -> dict[str, int]:
@@ -110,6 +98,5 @@ def create_app(dsn: str, *, verifier: TokenVerifier | None) -> FastAPI:
 
 
 def from_environment() -> FastAPI:
-    """The service on the database that `BILLING_DSN` names, called by the owner of `DISPATCHER_PUBLIC_KEY`."""
-    key = load_public_key(Path(os.environ[KEY_VARIABLE]).read_bytes())
-    return create_app(os.environ[DSN_VARIABLE], verifier=TokenVerifier([key], issuer=ISSUER))
+    """The service on the database that `BILLING_DSN` names."""
+    return create_app(os.environ[DSN_VARIABLE])

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import AsyncGenerator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from http import HTTPStatus
 from typing import Annotated, Final
 
@@ -17,6 +17,7 @@ from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column
 
 from examples.shop.contracts import OrderCancelled, OrderPlaced
 from seapost.adapters.sqlalchemy import append_async
+from seapost.runtime import Worker
 
 DSN_VARIABLE: Final = "ORDERS_DSN"
 
@@ -45,8 +46,8 @@ class NewOrder(BaseModel):
     cents: Annotated[int, Field(gt=0, le=100_000_000)]
 
 
-def create_app(dsn: str) -> FastAPI:
-    """The service on one database."""
+def create_app(dsn: str, worker: Worker | None = None) -> FastAPI:
+    """The service on one database. `worker` delivers its events; tests leave it out."""
     engine = create_async_engine("postgresql+psycopg://", connect_args=conninfo_to_dict(dsn))
     sessions = async_sessionmaker(engine)
 
@@ -54,7 +55,8 @@ def create_app(dsn: str) -> FastAPI:
     async def lifespan(_: FastAPI) -> AsyncGenerator[None]:
         async with engine.begin() as connection:
             await connection.run_sync(Base.metadata.create_all)
-        yield
+        async with worker or nullcontext():
+            yield
         await engine.dispose()
 
     app = FastAPI(title="Orders", lifespan=lifespan)
@@ -88,4 +90,5 @@ def create_app(dsn: str) -> FastAPI:
 
 def from_environment() -> FastAPI:
     """The service on the database that `ORDERS_DSN` names."""
-    return create_app(os.environ[DSN_VARIABLE])
+    dsn = os.environ[DSN_VARIABLE]
+    return create_app(dsn, Worker(dsn=dsn))

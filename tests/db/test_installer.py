@@ -242,7 +242,7 @@ def test_a_migration_that_stopped_half_way_is_not_guessed_at(empty_database: Tes
         migrate(empty_database.dsn, tree=sql_files.tree)
     assert caught.value.__notes__ == ["in 0002_wide.pre, statement 2"]
     assert _recorded(empty_database)[-1] == (2, "pre", False)
-    with pytest.raises(MigrationDirty, match="--dirty again"):
+    with pytest.raises(MigrationDirty, match="--on-dirty again"):
         migrate(empty_database.dsn, tree=sql_files.tree)
     with psycopg.connect(empty_database.dsn) as connection, pytest.raises(SchemaMissing):
         check_schema(connection, tree=sql_files.tree)
