@@ -14,11 +14,14 @@ from typing import TYPE_CHECKING, Any
 from oceanway.billing import store_finalization as store
 from oceanway.billing.finalization.schedule import first_generation
 from oceanway.billing.store_finalization import Account, PriceKey
+from oceanway.contracts.errors import InvalidValue
+from oceanway.contracts.money import parse_amount, parse_currency, parse_identifier, parse_price
 
 if TYPE_CHECKING:
     from psycopg import Connection
 
     from oceanway.contracts.facts.admission import RunAdmissionManifest
+    from oceanway.contracts.facts.execution import ChargeDimension
 
 __all__ = [
     "Account",
@@ -39,30 +42,49 @@ class ReservationAdmission:
 
     Attributes:
         manifest: whose run it is, its account and reservation, its steps and what each may be charged for (REF-17).
-        amount: money to reserve, a decimal of at least zero with at most nine fraction digits.
+        amount: money to reserve, at least zero.
         currency: ISO 4217, that of the account.
+        charges: what the attempts will be charged for, if known; each must have a price in this currency.
     """
 
     manifest: RunAdmissionManifest
     amount: Decimal
     currency: str
+    charges: Sequence[ChargeDimension] = ()
 
 
 def admit(connection: Connection[Any], admission: ReservationAdmission) -> bool:
     """Reserve for one run in the caller's transaction; whether it is new.
 
     Raises:
-        NotCovered: the account does not cover the amount.
+        NotCovered: the balance, less open debt, does not cover the amount.
         NotFound: there is no such account.
         OwnerConflict: the reservation or the run was admitted with other content.
-        InvalidArgument: the account has another currency.
+        InvalidArgument: a value is invalid, a charge has no price, or the account has another currency.
     """
     return admit_many(connection, [admission]) == 1
 
 
 def admit_many(connection: Connection[Any], admissions: Sequence[ReservationAdmission]) -> int:
     """Reserve for several runs, all or none; how many are new. Errors as for `admit`."""
-    return store.admit(connection, [_written(one) for one in admissions]) if admissions else 0
+    written = [_written(one) for one in admissions]
+    _require_prices(connection, admissions)
+    return store.admit(connection, written) if written else 0
+
+
+def _require_prices(connection: Connection[Any], admissions: Sequence[ReservationAdmission]) -> None:
+    fields: dict[PriceKey, str] = {}
+    for admission in admissions:
+        for one in admission.charges:
+            field = f"charges.{one.charge_dimension_key}"
+            if one.currency != admission.currency:
+                raise InvalidValue(f"{field}.currency", f"must be {admission.currency}, the currency of the run")
+            fields[PriceKey(one.price_book_ref, one.price_book_version, one.quantity_unit, one.currency)] = field
+    prices = store.read_prices(connection, list(fields)) if fields else []
+    for (key, field), price in zip(fields.items(), prices, strict=True):
+        if price is None:
+            book = f"price book {key.price_book_ref} version {key.price_book_version}"
+            raise InvalidValue(f"{field}.quantity_unit", f"must have a {key.currency} price in {book}")
 
 
 def _written(admission: ReservationAdmission) -> store.Admission:
@@ -70,8 +92,8 @@ def _written(admission: ReservationAdmission) -> store.Admission:
     scheduled = first_generation(manifest, created_at=manifest.created_at)
     return store.Admission(
         manifest=manifest.canonical(),
-        amount=admission.amount,
-        currency=admission.currency,
+        amount=parse_amount(admission.amount),
+        currency=parse_currency(admission.currency),
         trigger=scheduled.trigger.canonical(),
         work=scheduled.work.canonical(),
     )
@@ -79,12 +101,12 @@ def _written(admission: ReservationAdmission) -> store.Admission:
 
 def open_account(connection: Connection[Any], account: str, currency: str) -> bool:
     """Open an account, or confirm it; whether it is new. `OwnerConflict`: it has another currency."""
-    return store.open_account(connection, account, currency)
+    return store.open_account(connection, parse_identifier(account, "account"), parse_currency(currency))
 
 
 def deposit(connection: Connection[Any], reference: str, account: str, amount: Decimal) -> bool:
     """Book a deposit once by its reference; whether it was booked now."""
-    return store.deposit(connection, reference, account, amount)
+    return store.deposit(connection, reference, account, parse_amount(amount, positive=True))
 
 
 def read_account(connection: Connection[Any], account: str) -> Account | None:
@@ -97,4 +119,7 @@ def enter_price(connection: Connection[Any], key: PriceKey, unit_price: Decimal)
 
     `OwnerConflict`: the version has another one.
     """
-    return store.enter_price(connection, key, unit_price)
+    for field in ("price_book_ref", "price_book_version", "quantity_unit"):
+        _ = parse_identifier(getattr(key, field), field)
+    _ = parse_currency(key.currency)
+    return store.enter_price(connection, key, parse_price(unit_price))

@@ -8,8 +8,12 @@ from decimal import ROUND_HALF_EVEN, Context, Decimal
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Final, Literal
 
+from oceanway.contracts.money import exact, text, total
+
 if TYPE_CHECKING:
     from collections.abc import Mapping
+
+__all__ = ["MINOR_UNITS", "MINOR_UNITS_USUAL", "Entry", "Kind", "imbalance", "price_of", "rounded", "text"]
 
 MINOR_UNITS: Final[Mapping[str, int]] = MappingProxyType(
     {
@@ -22,7 +26,7 @@ MINOR_UNITS: Final[Mapping[str, int]] = MappingProxyType(
 
 MINOR_UNITS_USUAL: Final = 2
 
-_EXACT: Final = Context(prec=80, rounding=ROUND_HALF_EVEN)
+_ROUNDING: Final = Context(prec=80, rounding=ROUND_HALF_EVEN)
 
 Kind = Literal["reserve", "settle", "release", "exposure"]
 
@@ -36,25 +40,19 @@ class Entry:
 
 
 def rounded(value: Decimal, currency: str) -> Decimal:
-    """Money in whole minor units of its currency, half to even (REF-37)."""
+    """Money in whole minor units of its currency, half to even; only statements round (REF-37)."""
     digits = MINOR_UNITS.get(currency, MINOR_UNITS_USUAL)
-    return value.quantize(Decimal(1).scaleb(-digits), context=_EXACT)
+    return value.quantize(Decimal(1).scaleb(-digits), context=_ROUNDING)
 
 
-def price_of(quantity: Decimal, unit_price: Decimal, currency: str) -> Decimal:
-    """What a quantity costs: the product is exact, only the result is rounded (REF-37)."""
-    return rounded(_EXACT.multiply(quantity, unit_price), currency)
-
-
-def text(amount: Decimal) -> str:
-    """An amount in its only spelling: no exponent, no superfluous zero, no negative zero."""
-    if not amount:
-        return "0"
-    spelled = format(amount, "f")
-    return spelled.rstrip("0").rstrip(".") if "." in spelled else spelled
+def price_of(quantity: Decimal, unit_price: Decimal, currency: str | None = None) -> Decimal:
+    """What a quantity costs: the exact product, in any currency (REF-37)."""
+    _ = currency
+    with exact():
+        return quantity * unit_price
 
 
 def imbalance(entries: Iterable[Entry]) -> Decimal:
     """What a finalized reservation's bookings leave unaccounted for; zero when they add up."""
     signs = {"reserve": 1, "settle": -1, "release": -1, "exposure": -1}
-    return sum((signs[entry.kind] * entry.amount for entry in entries), Decimal(0))
+    return total(signs[entry.kind] * entry.amount for entry in entries)

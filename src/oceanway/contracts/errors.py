@@ -9,7 +9,7 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, ClassVar, Final
 
-from seapost.model.errors import SeapostError
+from seapost.model.errors import ContractError, SeapostError
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -40,6 +40,15 @@ class InvalidArgument(OceanWayError):
     """An argument is invalid."""
 
     code = "OW003"
+
+
+class InvalidValue(InvalidArgument, ContractError):
+    """A number, unit or currency is invalid; `field` names it, and `reason` states the rule."""
+
+    def __init__(self, field: str, reason: str) -> None:
+        super().__init__(f"{field}: {reason}", rule="value")
+        self.field = field
+        self.reason = reason
 
 
 class NotFound(OceanWayError):

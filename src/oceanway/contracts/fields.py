@@ -6,18 +6,29 @@ from typing import Annotated, Final
 
 from pydantic import Field
 
+from oceanway.contracts.money import AMOUNT_PLACES_MAX, INTEGER_DIGITS_MAX, PRICE_PLACES_MAX, QUANTITY_PLACES_MAX
 from seapost.contracts.examination import INTEGER_MAX
 
-NUMBER_LENGTH_MAX: Final = 29
+NUMBER_LENGTH_MAX: Final = len("-.") + INTEGER_DIGITS_MAX + AMOUNT_PLACES_MAX
 
-_UNSIGNED: Final = r"(0|[1-9][0-9]{0,17})(\.[0-9]{0,8}[1-9])?"
-_NON_ZERO: Final = r"([1-9][0-9]{0,17}(\.[0-9]{0,8}[1-9])?|0\.[0-9]{0,8}[1-9])"
 
-Quantity = Annotated[str, Field(pattern=rf"^{_UNSIGNED}$", max_length=NUMBER_LENGTH_MAX)]
-"""A decimal of at least zero in its only spelling: no sign, no exponent, no superfluous zero; 9 fraction digits."""
+def _pattern(places: int, sign: str = "") -> str:
+    """A decimal in its only spelling: no exponent, no superfluous zero, and no sign on zero."""
+    fraction = rf"\.[0-9]{{0,{places - 1}}}[1-9]"
+    return rf"^(0|{sign}([1-9][0-9]{{0,{INTEGER_DIGITS_MAX - 1}}}({fraction})?|0{fraction}))$"
 
-Amount = Annotated[str, Field(pattern=rf"^(0|-?{_NON_ZERO})$", max_length=NUMBER_LENGTH_MAX)]
-"""Money as a decimal in its only spelling; it may be negative, and zero has no sign."""
+
+Quantity = Annotated[str, Field(pattern=_pattern(QUANTITY_PLACES_MAX), max_length=NUMBER_LENGTH_MAX)]
+"""Usage, at least zero."""
+
+UnitPrice = Annotated[str, Field(pattern=_pattern(PRICE_PLACES_MAX), max_length=NUMBER_LENGTH_MAX)]
+"""The price of one unit, at least zero."""
+
+UnsignedAmount = Annotated[str, Field(pattern=_pattern(AMOUNT_PLACES_MAX), max_length=NUMBER_LENGTH_MAX)]
+"""Money, at least zero."""
+
+Amount = Annotated[str, Field(pattern=_pattern(AMOUNT_PLACES_MAX, "-?"), max_length=NUMBER_LENGTH_MAX)]
+"""Money, which may be negative."""
 
 Currency = Annotated[str, Field(pattern=r"^[A-Z]{3}$")]
 """ISO 4217, such as `EUR`."""

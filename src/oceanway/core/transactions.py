@@ -9,6 +9,7 @@ from oceanway.contracts.envelopes import envelope_of
 from oceanway.contracts.events.core import RunCreated, WalletReserved
 from oceanway.contracts.facts.admission import AdmittedStep, RunAdmissionManifest
 from oceanway.contracts.identity import det, quad_fields
+from oceanway.contracts.money import parse_amount, parse_currency, text
 from oceanway.contracts.subject import RunFields
 from oceanway.core import store
 
@@ -27,7 +28,7 @@ class RunAdmission:
 
     Attributes:
         manifest: the run's steps and what each may be charged for; billing admits the same one before.
-        reserved_amount: decimal text in canonical form, more than zero.
+        reserved_amount: decimal text in any spelling.
         currency: ISO 4217.
     """
 
@@ -114,8 +115,8 @@ def _run_created(manifest: RunAdmissionManifest) -> PreparedEvent:
 def _wallet_reserved(admission: RunAdmission, run_event: PreparedEvent) -> PreparedEvent:
     event = WalletReserved(
         **_subject(admission.manifest),
-        reserved_amount=admission.reserved_amount,
-        currency=admission.currency,
+        reserved_amount=text(parse_amount(admission.reserved_amount, "reserved_amount")),
+        currency=parse_currency(admission.currency),
         reservation_state_version=1,
     )
     return envelope_of(event, correlation_id=admission.manifest.run_id, causation_id=str(run_event.event_id))

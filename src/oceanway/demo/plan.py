@@ -39,8 +39,8 @@ class Charge:
     price: Decimal
 
     def amount(self, quantity: str | None) -> Decimal:
-        """What this quantity costs, rounded to the cent, half to even."""
-        return (Decimal(quantity or 0) * self.price).quantize(CENT, ROUND_HALF_EVEN)
+        """What this quantity costs, exactly."""
+        return Decimal(quantity or 0) * self.price
 
 
 CHARGES: Final = (

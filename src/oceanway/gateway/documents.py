@@ -26,6 +26,7 @@ from oceanway.contracts.facts.gateway import (
     ProviderEvidenceKind,
 )
 from oceanway.contracts.identity import ALGORITHM, Quint, det, digest_of, quad_fields, quad_of
+from oceanway.contracts.money import parse_amount, parse_quantity, text
 from oceanway.contracts.quints import Absent
 
 if TYPE_CHECKING:
@@ -110,10 +111,11 @@ def evidence(
     """One number that a provider reported (REF-22).
 
     Args:
-        value: decimal text in canonical form.
+        value: decimal text in any spelling.
         measure: the unit of a usage, the currency of a cost.
         provider_record_digest: of the record as the provider sent it, 64 hexadecimal digits.
     """
+    number = parse_quantity(value, "value") if kind == "provider_usage" else parse_amount(value, "value", signed=True)
     return GatewayEvidence.assemble(
         gateway_evidence_ref=det(
             "gateway_evidence",
@@ -125,7 +127,7 @@ def evidence(
         ),
         kind=kind,
         dimension=dimension,
-        value=value,
+        value=text(number),
         unit=measure if kind == "provider_usage" else None,
         currency=measure if kind == "provider_cost" else None,
         provider_record_digest=provider_record_digest,

@@ -26,6 +26,7 @@ NOTHING: Final = b""
 _BIND: Final = "select gateway.route_bind_v1(%b, %b)"
 _PRE_BINDING: Final = "select gateway.availability_record_pre_binding_v1(%b, %b, %b, %b, %b, %b)"
 _CURRENT: Final = "select * from gateway.availability_current_v1(%b, %b, %b, %b)"
+_REPEATED: Final = "select * from gateway.evidence_repeated_v1(%b)"
 _ADVANCE: Final = "select gateway.availability_advance_v1(%b, %b, %b, %b)"
 _DECLARE_EVIDENCE: Final = "select gateway.evidence_declare_conflict_v1(%b)"
 _REPAIR_EVIDENCE: Final = "select gateway.evidence_repair_v1(%b, %b, %b, %b)"
@@ -57,6 +58,12 @@ def current(connection: Connection[Any], *, chains: Sequence[Chain]) -> list[Qui
     with translating():
         rows = call(connection, _CURRENT, _columns(chains))
     return [None if row[0] is None else Quint(*row) for row in rows]
+
+
+def repeated(connection: Connection[Any], *, refs: Iterable[str]) -> dict[tuple[str, str], bytes]:
+    """The snapshots of provider records that were accepted before, by reference and digest of the evidence."""
+    with translating():
+        return {(ref, digest): snapshot for ref, digest, snapshot in call(connection, _REPEATED, (TextArray(refs),))}
 
 
 def advance(

@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any, Literal
 
 from oceanway.contracts.envelopes import envelope_of
+from oceanway.contracts.errors import InvalidValue
 from oceanway.contracts.events.gateway import GatewayEvidenceAvailabilityCurrentChanged
-from oceanway.contracts.facts.gateway import GatewayEvidence, GatewayEvidenceConflictFact
+from oceanway.contracts.facts.gateway import (
+    GatewayEvidence,
+    GatewayEvidenceAvailabilitySnapshot,
+    GatewayEvidenceConflictFact,
+)
 from oceanway.contracts.identity import Quint, quad_fields, quad_of
 from oceanway.gateway import documents, store
 
@@ -18,7 +24,6 @@ if TYPE_CHECKING:
     from oceanway.contracts.facts.gateway import (
         AttemptRouteBinding,
         GatewayBindingConflictFact,
-        GatewayEvidenceAvailabilitySnapshot,
         GatewayRouteSnapshot,
         ProviderEvidenceKind,
     )
@@ -78,6 +83,9 @@ def advance_availability(
 ) -> list[GatewayEvidenceAvailabilitySnapshot]:
     """Say what is available now: each chain advances by one, with its only event, all or none (TX-15, APP-16).
 
+    A provider record counts once. Repeating it returns its snapshot and leaves later corrections in place, so a
+    correction back to an earlier number needs a record digest of its own.
+
     Args:
         statements: several about one chain follow each other.
         recorded_at: RFC 3339 in UTC with microseconds.
@@ -85,29 +93,85 @@ def advance_availability(
     Raises:
         Stale: somebody else advanced one of the chains at this moment; redo the transaction.
         NotFound: an attempt is not bound.
-        InvalidArgument: the manifest of an attempt is not that of its chain.
+        InvalidArgument: the manifest of an attempt is not that of its chain, or usage is in the wrong unit.
     """
+    for statement in statements:
+        _check_unit(statement)
+    parts = _without_repeats(statements)
+    with connection.transaction() if len(parts) > 1 and connection.autocommit else nullcontext():
+        return [snapshot for part in parts for snapshot in _advance(connection, part, recorded_at)]
+
+
+def _check_unit(statement: Statement) -> None:
+    report = statement.report
+    if isinstance(report, GatewayEvidence) and report.kind == statement.kind == "provider_usage":
+        for charge in statement.manifest.charge_dimensions:
+            if charge.usage_dimension_key == statement.dimension and charge.quantity_unit != report.unit:
+                reason = f"must be {charge.quantity_unit}, the unit in which the run is charged, not {report.unit}"
+                raise InvalidValue(f"{statement.dimension}.unit", reason)
+
+
+def _record(statement: Statement) -> tuple[str, str] | None:
+    report = statement.report
+    return (
+        (report.gateway_evidence_ref, report.gateway_evidence_digest) if isinstance(report, GatewayEvidence) else None
+    )
+
+
+def _without_repeats(statements: Sequence[Statement]) -> list[list[Statement]]:
+    """Split before each record whose chain the part has already advanced: stored history decides on repeats."""
+    parts: list[list[Statement]] = [[]]
+    seen: set[Chain] = set()
+    for statement in statements:
+        if statement.chain in seen and _record(statement):
+            parts.append([])
+            seen.clear()
+        seen.add(statement.chain)
+        parts[-1].append(statement)
+    return parts
+
+
+def _advance(
+    connection: Connection[Any], statements: Sequence[Statement], recorded_at: str
+) -> list[GatewayEvidenceAvailabilitySnapshot]:
     chains = list({statement.chain: None for statement in statements})
     current = dict(zip(chains, store.current(connection, chains=chains), strict=True))
+    refs = [record[0] for one in statements if current[one.chain] and (record := _record(one))]
+    repeated = store.repeated(connection, refs=refs) if refs else {}
     snapshots: list[GatewayEvidenceAvailabilitySnapshot] = []
+    new: list[tuple[Statement, GatewayEvidenceAvailabilitySnapshot]] = []
     for statement in statements:
+        if (record := _record(statement)) in repeated:
+            snapshot = GatewayEvidenceAvailabilitySnapshot.decode(repeated[record])
+            if (_chain(snapshot), snapshot.attempt_execution_manifest_digest) == (
+                statement.chain,
+                statement.manifest.attempt_execution_manifest_digest,
+            ):
+                snapshots.append(snapshot)
+                continue
         snapshot = documents.snapshot(statement, current[statement.chain], recorded_at=recorded_at)
         current[statement.chain] = quint(snapshot)
         snapshots.append(snapshot)
-    reports = [statement.report for statement in statements]
+        new.append((statement, snapshot))
+    _write(connection, new)
+    return snapshots
+
+
+def _chain(one: GatewayEvidenceAvailabilitySnapshot) -> Chain:
+    return one.execution_attempt_id, one.gateway_deployment_id, one.provider_evidence_kind, one.evidence_dimension_key
+
+
+def _write(connection: Connection[Any], new: Sequence[tuple[Statement, GatewayEvidenceAvailabilitySnapshot]]) -> None:
+    reports = [statement.report for statement, _ in new]
     store.advance(
         connection,
-        snapshots=[snapshot.canonical() for snapshot in snapshots],
+        snapshots=[snapshot.canonical() for _, snapshot in new],
         evidence=[one.canonical() if isinstance(one, GatewayEvidence) else store.NOTHING for one in reports],
         conflicts=[
             one.canonical() if isinstance(one, GatewayEvidenceConflictFact) else store.NOTHING for one in reports
         ],
-        events=[
-            _current_changed(statement, snapshot).envelope
-            for statement, snapshot in zip(statements, snapshots, strict=True)
-        ],
+        events=[_current_changed(statement, snapshot).envelope for statement, snapshot in new],
     )
-    return snapshots
 
 
 def quint(snapshot: GatewayEvidenceAvailabilitySnapshot) -> Quint:

@@ -22,7 +22,7 @@ from seapost.model.errors import InvalidSetting
 DEFAULT_FILE: Final = Path("oceanway.toml")
 FILE_VARIABLE: Final = "OCEANWAY_CONFIG"
 PREFIX: Final = "OCEANWAY_"
-NOT_SETTINGS: Final = frozenset({FILE_VARIABLE, "OCEANWAY_DEBUG"})
+NOT_SETTINGS: Final = frozenset({FILE_VARIABLE, "OCEANWAY_DEBUG", "OCEANWAY_API_URL", "OCEANWAY_API_KEY"})
 FIRST_PORT: Final = 8_701
 
 Seconds = Annotated[float, Field(gt=0, le=3_600)]
@@ -116,6 +116,18 @@ class WorkSettings(_Section):
     pool_size: int = Field(default=2, ge=1, le=64, description="Maximum database connections per process.")
 
 
+class PolicySettings(_Section):
+    """What is charged, and how long a run may hold money."""
+
+    charge_failed_attempts: bool = Field(default=False, description="Charge the reported usage of failed attempts.")
+    abandon_after_seconds: float = Field(
+        default=86_400.0, gt=0, le=1e9, description="Time after admission at which an unfinished run is closed."
+    )
+    stuck_after_seconds: float = Field(
+        default=900.0, ge=0, le=1e9, description="Time after admission at which `status` lists an unbilled run."
+    )
+
+
 class Settings(_Section):
     """Everything that an installation is told."""
 
@@ -125,6 +137,7 @@ class Settings(_Section):
     dispatch: DispatchSettings = DispatchSettings()
     serve: ServeSettings = ServeSettings()
     work: WorkSettings = WorkSettings()
+    policy: PolicySettings = PolicySettings()
 
     def dsn(self, database: Database) -> str:
         """The connection string of a database as the settings have it; raise InvalidSetting when there is none."""

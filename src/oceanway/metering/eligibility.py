@@ -9,7 +9,8 @@
 | succeeded | one is not reported or unavailable | not billable, quantity `0` |
 | succeeded | all available | billable with these quantities |
 
-Conflicts come before waiting, and waiting before a verdict on what is there.
+Conflicts come before waiting, and waiting before a verdict on what is there. With `policy.charge_failed_attempts`, a
+failed attempt that has a report for every usage dimension is judged like one that succeeded.
 """
 
 from __future__ import annotations
@@ -62,7 +63,7 @@ def is_known(task: Task) -> bool:
     return bool(task.work["laneTrigger"]["eligibility"]["state"] == "present")
 
 
-def judge_fact(task: Task, fact: Document) -> LocalConflict | Waiting | Basis | None:
+def judge_fact(task: Task, fact: Document, *, charge_failed: bool = False) -> LocalConflict | Waiting | Basis | None:
     """What the eligibility fact alone decides; None where usage must be read."""
     eligibility = task.work["laneTrigger"]["eligibility"]
     if quad("executionEligibilityFact", fact) != quad("executionEligibilityFact", eligibility):
@@ -76,9 +77,10 @@ def judge_fact(task: Task, fact: Document) -> LocalConflict | Waiting | Basis | 
     names = ("gatewayDeploymentId", *(f"attemptRouteBinding{name}" for name in QUAD))
     if part(disposition, names) != part(binding, names):
         return LocalConflict("eligibility_basis", "manifest_differs", fact)
-    if disposition["result"]["state"] == "failed":
+    is_reported = all(place in task.envelopes for place in needed(task))
+    if disposition["result"]["state"] == "failed" and not (charge_failed and is_reported):
         return _basis(task, [], "attempt_failed", {})
-    if any(place not in task.envelopes for place in needed(task)):
+    if not is_reported:
         return Waiting("gateway_usage")
     return None
 

@@ -70,6 +70,7 @@ class WorkerSettings:
 
     lease: timedelta = timedelta(seconds=30)
     backoff: Backoff = BACKOFF
+    charge_failed_attempts: bool = False
 
 
 class Runner:
@@ -159,8 +160,9 @@ class Runner:
 def build_runners(pool: SyncPool, reader: Reader, settings: WorkerSettings | None = None) -> list[Runner]:
     """The runner of the eligibility lanes and that of the cost lanes."""
     owners = Owners(reader)
+    charge_failed = settings is not None and settings.charge_failed_attempts
     return [
-        Runner(ELIGIBILITY, pool, EligibilityJudge(owners).judge, settings),
+        Runner(ELIGIBILITY, pool, EligibilityJudge(owners, charge_failed=charge_failed).judge, settings),
         Runner(COST, pool, CostJudge(owners).judge, settings),
     ]
 
@@ -168,7 +170,8 @@ def build_runners(pool: SyncPool, reader: Reader, settings: WorkerSettings | Non
 class EligibilityJudge:
     """Reads and decides eligibility works, in stages that each ask an owner once for all works that need it."""
 
-    def __init__(self, owners: Owners) -> None:
+    def __init__(self, owners: Owners, *, charge_failed: bool = False) -> None:
+        self._charge_failed = charge_failed
         self._owners = owners
 
     def judge(self, tasks: Sequence[Task], moment: str) -> list[Outcome]:
@@ -178,7 +181,11 @@ class EligibilityJudge:
         found.update({at: eligibility.Waiting("execution_eligibility") for at in range(len(tasks)) if at not in known})
         facts = _ask(lambda: self._owners.eligibility_facts([tasks[at] for at in known]), len(known))
         for at, fact in zip(known, facts, strict=True):
-            found[at] = eligibility.judge_fact(tasks[at], fact) if isinstance(fact, dict) else fact
+            found[at] = (
+                eligibility.judge_fact(tasks[at], fact, charge_failed=self._charge_failed)
+                if isinstance(fact, dict)
+                else fact
+            )
         asking = [at for at in known if found[at] is None]
         found.update(zip(asking, self._usage([tasks[at] for at in asking]), strict=True))
         based = [at for at in known if isinstance(found[at], eligibility.Basis)]

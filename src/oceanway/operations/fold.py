@@ -13,6 +13,8 @@ from collections.abc import Iterable, Mapping
 from decimal import Decimal
 from typing import Any, Final
 
+from oceanway.contracts.money import total
+
 _OPENS: Final = "request_open"
 _ELSEWHERE: Final = ("execution.", "gateway.", "metering.")
 """Event types that operations is not told of."""
@@ -37,7 +39,7 @@ def view_of(operation: Mapping[str, Any]) -> View:
         "settled": None if finalization is None else Decimal(finalization["settledAmount"]),
         "dimensions": {
             one["settlementDimensionId"]: {
-                "amount": Decimal(one["finalizedAmount"] or 0) + Decimal(one["adjustedAmount"]),
+                "amount": total([Decimal(one["finalizedAmount"] or 0), Decimal(one["adjustedAmount"])]),
                 "waived": Decimal(one["waivedAmount"]),
                 "revision": one["stateRevision"],
                 "exposure": Decimal(one["exposureAmount"]),
@@ -81,7 +83,7 @@ def _dimensions(finalized: list[dict[str, Any]], steps: list[dict[str, Any]]) ->
         by_dimension[_dimension(step)].append(step)
     return {
         dimension: {
-            "amount": amounts.get(dimension, Decimal(0)) + _sum(by_dimension[dimension], "ledgerDelta"),
+            "amount": total([amounts.get(dimension, Decimal(0)), _sum(by_dimension[dimension], "ledgerDelta")]),
             "waived": _sum(by_dimension[dimension], "waivedDelta"),
             "revision": max((step["toRevision"] for step in by_dimension[dimension]), default=0),
             "exposure": _exposure(by_dimension[dimension]),
@@ -91,7 +93,7 @@ def _dimensions(finalized: list[dict[str, Any]], steps: list[dict[str, Any]]) ->
 
 
 def _sum(steps: list[dict[str, Any]], name: str) -> Decimal:
-    return sum((Decimal(step[name]) for step in steps), Decimal(0))
+    return total(Decimal(step[name]) for step in steps)
 
 
 def _exposure(steps: list[dict[str, Any]]) -> Decimal:

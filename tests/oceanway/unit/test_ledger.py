@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from decimal import Decimal
+from fractions import Fraction
 
 import pytest
 from hypothesis import given, settings
@@ -29,11 +30,13 @@ from oceanway.contracts.fields import Amount
         ("999999999999999999.999999999", "1", "EUR", "1000000000000000000"),
     ],
 )
-def test_an_amount_is_rounded_half_to_even_in_the_minor_unit_of_its_currency(
+def test_a_statement_is_rounded_half_to_even_in_the_minor_unit_of_its_currency(
     quantity: str, price: str, currency: str, amount: str
 ) -> None:
-    """Only the exact product is rounded, never a factor."""
-    assert text(price_of(Decimal(quantity), Decimal(price), currency)) == amount
+    """The ledger keeps the exact product; `rounded` is for statements."""
+    product = price_of(Decimal(quantity), Decimal(price), currency)
+    assert Fraction(product) == Fraction(quantity) * Fraction(price)
+    assert text(rounded(product, currency)) == amount
 
 
 @given(st.decimals(min_value=-(10**15), max_value=10**15, places=9, allow_nan=False))

@@ -31,6 +31,7 @@ from oceanway.billing.transitions.documents import Dimension, transition_step, v
 from oceanway.billing.transitions.evaluate import evaluate
 from oceanway.contracts.facts.settlement import SettlementEconomicIdentity
 from oceanway.contracts.identity import det, quad_fields
+from oceanway.contracts.money import LIMIT
 from oceanway.contracts.reads_metering import (
     READ_SETTLEMENT_INPUT_FOR_BILLING,
     VALIDATE_FOR_CATCH_UP_FENCE,
@@ -190,10 +191,10 @@ class Evaluator:
             found = None if isinstance(answer, Later) else answer.answer
             if not isinstance(found, SettlementInputFound) or not _is_asked(work, found.snapshot):
                 endings.append(answer if isinstance(answer, Later) else Later(work, "input_not_found"))
-            elif work.unit_price is None:
+            elif work.unit_price is None and found.snapshot.quantity != "0":
                 endings.append(Later(work, "price_missing"))
             else:
-                endings.append(_rebased(work, work.unit_price, found.snapshot, receipt, now))
+                endings.append(_rebased(work, work.unit_price or Decimal(0), found.snapshot, receipt, now))
         return endings
 
     def _ask(
@@ -262,10 +263,12 @@ def _rebased(
     snapshot: SettlementInputSnapshot,
     receipt: CurrentValidationReceipt,
     now: str,
-) -> Rebased:
+) -> Rebased | Later:
     """Evaluate the input, and order its verification in the same breath (CAT-19)."""
     dimension, attempt = work.dimension, work.attempt
-    target = price_of(Decimal(snapshot.quantity), unit_price, snapshot.settlement_economic_identity.currency)
+    target = price_of(Decimal(snapshot.quantity), unit_price)
+    if target >= LIMIT:
+        return Later(work, "amount_out_of_range")
     change = evaluate(dimension.money, target, work.available)
     step = None if change is None else transition_step(dimension, change, work.validation, receipt, now=now)
     revision = dimension.revision if step is None else dimension.revision + 1

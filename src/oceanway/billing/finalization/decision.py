@@ -30,6 +30,7 @@ from oceanway.contracts.facts.finalization import (
     ReasonSettlementConflict,
 )
 from oceanway.contracts.identity import det, quad_fields, quint_fields, quint_of
+from oceanway.contracts.money import LIMIT, difference, total
 from oceanway.contracts.quints import Absent, DimensionKey
 from seapost.contracts.digest import ALGORITHM
 
@@ -97,27 +98,36 @@ def price_key(snapshot: SettlementInputSnapshot) -> PriceKey:
 def finalized_dimensions(
     work: ClaimedWork, snapshots: Sequence[SettlementInputSnapshot], price: Callable[[PriceKey], Decimal | None]
 ) -> list[FinalizedDimension]:
-    """What each dimension costs, sorted: quantity × unit price, rounded half to even to the minor unit.
+    """What each dimension costs, sorted: quantity × unit price, exactly.
 
     Raises:
-        Undecidable: an input is in another currency than the reservation, or has no price.
+        Undecidable: an input is in another currency than the reservation, or has no price, or the sum is too large.
     """
-    return [_finalized(work, snapshot, price(price_key(snapshot))) for snapshot in snapshots]
+    amounts = [_amount(work, snapshot, price(price_key(snapshot))) for snapshot in snapshots]
+    if total(amounts) >= LIMIT:
+        raise Undecidable("amount_out_of_range")
+    return [_finalized(snapshot, amount) for snapshot, amount in zip(snapshots, amounts, strict=True)]
 
 
-def _finalized(work: ClaimedWork, snapshot: SettlementInputSnapshot, unit_price: Decimal | None) -> FinalizedDimension:
-    currency = snapshot.settlement_economic_identity.currency
-    if currency != work.currency:
+def _amount(work: ClaimedWork, snapshot: SettlementInputSnapshot, unit_price: Decimal | None) -> Decimal:
+    quantity = Decimal(snapshot.quantity)
+    if not quantity:  # needs no price, so that a misconfigured run can still release its reservation
+        return quantity
+    if snapshot.settlement_economic_identity.currency != work.currency:
         raise Undecidable("currency_differs")
     if unit_price is None:
         raise Undecidable("price_unknown")
+    return price_of(quantity, unit_price)
+
+
+def _finalized(snapshot: SettlementInputSnapshot, amount: Decimal) -> FinalizedDimension:
     quint = quint_of(snapshot, "settlement_input_snapshot", state_version="settlement_input_state_version")
     return FinalizedDimension(
         run_step_id=snapshot.run_step_id,
         execution_attempt_id=snapshot.execution_attempt_id,
         charge_dimension_key=snapshot.charge_dimension_key,
         settlement_dimension_id=snapshot.settlement_dimension_id,
-        amount=text(price_of(Decimal(snapshot.quantity), unit_price, currency)),
+        amount=text(amount),
         **quint_fields("settlement_input_snapshot", quint, state_version="settlement_input_state_version"),
     )
 
@@ -147,7 +157,7 @@ def fact_of(work: ClaimedWork, decision: BillingFinalizationDecision, finalized_
     if closure is None or not isinstance(decision.outcome, DecisionFinalize):
         raise ValueError("Finalization requires a closure event and amounts.")
     dimensions = decision.outcome.dimensions
-    settled = sum((Decimal(one.amount) for one in dimensions), Decimal(0))
+    settled = total(Decimal(one.amount) for one in dimensions)
     return BillingFinalizationFact.assemble(
         billing_finalization_fact_ref=det("billing_finalization_fact", work.fence_id),
         **work.subject_fields(),
@@ -164,7 +174,7 @@ def fact_of(work: ClaimedWork, decision: BillingFinalizationDecision, finalized_
         currency=work.currency,
         reserved_amount=work.reserved_amount,
         settled_amount=text(settled),
-        released_amount=text(Decimal(work.reserved_amount) - settled),
+        released_amount=text(difference(Decimal(work.reserved_amount), settled)),
         dimensions=dimensions,
         finalized_at=finalized_at,
     )

@@ -32,6 +32,7 @@ from oceanway.contracts.facts.transitions import (
     settlement_transition_operation_id,
 )
 from oceanway.contracts.identity import ALGORITHM, Quad, det, quad_fields
+from oceanway.contracts.money import difference
 from oceanway.contracts.quints import Absent
 from oceanway.contracts.works.catch_up import CatchUpBasis
 from seapost.contracts.envelope import new_event_id
@@ -163,7 +164,7 @@ def transition_step(
         basis_digest_algorithm_version=ALGORITHM,
         basis_digest=validation.basis_digest,
         ledger_delta=text(change.booked),
-        waived_delta=text(change.waived - dimension.money.waived),
+        waived_delta=text(difference(change.waived, dimension.money.waived)),
         exposure=exposure,
         causation_event_id=dimension.last_event_id,
         committed_at=now,

@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Final, Literal
 
+from oceanway.contracts.money import exact
+
 ZERO: Final = Decimal(0)
 
 Kind = Literal["adjust", "request_open", "resolve"]
@@ -55,12 +57,13 @@ def evaluate(money: Money, target: Decimal, available: Decimal) -> Change | None
     """The change that makes the dimension come to `target`, or None when there is nothing to do.
 
     Args:
-        target: what the input costs, rounded to the currency's minor unit; at least zero.
+        target: what the input costs; at least zero.
         available: what the account has.
     """
-    difference = target - money.settled - money.waived
-    if difference <= ZERO:
-        return _decrease(money, -difference)
+    with exact():
+        difference = target - money.settled - money.waived
+        if difference <= ZERO:
+            return _decrease(money, -difference)
     if available >= difference:
         kind: Kind = "resolve" if money.exposure else "adjust"
         return Change(kind, difference, money.waived, ZERO, covers=True, claim=difference)

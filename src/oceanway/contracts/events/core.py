@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from oceanway.contracts.events.base import OwnerEvent
-from oceanway.contracts.fields import Currency, Quantity
+from oceanway.contracts.fields import Currency, UnsignedAmount
 from oceanway.contracts.order import ascending
 from oceanway.contracts.quads import RunAdmissionManifestQuad
 from oceanway.contracts.subject import RunFields
@@ -30,7 +30,7 @@ class RunCreated(
 class WalletReserved(RunFields, OwnerEvent, type="wallet.reserved@2.0", producer="core", aggregate="reservation"):
     """An amount was reserved for a run."""
 
-    reserved_amount: Quantity
+    reserved_amount: UnsignedAmount
     currency: Currency
     reservation_state_version: Literal[1]
 

@@ -13,7 +13,7 @@ from oceanway.contracts.facts.transitions import (
     TransitionFields,
     late_settlement_case_ref,
 )
-from oceanway.contracts.fields import Amount, Quantity
+from oceanway.contracts.fields import Amount, UnsignedAmount
 from oceanway.contracts.order import require_equal
 from oceanway.contracts.quads_billing import (
     LateSettlementCommandResultQuad,
@@ -50,7 +50,7 @@ class LateSettlementCaseRequested(
     """An account could not cover a late charge, so the exposure needs operator review."""
 
     case_ref: Identifier
-    exposure_amount: Quantity
+    exposure_amount: UnsignedAmount
     causation_event_id: EventId
 
     @model_validator(mode="after")

@@ -7,8 +7,9 @@ from typing import Annotated, Literal, Self
 
 from pydantic import Field, model_validator
 
+from oceanway.contracts import money
 from oceanway.contracts.base import Contract
-from oceanway.contracts.fields import Amount, Currency, Generation, Quantity
+from oceanway.contracts.fields import Amount, Currency, Generation, UnitPrice, UnsignedAmount
 from oceanway.contracts.order import ascending, require_equal
 from oceanway.contracts.quads import (
     RunExecutionFinalizationConflictFactQuad,
@@ -39,14 +40,14 @@ class Price(Contract):
     price_book_version: Identifier
     quantity_unit: Identifier
     currency: Currency
-    unit_price: Quantity
+    unit_price: UnitPrice
 
 
 class FinalizedDimension(DimensionKey, SettlementInputQuint):
     """One dimension of a settled run: its input, and the amount that follows from it."""
 
     settlement_dimension_id: Identifier
-    amount: Quantity
+    amount: UnsignedAmount
 
 
 class DecisionFinalize(Contract):
@@ -103,17 +104,17 @@ class FinalizedMoney(Contract):
     """What was reserved, and what became of it; more than was reserved may be settled."""
 
     currency: Currency
-    reserved_amount: Quantity
-    settled_amount: Quantity
+    reserved_amount: UnsignedAmount
+    settled_amount: UnsignedAmount
     released_amount: Amount
     dimensions: Annotated[list[FinalizedDimension], Dimensions]
 
     @model_validator(mode="after")
     def _balanced(self) -> Self:
         settled = Decimal(self.settled_amount)
-        total = sum((Decimal(one.amount) for one in self.dimensions), Decimal(0))
+        total = money.total(Decimal(one.amount) for one in self.dimensions)
         require_equal(settled, total, "/settledAmount", "sum")
-        released = Decimal(self.reserved_amount) - settled
+        released = money.difference(Decimal(self.reserved_amount), settled)
         require_equal(Decimal(self.released_amount), released, "/releasedAmount", "sum")
         return self
 

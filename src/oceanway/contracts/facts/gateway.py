@@ -9,6 +9,7 @@ from pydantic import Field, model_validator
 from oceanway.contracts.base import Contract
 from oceanway.contracts.conflicts import ConflictFields
 from oceanway.contracts.fields import Amount, Currency
+from oceanway.contracts.money import QUANTITY_PLACES_MAX
 from oceanway.contracts.order import ascending, require
 from oceanway.contracts.quads import (
     AttemptExecutionManifestQuad,
@@ -78,6 +79,8 @@ class GatewayEvidence(GatewayEvidenceQuad, ContentAddressed, prefix="gatewayEvid
         fits = (self.unit is not None, self.currency is not None) == (is_usage, not is_usage)
         require(fits, "Usage must have a unit, and cost must have a currency", "/kind", "mixed_branches")
         require(not (is_usage and self.value.startswith("-")), "Usage must not be negative", "/value", "range")
+        is_quantity = len(self.value.partition(".")[2]) <= QUANTITY_PLACES_MAX
+        require(is_quantity or not is_usage, "Usage has too many decimal places", "/value", "range")
         return self
 
 

@@ -8,7 +8,7 @@ from pydantic import Field, model_validator
 
 from oceanway.contracts.base import Contract
 from oceanway.contracts.facts.settlement import EconomicFields
-from oceanway.contracts.fields import Amount, Quantity, StateVersion
+from oceanway.contracts.fields import Amount, StateVersion, UnsignedAmount
 from oceanway.contracts.identity import ALGORITHM, det
 from oceanway.contracts.order import require, require_equal
 from oceanway.contracts.quads_billing import (
@@ -72,7 +72,7 @@ class ExposureOpen(Contract):
 
     state: Literal["open"] = "open"
     case_ref: Identifier
-    amount: Quantity
+    amount: UnsignedAmount
 
 
 class ExposureResolved(Contract):
@@ -201,7 +201,7 @@ class LateSettlementCommand(
     """The wish to close an open exposure by hand: to charge it, or to waive it."""
 
     expected_state_revision: Revision
-    exposure_amount: Quantity
+    exposure_amount: UnsignedAmount
     requested_at: Timestamp
 
     @model_validator(mode="after")

@@ -1,6 +1,6 @@
 -- Purpose: enters one unit price of a version of a price book, or confirms it; a version never changes.
 -- Locks: the primary key.
--- Errors: OW001 the version has another unit price; 23514 a negative price or more than nine fraction digits.
+-- Errors: OW001 the version has another unit price; 23514 a negative price or more than 18 decimal places.
 -- Returns: whether it is new.
 create or replace function billing.account_price_v1(
     p_price_book_ref text, p_price_book_version text, p_quantity_unit text, p_currency text, p_unit_price numeric

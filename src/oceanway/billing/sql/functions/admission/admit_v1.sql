@@ -2,7 +2,7 @@
 --   what they reserve from their accounts. Items are parallel arrays; one that was admitted before changes nothing.
 -- Locks: reservations and fences in the order given, then the accounts in order.
 -- Errors: OW001 another admission of a reservation or run; OW003 documents that do not belong together, or a currency that
---   is not the account's; OW004 no such account; OW008 an account does not cover what is reserved.
+--   is not the account's; OW004 no such account; OW008 a balance, less open debt, does not cover what is reserved.
 -- Returns: how many are new.
 create or replace function billing.admission_admit_v1(
     p_manifests bytea[], p_amounts numeric[], p_currencies text[], p_triggers bytea[], p_works bytea[]
@@ -28,7 +28,8 @@ begin
         if not found then
             perform from billing.account as a where a.billing_account_id = v_account;
             raise exception using errcode = case when found then 'OW003' else 'OW004' end,
-                message = 'the account does not exist in this currency';
+                message = case when found then 'currency: must be the currency of the account'
+                    else 'the account does not exist' end;
         end if;
         if billing.admission_write(v_item.manifest, v_item.amount, v_item.currency, v_item.trigger, v_item.work) then
             v_new := v_new || (convert_from(v_item.manifest, 'UTF8')::jsonb ->> 'billingReservationId');
@@ -39,8 +40,12 @@ begin
         where r.billing_reservation_id = any (v_new)
         group by r.billing_account_id order by r.billing_account_id
     loop
+        -- Locked first, so that the next statement sees the debt of a transaction that held the account.
+        perform from billing.account as a where a.billing_account_id = v_item.billing_account_id for no key update;
         update billing.account as a set available = a.available - v_item.amount
-        where a.billing_account_id = v_item.billing_account_id and a.available >= v_item.amount;
+        where a.billing_account_id = v_item.billing_account_id and a.available >= v_item.amount + (
+            select coalesce(sum(r.exposure_open), 0) from billing.reservation as r
+            where r.billing_account_id = v_item.billing_account_id and r.exposure_open > 0);
         if not found then
             raise exception using errcode = 'OW008', message = 'the account balance does not cover the reservation';
         end if;

@@ -47,5 +47,5 @@ begin
       on p.price_book_ref = i.settlement_economic_identity ->> 'priceBookRef'
      and p.price_book_version = i.settlement_economic_identity ->> 'priceBookVersion'
      and p.quantity_unit = i.settlement_economic_identity ->> 'quantityUnit'
-     and p.currency = i.settlement_economic_identity ->> 'currency';
+     and p.currency = i.settlement_economic_identity ->> 'currency' and p.currency = r.currency;
 end $$;
