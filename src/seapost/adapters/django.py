@@ -26,7 +26,7 @@ from seapost.inbox.drivers import CONCURRENCY, Known, Transactions
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
-from seapost.outbox.append import EventOptions, batch_of, prepare
+from seapost.outbox.append import EventOptions, Key, batch_of, prepare
 from seapost.store import inbox as store
 from seapost.store.inbox import NewReceipt
 from seapost.store.other_drivers import APPEND_FORMAT, translated_cause
@@ -35,7 +35,12 @@ THREADS: Final = CONCURRENCY
 
 
 def append(
-    event: Event, *, key: str, revision: int, using: str = db.DEFAULT_DB_ALIAS, **options: Unpack[EventOptions]
+    event: Event,
+    *,
+    key: Key | None = None,
+    revision: int | None = None,
+    using: str = db.DEFAULT_DB_ALIAS,
+    **options: Unpack[EventOptions],
 ) -> UUID:
     """Append one event in Django's open transaction and return its ID.
 

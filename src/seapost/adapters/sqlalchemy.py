@@ -2,9 +2,7 @@
 
 Arguments, results and errors match `seapost.append`. `DBAPIError` and its subclasses propagate unchanged. Statements go
 through SQLAlchemy, so its pool detects lost connections and its event hooks fire.
-
-Unless autoflush is off, the Session is flushed before an append. This shortens the time for which the append holds its
-lock on the delivery set.
+Unless autoflush is off, the Session is flushed first, so that the append holds its delivery set lock for less time.
 """
 
 from __future__ import annotations
@@ -40,7 +38,7 @@ from seapost.inbox.drivers import CONCURRENCY, AsyncTransactions, Known, Transac
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
-from seapost.outbox.append import Batch, EventOptions, batch_of, prepare
+from seapost.outbox.append import Batch, EventOptions, Key, batch_of, prepare
 from seapost.store import inbox as store
 from seapost.store import other_drivers
 from seapost.store.arrays import ByteaArray
@@ -68,11 +66,17 @@ _APPEND: Final = text(APPEND_NAMED).bindparams(bindparam("envelopes", type_=_Env
 _COMMITTED_AT: Final = text(COMMITTED_AT)
 
 
-def append(target: AppendTarget, event: Event, *, key: str, revision: int, **options: Unpack[EventOptions]) -> UUID:
+def append(
+    target: AppendTarget,
+    event: Event,
+    *,
+    key: Key | None = None,
+    revision: int | None = None,
+    **options: Unpack[EventOptions],
+) -> UUID:
     """Append one event in the transaction of a Session or Connection and return its ID.
 
-    If no transaction is open, SQLAlchemy begins one, which the caller must commit. See `seapost.append` for arguments
-    and further errors.
+    If no transaction is open, SQLAlchemy begins one, which the caller must commit. See also `seapost.append`.
 
     Raises:
         AppendOutsideTransaction: the isolation level is AUTOCOMMIT, autobegin is off and no transaction is open, or the
@@ -85,7 +89,12 @@ def append(target: AppendTarget, event: Event, *, key: str, revision: int, **opt
 
 
 async def append_async(
-    target: AsyncAppendTarget, event: Event, *, key: str, revision: int, **options: Unpack[EventOptions]
+    target: AsyncAppendTarget,
+    event: Event,
+    *,
+    key: Key | None = None,
+    revision: int | None = None,
+    **options: Unpack[EventOptions],
 ) -> UUID:
     """The same as `append`, on an AsyncSession or AsyncConnection."""
     prepared = prepare(event, key=key, revision=revision, **options)

@@ -79,9 +79,14 @@ class StrictModel(_Base):
     def ensure_strict(cls) -> None:
         """Finish the class and raise `TypeError` when it holds a structure that is not strict."""
         _ = cls.model_rebuild()
-        for name in strictness.foreign_structures(cls.__pydantic_core_schema__, StrictModel):
+        for name in strictness.foreign_structures(cls.__pydantic_core_schema__, cls._nested_base()):
             message = f"{cls.__name__} contains {name}; nested structures must derive from EventPart or Contract"
             raise TypeError(message)
+
+    @classmethod
+    def _nested_base(cls) -> type[BaseModel]:
+        """The class that nested structures must derive from."""
+        return StrictModel
 
     @classmethod
     def decode(cls, document: bytes | str | dict[str, JSONValue]) -> Self:

@@ -19,7 +19,7 @@ import uuid_utils.compat
 from seapost.contracts import round_trip
 from seapost.contracts.canonical import check_canonical, encode
 from seapost.contracts.envelope_text import EnvelopeText, around, payload_text_of, scan_envelope
-from seapost.contracts.events import Event, reader_of
+from seapost.contracts.events import DEFAULT_PRODUCERS, UNNAMED_PRODUCER, Event, reader_of
 from seapost.contracts.examination import INTEGER_MAX, JSONValue, escape
 from seapost.contracts.identifiers import (
     AGGREGATE_KIND_LENGTH_MAX,
@@ -188,7 +188,7 @@ def build_envelope(
         key: identifier of the aggregate.
         revision: revision of the aggregate that this event made, from 1.
         tenant: whose event it is; may be shared by many events.
-        producer: used when the event's class names none; `app` when neither does.
+        producer: used when the event's class names none; by default that of its `Application`, or `app`.
         correlation: absent, the event starts a story under its own id.
         occurred_at: an aware moment; absent, now.
         event_id: a UUIDv7; absent, a fresh one. Give one to make a repeated append harmless.
@@ -207,7 +207,7 @@ def build_envelope(
             payload,
             event_type=kind.event_type,
             event_schema_version=kind.event_schema_version,
-            producer=kind.event_producer or producer or "app",
+            producer=kind.event_producer or producer or DEFAULT_PRODUCERS.get(reader, UNNAMED_PRODUCER),
             aggregate=Aggregate(kind.aggregate_kind, key, revision),
             tenant=tenant,
             correlation=correlation,

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, ClassVar, Final, Self
-from weakref import WeakSet
+from functools import lru_cache
+from typing import TYPE_CHECKING, Any, ClassVar, Final, Literal, Self
+from weakref import WeakKeyDictionary, WeakSet
 
-from seapost.contracts.contract import StrictModel
+from pydantic import BaseModel, ValidationError
+
+from seapost.contracts.contract import StrictModel, refusal
 from seapost.contracts.identifiers import (
     AGGREGATE_KIND_LENGTH_MAX,
     check_event_type,
     check_name,
     check_version,
 )
+from seapost.contracts.strictness import keeps_extra_fields
 from seapost.model.errors import ContractError, UnknownContract
 
 if TYPE_CHECKING:
@@ -22,6 +26,10 @@ if TYPE_CHECKING:
 
 class EventPart(StrictModel):
     """Base class for nested structures in a payload, validated as strictly as `Event`."""
+
+    @classmethod
+    def _nested_base(cls) -> type[BaseModel]:
+        return BaseModel
 
 
 class Event(EventPart):
@@ -36,22 +44,24 @@ class Event(EventPart):
     Args:
         type: the event type. A class without this keyword can only be used as a base class.
         version: the schema version, as a string. Defaults to the part of `type` after `@`, or `1`.
-        producer: the producing application. Optional; it can be given when appending.
+        producer: the producing application. Defaults to the `Application` that routes the class.
         aggregate: the aggregate kind. Defaults to the part of `type` before its last dot.
+        closed: whether consumers reject unknown fields instead of ignoring them. Subclasses inherit it.
 
     Raises:
         ContractError: a class keyword is invalid.
-        TypeError: a nested structure is not an `EventPart`.
+        TypeError: a nested structure is neither an `EventPart` nor a pydantic model.
     """
 
     event_type: ClassVar[str]
     event_schema_version: ClassVar[str]
     event_producer: ClassVar[str | None]
     aggregate_kind: ClassVar[str]
+    __event_closed__: ClassVar[bool] = False
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
         """Accept the class keywords described in `Event`."""
-        for keyword in ("type", "version", "producer", "aggregate"):
+        for keyword in ("type", "version", "producer", "aggregate", "closed"):
             kwargs.pop(keyword, None)
         super().__init_subclass__(**kwargs)
 
@@ -63,9 +73,12 @@ class Event(EventPart):
         version: str | None = None,
         producer: str | None = None,
         aggregate: str | None = None,
+        closed: bool | None = None,
         **kwargs: Any,
     ) -> None:
         super().__pydantic_init_subclass__(**kwargs)
+        if closed is not None:
+            cls.__event_closed__ = closed
         if type is None:
             return
         name, _, suffix = check_event_type(type, "/type").partition("@")
@@ -84,6 +97,30 @@ class Event(EventPart):
         """
         return cls._decode_value(payload, text)
 
+    @classmethod
+    def decode_received(cls, payload: dict[str, JSONValue], text: bytes) -> Self:
+        """Like `decode_canonical`, but ignore fields that a newer producer has added, unless the class is closed."""
+        try:
+            return cls.decode_canonical(payload, text)  # an exact match decides between the branches of a union
+        except ContractError:
+            if cls.__event_closed__:
+                raise
+        try:
+            return cls.__pydantic_validator__.validate_json(text, extra=_extra(cls), by_alias=True, by_name=False)
+        except ValidationError as error:
+            raise refusal(error, payload) from None
+
+
+@lru_cache(maxsize=1_024)
+def _extra(event: type[Event]) -> Literal["allow", "ignore"]:
+    """The setting overrides that of every nested model, and must not empty one that collects extra fields."""
+    return "allow" if keeps_extra_fields(event.__pydantic_core_schema__) else "ignore"
+
+
+UNNAMED_PRODUCER: Final = "app"
+
+DEFAULT_PRODUCERS: Final[WeakKeyDictionary[type[Event], str]] = WeakKeyDictionary()
+"""Set by `Application`, for appends where neither the class nor the call names a producer."""
 
 _REGISTERED: Final[WeakSet[type[Event]]] = WeakSet()
 

@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Literal
+import re
+from typing import Annotated, Final, Literal
 
-from pydantic import AfterValidator, Field
+from pydantic import AfterValidator, BeforeValidator, Field, PlainSerializer, WithJsonSchema
 from pydantic_core import PydanticCustomError
 
 from seapost.contracts import identifiers
 from seapost.contracts.examination import INTEGER_MAX
 from seapost.model.errors import ContractError
+
+_DIGITS: Final = re.compile(r"^(0|-?[1-9][0-9]{0,19})$")
+
+
+def _from_digits(value: object) -> object:
+    return int(value) if isinstance(value, str) and _DIGITS.fullmatch(value) else value
 
 
 def _identifier(value: str) -> str:
@@ -68,6 +75,15 @@ Timestamp = Annotated[str, Field(pattern=identifiers.TIMESTAMP_PATTERN), AfterVa
 """RFC 3339 in UTC with six decimals and `Z`."""
 
 Traceparent = Annotated[str, Field(pattern=identifiers.TRACEPARENT_PATTERN), AfterValidator(_traceparent)]
+
+Id64 = Annotated[
+    int,
+    Field(strict=True, ge=-(2**63), le=2**64 - 1),
+    BeforeValidator(_from_digits),
+    PlainSerializer(int.__repr__, return_type=str, when_used="json"),
+    WithJsonSchema({"type": "string", "pattern": _DIGITS.pattern}),
+]
+"""A signed or unsigned 64-bit integer, written as a decimal string because JSON numbers are exact only below 2^53."""
 
 Count = Annotated[int, Field(ge=0, le=INTEGER_MAX)]
 Revision = Annotated[int, Field(ge=1, le=INTEGER_MAX)]

@@ -6,8 +6,8 @@ pydantic builds for a class, so that a nested list of optional moments is covere
 
 - An optional field that is absent is left out, in both directions; `null` in its place is refused (REF-02).
 - A moment is an RFC 3339 string with a zone; dates, times, durations and decimals are strings in one form.
-- A nested structure is itself a strict model: a plain model, dataclass, typed dict or named tuple brings its own,
-  laxer rules and is refused when the class is made.
+- A nested dataclass, typed dict or named tuple is refused when the class is made. A plain pydantic model keeps its
+  own, laxer rules, so only events may contain one.
 """
 
 from __future__ import annotations
@@ -76,6 +76,11 @@ def computed_names(schema: CoreSchema) -> set[str]:
     """The wire names of the computed fields of a complete schema, nested structures included."""
     fields = (field for node in _nodes(schema) for field in node.get("computed_fields", ()))
     return {field.get("alias", field["property_name"]) for field in fields}
+
+
+def keeps_extra_fields(schema: CoreSchema) -> bool:
+    """Whether a model in a complete schema is configured with `extra="allow"`."""
+    return any(node["type"] == "model" and node["cls"].model_config.get("extra") == "allow" for node in _nodes(schema))
 
 
 def is_absent(value: object) -> bool:

@@ -11,6 +11,7 @@ import psycopg
 
 from seapost.contracts.envelope import Envelope, read_envelope
 from seapost.contracts.events import Event
+from seapost.outbox.append import Key, key_text
 from seapost.store import appended as store
 from seapost.testing.databases import TestDatabase
 
@@ -66,7 +67,7 @@ def assert_appended(
     target: object,
     event: type[EventT],
     *,
-    key: str | None = None,
+    key: Key | None = None,
     revision: int | None = None,
     to: set[str] | None = None,
     **fields: object,
@@ -86,7 +87,7 @@ def assert_appended(
     return matches[0]
 
 
-def refute_appended(target: object, event: type[EventT], *, key: str | None = None, **fields: object) -> None:
+def refute_appended(target: object, event: type[EventT], *, key: Key | None = None, **fields: object) -> None:
     """Assert that no stored event matches. Takes the arguments of `assert_appended`."""
     found = appended(target, event)
     matches = [one for one in found if _matches(one, key, None, None, fields)]
@@ -96,20 +97,20 @@ def refute_appended(target: object, event: type[EventT], *, key: str | None = No
 
 def _matches(
     one: AppendedEvent[EventT],
-    key: str | None,
+    key: Key | None,
     revision: int | None,
     to: set[str] | None,
     fields: dict[str, object],
 ) -> bool:
     return (
-        (key is None or one.key == key)
+        (key is None or one.key == key_text(key))
         and (revision is None or one.revision == revision)
         and (to is None or set(one.deliveries) == to)
         and all(getattr(one.event, name) == value for name, value in fields.items())
     )
 
 
-def _wanted(key: str | None, revision: int | None, to: set[str] | None, fields: dict[str, object]) -> str:
+def _wanted(key: Key | None, revision: int | None, to: set[str] | None, fields: dict[str, object]) -> str:
     given = {"key": key, "revision": revision, "to": to, **fields}
     return ", ".join(f"{name}={value!r}" for name, value in given.items() if value is not None) or "anything"
 

@@ -10,14 +10,17 @@ from decimal import Decimal
 from typing import Any, Final, Literal, TypeVar, Union, cast, get_args, get_origin
 from uuid import UUID
 
+from pydantic import BaseModel
+
 from seapost.contracts.envelope import SINGLE_TENANT, Correlation, Tenant, build_envelope, new_event_id, read_envelope
-from seapost.contracts.events import Event, EventPart
+from seapost.contracts.events import Event
 from seapost.inbox.received import Received
 from seapost.model.errors import ContractError
+from seapost.outbox.append import Key, key_text
 
 MOMENT: Final = datetime(2026, 1, 31, 12, 0, tzinfo=UTC)
 
-EventT = TypeVar("EventT", bound=EventPart)
+EventT = TypeVar("EventT", bound=BaseModel)
 
 
 def build(event: type[EventT], **fields: object) -> EventT:
@@ -39,7 +42,7 @@ def build(event: type[EventT], **fields: object) -> EventT:
 def received(
     event: Event,
     *,
-    key: str = "key-1",
+    key: Key = "key-1",
     revision: int = 1,
     attempt_number: int = 1,
     tenant: Tenant = SINGLE_TENANT,
@@ -48,7 +51,7 @@ def received(
 ) -> Received:
     """Build the `Received` argument for calling a handler directly."""
     prepared = build_envelope(
-        event, key=key, revision=revision, tenant=tenant, producer=event.event_producer or "testing",
+        event, key=key_text(key), revision=revision, tenant=tenant, producer=event.event_producer or "testing",
         correlation=correlation, occurred_at=MOMENT, event_id=event_id or new_event_id(),
     )  # fmt: skip
     return Received.of(read_envelope(prepared.envelope), attempt_number)
@@ -64,7 +67,7 @@ _SCALARS: Final[Mapping[Any, object]] = {
 }
 
 
-def _example(owner: type[EventPart], name: str, annotation: Any) -> object:  # noqa: ANN401 - any annotation
+def _example(owner: type[BaseModel], name: str, annotation: Any) -> object:  # noqa: ANN401 - any annotation
     origin, arguments = cast("object", get_origin(annotation)), get_args(annotation)
     if annotation is str:
         return f"{name}-1"
@@ -76,7 +79,7 @@ def _example(owner: type[EventPart], name: str, annotation: Any) -> object:  # n
         return arguments[0]
     if origin is Union or origin is types.UnionType:
         return None if type(None) in arguments else _example(owner, name, arguments[0])
-    if isinstance(annotation, type) and issubclass(annotation, EventPart):
+    if isinstance(annotation, type) and issubclass(annotation, BaseModel):
         return build(annotation)
     if isinstance(annotation, type) and issubclass(annotation, enum.Enum):
         return next(iter(annotation))

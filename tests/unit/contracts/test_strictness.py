@@ -12,6 +12,7 @@ import pytest
 from pydantic import BaseModel, JsonValue
 
 from seapost.contracts.canonical import encode, parse
+from seapost.contracts.contract import Contract
 from seapost.contracts.digest import digest_of
 from seapost.contracts.events import Event, EventPart
 from seapost.model.errors import CanonicalError, ContractError
@@ -190,11 +191,19 @@ class Plain:
 
 
 @pytest.mark.req("F12")
-@pytest.mark.parametrize("nested", [Lax, dict[str, Lax], list[Loose], Plain | None])
+@pytest.mark.parametrize("nested", [list[Loose], Plain | None])
 def test_a_nested_structure_must_be_as_strict_as_its_event(nested: object) -> None:
     """A field that would bring laxer rules is refused when the class is made, with the remedy."""
     with pytest.raises(TypeError, match="EventPart"):
         _ = type("Holder", (Event,), {"__annotations__": {"inner": nested}, "__module__": __name__})
+
+
+@pytest.mark.req("F12")
+@pytest.mark.parametrize("nested", [Lax, dict[str, Lax]])
+def test_a_contract_cannot_contain_a_plain_model(nested):
+    """Only events may; receipts and definitions stay strict throughout."""
+    with pytest.raises(TypeError, match="Lax"):
+        type("Holder", (Contract,), {"__annotations__": {"inner": nested}, "__module__": __name__})
 
 
 @pytest.mark.req("F12")

@@ -10,7 +10,7 @@ from pydantic.alias_generators import to_camel
 from seapost.contracts.events import Event
 
 
-class OwnerEvent(Event):
+class OwnerEvent(Event, closed=True):
     """Base class of OceanWay event payloads."""
 
     model_config: ClassVar[ConfigDict] = ConfigDict(alias_generator=to_camel)
