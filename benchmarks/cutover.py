@@ -18,11 +18,11 @@ from typing import Any, Final, Self
 import psycopg
 
 from benchmarks.accounts import NAME, Moved, accounts, definition, fill, install, rebuild, table_of
-from benchmarks.results import percentile
 from benchmarks.server import fresh_database, measured_server
 from benchmarks.settings import Settings
 from seapost.contracts.envelope import SINGLE_TENANT, build_envelope
 from seapost.database.installer import migrate
+from seapost.harness.percentiles import percentile
 from seapost.outbox.append import append_many
 from seapost.projections import reading
 from seapost.projections.cutover import Cutover

@@ -10,8 +10,9 @@ from benchmarks.contest import APPEND_MANY, APPEND_ONE, DRAIN
 from benchmarks.entrants import FASTSTREAM, OVERLAPPED, PGQUEUER, RAW, RAW_LARGE, SYNCHRONOUS, TWICE, Entrant
 from benchmarks.events import ENVELOPE_BYTES
 from benchmarks.formatting import quantity
-from benchmarks.results import Results, percentile
+from benchmarks.results import Results
 from orbit.bench.tables import OrbitFigures
+from seapost.harness.percentiles import percentile
 
 KILOBYTE: Final = 1_000
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import statistics
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
@@ -29,6 +28,7 @@ from seapost.database.pool import open_pool
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings, pool_size
+from seapost.harness.percentiles import percentile
 from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject
 from seapost.model.delivery import Claim
 from seapost.model.outcome import Outcome
@@ -254,13 +254,9 @@ def _run(server: str, work: Callable[[str], Awaitable[Any]]) -> Any:  # noqa: AN
 def _row(table: Table, name: str, found: Sequence[float], baseline: Sequence[float] | None = None) -> None:
     cells: list[str] = []
     for percent in (50, 95, 99):
-        value = _percentile(found, percent)
-        cells.append(f"{value:,.1f}" + (f" ({value / _percentile(baseline, percent):.2f} ×)" if baseline else ""))
+        value = percentile(found, percent)
+        cells.append(f"{value:,.1f}" + (f" ({value / percentile(baseline, percent):.2f} ×)" if baseline else ""))
     table.add_row(name, str(len(found)), *cells)
-
-
-def _percentile(values: Sequence[float], percent: int) -> float:
-    return statistics.quantiles(values, n=100, method="inclusive")[percent - 1]
 
 
 def _destinations(server: str, table: Table) -> None:

@@ -10,7 +10,8 @@ from benchmarks.entrants import RAW
 from benchmarks.formatting import quantity, table
 from benchmarks.goals import Goal, goals
 from benchmarks.orbit.chapter import chapter
-from benchmarks.results import Results, median, percentile, workloads
+from benchmarks.results import Results, median, workloads
+from seapost.harness.percentiles import percentile
 
 CHART = "bench.svg"
 LEGEND = (

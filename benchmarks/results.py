@@ -76,12 +76,6 @@ def median(measured: Measured, workload: str) -> float | None:
     return statistics.median(found) if found else None
 
 
-def percentile(figures: list[float], percent: int) -> float:
-    """The smallest figure that so many percent do not exceed."""
-    ordered = sorted(figures)
-    return ordered[min(len(ordered) - 1, len(ordered) * percent // 100)]
-
-
 def workloads(results: Results) -> list[str]:
     """The workloads of the contest, in the order of the report."""
     extra = sorted({name for one in results.systems for name in one.figures if name.startswith(drain_of(2)[:7])})

@@ -21,6 +21,7 @@ from benchmarks.entrants import PGQUEUER, RIVAL_PYTHON, ROOT
 from benchmarks.events import Measured, install
 from benchmarks.handlers.workloads import Progress, Workload
 from benchmarks.hosting import LOG_BYTES_MAX, Hosted, SystemFailed
+from seapost.harness.scratch import free_port
 from seapost.runtime.keys import ensure_pair
 
 APP: Final = "benchmarks.handlers.seapost_app:inbox"
@@ -92,8 +93,7 @@ class Workers:
             raise self._failure(f"did not start within {START_SECONDS_MAX:g} s")
 
     def _start_receiver(self) -> None:
-        with socket.create_server(("127.0.0.1", 0)) as probe:
-            host, port = probe.getsockname()
+        host, port = "127.0.0.1", free_port()
         _ = ensure_pair(self._folder / "private.pem", self._folder / "public.pem")
         _ = (self._folder / "seapost.toml").write_text(
             '[workload]\nprivate_key_file = "private.pem"\n'

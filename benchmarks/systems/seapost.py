@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import socket
 import sys
 import tempfile
 import time
@@ -28,6 +27,7 @@ from benchmarks.systems.system import (
     System,
 )
 from seapost.dispatcher.settings import DispatcherSettings
+from seapost.harness.scratch import free_port
 from seapost.outbox.append import append_many_async
 from seapost.telemetry import logging
 from seapost.telemetry.metrics import release
@@ -165,10 +165,8 @@ def _install(dsn: str) -> None:
 @asynccontextmanager
 async def _receiver(dsn: str) -> AsyncGenerator[str]:
     """`seapost serve` with the usual consumer; gives its URL once it answers."""
-    with tempfile.TemporaryDirectory(prefix="seapost-bench-") as folder, socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port = probe.getsockname()[1]
-        probe.close()
+    with tempfile.TemporaryDirectory(prefix="seapost-bench-") as folder:
+        port = free_port()
         config = Path(folder) / "seapost.toml"
         _ = config.write_text('[receiver]\nunauthenticated = true\n\n[log]\nlevel = "error"\n', encoding="utf-8")
         program = Path(sys.executable).with_name("seapost")

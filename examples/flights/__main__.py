@@ -8,10 +8,9 @@ from typing import Final
 import psycopg
 from rich.console import Console
 
-from examples.flights.data import DataMissing
 from examples.flights.run import run
 from examples.flights.settings import DemoSettings, InvalidChoice
-from examples.flights.supervisor import DemoFailed
+from seapost.harness.flights import DataMissing
 from seapost.model.errors import SeapostError
 from seapost.runtime.signals import interruptible
 
@@ -32,7 +31,7 @@ def main() -> int:
     except (InvalidChoice, DataMissing) as error:
         print(f"demo: {error}", file=sys.stderr)
         return EXIT_USAGE
-    except (DemoFailed, SeapostError, psycopg.Error) as error:
+    except (SeapostError, psycopg.Error) as error:
         print(f"demo: {error}", file=sys.stderr)
         return EXIT_BROKEN
     except KeyboardInterrupt:

@@ -8,8 +8,9 @@ response, so it resumes with stale fencing tokens.
 from __future__ import annotations
 
 import random
+import signal
 import time
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from enum import StrEnum
@@ -18,7 +19,8 @@ from uuid import UUID
 
 from examples.flights.databases import OBSERVER, SOURCE, Databases
 from examples.flights.events import MILEAGE, PUNCTUALITY
-from examples.flights.supervisor import Patience, Supervisor
+from seapost.harness.chaos import ChaosLoop, Deadline, Fault, Steps, schedule, until
+from seapost.harness.supervisor import Supervisor
 
 IN_FLIGHT_SECONDS_MAX: Final = 4.0
 IN_FLIGHT_MIN: Final = 20
@@ -45,8 +47,6 @@ select pid, application_name, datname from pg_stat_activity
 where datname = any(%(databases)s) and backend_type = 'client backend' and application_name <> %(observer)s
 order by application_name, backend_start"""
 
-Waiting = Generator[None, None, None]
-
 
 class Blow(StrEnum):
     """What can be done to the run."""
@@ -54,25 +54,6 @@ class Blow(StrEnum):
     KILL = "kill"
     HALT = "halt"
     TERMINATE = "terminate"
-
-
-@dataclass(frozen=True, slots=True)
-class Act:
-    """One line of the plan: what happens to whom, so many seconds after the first flight."""
-
-    at_seconds: float
-    blow: Blow
-    target: str
-
-
-@dataclass(frozen=True, slots=True)
-class Incident:
-    """What was done, when, to whom, and what it hit."""
-
-    at_seconds: float
-    what: str
-    target: str
-    effect: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,7 +71,7 @@ class Measure:
     terminations: int
 
 
-def make_plan(seed: int, measure: Measure, *, dispatchers: Sequence[str], consumers: Sequence[str]) -> list[Act]:
+def make_plan(seed: int, measure: Measure, *, dispatchers: Sequence[str], consumers: Sequence[str]) -> list[Fault]:
     """Spread the acts over the time in which flights are delivered, each in its turn and at its own moment.
 
     Kills go to dispatchers and consumers in turn, and to everybody before anybody again. The first halt comes early and
@@ -108,15 +89,10 @@ def make_plan(seed: int, measure: Measure, *, dispatchers: Sequence[str], consum
     rng.shuffle(blows)
     if measure.halts:
         blows.insert(min(1, len(blows)), (Blow.HALT, rng.choice(dispatchers)))
-    seconds = measure.seconds
-    slot = seconds * 0.92 / max(1, len(blows))
-    return [
-        Act(seconds * 0.04 + slot * (number + rng.uniform(0.1, 0.9)), blow, target)
-        for number, (blow, target) in enumerate(blows)
-    ]
+    return schedule(rng, blows, measure.seconds * 0.04, measure.seconds * 0.96)
 
 
-class Chaos:
+class Chaos(ChaosLoop):
     """Carries out a plan against the supervisor's processes and the databases' sessions.
 
     Args:
@@ -127,7 +103,7 @@ class Chaos:
 
     def __init__(
         self,
-        plan: Sequence[Act],
+        plan: Sequence[Fault],
         *,
         seed: int,
         supervisor: Supervisor,
@@ -136,10 +112,8 @@ class Chaos:
         name_of: Callable[[str], str],
         lease_seconds: float,
     ) -> None:
-        self.plan = list(plan)
-        self.incidents: list[Incident] = []
+        super().__init__(plan, supervisor)
         self._rng = random.Random(f"hand/{seed}")
-        self._supervisor = supervisor
         self._databases = databases
         self._is_ready = is_ready
         self._name_of = name_of
@@ -148,76 +122,57 @@ class Chaos:
         self._observers = {
             part: self._sessions.enter_context(databases.observe(part)) for part in (SOURCE, PUNCTUALITY, MILEAGE)
         }
-        self._started = time.monotonic()
-        self._running: list[Waiting] = [self._carry_out()]
-
-    @property
-    def is_over(self) -> bool:
-        """Whether everything planned has been done and everybody is awake."""
-        return not self._running
-
-    def tend(self) -> None:
-        """Do what is due; never waits."""
-        for waiting in list(self._running):
-            if next(waiting, StopIteration) is StopIteration:
-                self._running.remove(waiting)
 
     def close(self) -> None:
         """Give back the observing sessions."""
         self._running.clear()
         self._sessions.close()
 
-    def _carry_out(self) -> Waiting:
-        for act in self.plan:
-            while time.monotonic() < self._started + act.at_seconds:
-                yield
-            match act.blow:
-                case Blow.KILL:
-                    yield from self._kill(self._awake(act.target))
-                case Blow.HALT:
-                    self._running.append(self._halt(self._awake(act.target)))
-                case Blow.TERMINATE:
-                    self._terminate()
-
-    def _kill(self, name: str) -> Waiting:
-        yield from self._until_ready(name)
-        patience = Patience(IN_FLIGHT_SECONDS_MAX)
-        while len(held := self._held(name)) < IN_FLIGHT_MIN and not patience.is_over:
+    def _inject(self, fault: Fault) -> Steps:
+        if fault.what == Blow.TERMINATE:
+            self._terminate()
+            return
+        name = self._awake(fault.target)
+        if fault.what == Blow.HALT:
+            self._running.append(self._halt(name))
+            return
+        yield from until(lambda: self._is_ready(name), READY_SECONDS_MAX)
+        deadline = Deadline(IN_FLIGHT_SECONDS_MAX)
+        while len(held := self._held(name)) < IN_FLIGHT_MIN and not deadline.is_over:
             yield
-        if self._supervisor.kill(name):
-            self._note("SIGKILL", name, f"with {len(held)} deliveries in flight")
+        self._kill(name, f"with {len(held)} deliveries in flight")
 
-    def _halt(self, name: str) -> Waiting:
+    def _halt(self, name: str) -> Steps:
         """Halt a process until its leases are over and somebody has taken note, then let it go on."""
-        yield from self._until_ready(name)
+        yield from until(lambda: self._is_ready(name), READY_SECONDS_MAX)
         yield from self._catch(name)
         since = self._moment()
         asleep_since = time.monotonic()
         self._note("SIGSTOP", name, f"with {len(self._held(name))} deliveries in flight")
-        overslept = Patience(self._lease_seconds + OVERSLEEP_SECONDS_MAX)
+        overslept = Deadline(self._lease_seconds + OVERSLEEP_SECONDS_MAX)
         awake_at = asleep_since + self._lease_seconds + WAKE_MARGIN_SECONDS
         while not overslept.is_over and (time.monotonic() < awake_at or not self._given_up(name, since)):
             yield
         given_up = self._given_up(name, since)
-        self._supervisor.wake(name)
+        self._supervisor.members[name].send_signal(signal.SIGCONT)
         slept = time.monotonic() - asleep_since
         self._note("SIGCONT", name, f"paused {slept:.1f} s; {given_up} leases lost")
 
-    def _catch(self, name: str) -> Waiting:
+    def _catch(self, name: str) -> Steps:
         """Stop a process with deliveries in flight; a dispatcher so that its consumer commits while it sleeps."""
-        patience = Patience(CATCH_SECONDS_MAX)
+        deadline = Deadline(CATCH_SECONDS_MAX)
         while True:
-            while len(self._held(name)) < IN_FLIGHT_MIN and not patience.is_over:
+            while len(self._held(name)) < IN_FLIGHT_MIN and not deadline.is_over:
                 yield
-            self._supervisor.stop(name)
-            if patience.is_over or name in self._observers:
+            self._supervisor.members[name].send_signal(signal.SIGSTOP)
+            if deadline.is_over or name in self._observers:
                 return
-            commit = Patience(COMMIT_SECONDS_MAX)
+            commit = Deadline(COMMIT_SECONDS_MAX)
             while not commit.is_over:
                 if self._is_applied(name):
                     return
                 yield
-            self._supervisor.wake(name)
+            self._supervisor.members[name].send_signal(signal.SIGCONT)
             yield
 
     def _terminate(self) -> None:
@@ -230,17 +185,12 @@ class Chaos:
 
     def _awake(self, target: str) -> str:
         """The target, or its twin when it sleeps or another process when it has none: who sleeps is left alone."""
-        workers = self._supervisor.workers
+        workers = self._supervisor.members
         if not workers[target].is_stopped:
             return target
         kind = target.rstrip("0123456789")
         awake = [name for name, worker in workers.items() if worker.restarts and not worker.is_stopped]
         return next((name for name in awake if name.startswith(kind)), awake[0])
-
-    def _until_ready(self, name: str) -> Waiting:
-        patience = Patience(READY_SECONDS_MAX)
-        while not patience.is_over and not self._is_ready(name):
-            yield
 
     def _held(self, name: str) -> list[UUID]:
         """Events that a dispatcher has leased, or that are on their way to a consumer."""
@@ -264,6 +214,3 @@ class Chaos:
     def _count(self, part: str, query: LiteralString, parameters: dict[str, object]) -> int:
         row = self._observers[part].execute(query, parameters).fetchone()
         return int(row[0]) if row else 0
-
-    def _note(self, what: str, target: str, effect: str) -> None:
-        self.incidents.append(Incident(time.monotonic() - self._started, what, target, effect))

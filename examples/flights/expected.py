@@ -12,8 +12,9 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Final
 
-from examples.flights.data import Selection, open_file
+from examples.flights.data import Selection
 from examples.flights.tables import NO_TAILNUM, Mileage, Punctuality, Tables
+from seapost.harness.flights import open_flights
 
 ABSENT: Final = ("NA", "")
 ON_TIME_MINUTES_MAX: Final = 15
@@ -42,7 +43,7 @@ class Expected:
 
 def compute(selection: Selection) -> Expected:
     """Sum up the chosen lines of the file."""
-    with open_file() as text:
+    with open_flights() as text:
         lines = csv.reader(text)
         _ = next(lines)
         chosen = (line for line in lines if selection.month is None or line[_MONTH] == str(selection.month))

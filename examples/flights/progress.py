@@ -4,17 +4,16 @@ from __future__ import annotations
 
 import time
 from dataclasses import dataclass
-from types import TracebackType
-from typing import Final, Self
+from typing import Final
 
 import psycopg
 from rich.console import Console
-from rich.progress import BarColumn, MofNCompleteColumn, Progress, TaskID, TextColumn, TimeElapsedColumn
+
+from seapost.harness.progress import LiveProgress
 
 LOOK_SECONDS: Final = 0.25
 LOOK_SHARE_MAX: Final = 0.05
 """Counting a year takes a while; looks take at most this share of the time."""
-LINE_SECONDS: Final = 5.0
 
 _COUNTS: Final = """
 select (select count(*) from flight), (select count(*) from seapost.delivery_acknowledgement),
@@ -36,7 +35,7 @@ def look(source: psycopg.Connection) -> Standing:
     return Standing(*row) if row else Standing()
 
 
-class ProgressView:
+class ProgressView(LiveProgress):
     """Shows the standing; asks the database a few times a second at most.
 
     Args:
@@ -44,34 +43,11 @@ class ProgressView:
     """
 
     def __init__(self, console: Console, source: psycopg.Connection, *, events: int, deliveries: int) -> None:
-        self._console = console
+        super().__init__(console)
         self._source = source
         self._totals = (events, deliveries)
-        self._look_at = self._printed_at = 0.0
+        self._look_at = 0.0
         self.standing = Standing()
-        self._progress = Progress(
-            TextColumn("{task.description:<13}"),
-            BarColumn(bar_width=36),
-            MofNCompleteColumn(),
-            TimeElapsedColumn(),
-            TextColumn("{task.fields[note]}", style="yellow"),
-            console=console,
-            transient=True,
-            disable=not console.is_terminal,
-        )
-        self._bars: list[TaskID] = [
-            self._progress.add_task("appended", total=events, note=""),
-            self._progress.add_task("acknowledged", total=deliveries, note=""),
-        ]
-
-    def __enter__(self) -> Self:
-        self._progress.start()
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self._progress.stop()
 
     def refresh(self, note: str) -> Standing:
         """Look again if it is time to, and show what was found beside `note`."""
@@ -81,14 +57,9 @@ class ProgressView:
         self.standing = look(self._source)
         took = time.monotonic() - now
         self._look_at = now + max(LOOK_SECONDS, took / LOOK_SHARE_MAX)
-        for bar, count in zip(self._bars, (self.standing.events, self.standing.acknowledged), strict=True):
-            self._progress.update(bar, completed=count)
-        self._progress.update(self._bars[1], note=note)
-        if not self._console.is_terminal and now - self._printed_at >= LINE_SECONDS:
-            self._printed_at = now
-            events, deliveries = self._totals
-            self._console.print(
-                f"appended {self.standing.events:,} of {events:,}, "
-                f"acknowledged {self.standing.acknowledged:,} of {deliveries:,}" + (f"; {note}" if note else "")
-            )
+        events, deliveries = self._totals
+        appended, acknowledged = self.standing.events, self.standing.acknowledged
+        self.bar("appended", appended, events)
+        self.bar("acknowledged", acknowledged, deliveries, note)
+        self.line(f"appended {appended:,} of {events:,}, acknowledged {acknowledged:,} of {deliveries:,}", note)
         return self.standing

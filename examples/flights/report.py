@@ -10,11 +10,11 @@ from rich.console import Console, Group
 from rich.table import Table
 from rich.text import Text
 
-from examples.flights.chaos import Incident
 from examples.flights.evidence import Evidence
 from examples.flights.expected import Expected
 from examples.flights.facts import Facts
 from examples.flights.tables import Mileage, Punctuality
+from seapost.harness.chaos import Incident
 
 INCIDENTS_SHOWN_MAX: Final = 40
 AIRCRAFT_SHOWN: Final = 5

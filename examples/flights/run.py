@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 import tempfile
 import time
@@ -27,16 +26,15 @@ from examples.flights.producer import ProducerSettings
 from examples.flights.progress import ProgressView, Standing
 from examples.flights.report import ProcessRecord, Run, show
 from examples.flights.settings import LEASE_SECONDS, DemoSettings, measure_for
-from examples.flights.supervisor import DemoFailed, Patience, Supervisor, inherited_environment
-from examples.flights.workers import CONSUMERS, DISPATCHERS, PRODUCER, Workers
+from examples.flights.workers import CONSUMERS, DISPATCHERS, PAUSE_SECONDS, PRELOAD, PRODUCER, Workers
 from seapost.database.embedded import EmbeddedServer
+from seapost.harness.chaos import Deadline
+from seapost.harness.supervisor import DemoFailed, Supervisor
 
 SERVER_SETTINGS: Final = {"log_min_messages": "fatal", "max_connections": "60"}
 STANDSTILL_SECONDS_MAX: Final = 45.0
 SETTLE_LEASES: Final = 3
 """Leases of time that stay for the last deliveries once everything else is done."""
-
-ROOT: Final = Path(__file__).resolve().parents[2]
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +63,7 @@ def run(settings: DemoSettings, console: Console) -> Outcome:
         with console.status("setting up: PostgreSQL, three databases, two consumers, two dispatchers"):
             folder = stack.enter_context(_folder())
             databases = stack.enter_context(_databases(settings, folder))
-            supervisor = Supervisor(folder / "private", inherited_environment() | {"PYTHONPATH": _python_path()})
+            supervisor = Supervisor(folder / "private", preload=PRELOAD)
             _ = stack.callback(supervisor.close)
             workers = Workers(folder / "private", databases)
             workers.start(supervisor)
@@ -77,8 +75,8 @@ def run(settings: DemoSettings, console: Console) -> Outcome:
         facts = gather_from(databases)
         evidence = judge(facts, expected, kills=supervisor.kills)
         records = [
-            ProcessRecord(worker.name, worker.starts, len(worker.killed), worker.crashes)
-            for worker in supervisor.workers.values()
+            ProcessRecord(worker.name, worker.starts, worker.kills, worker.crashes)
+            for worker in supervisor.members.values()
         ]
         record = Run(expected, facts, evidence, chaos.incidents, records, seconds)
         show(console, record)
@@ -129,12 +127,11 @@ def _deliver(
         while True:
             supervisor.tend()
             chaos.tend()
-            last = chaos.incidents[-1] if chaos.incidents else None
-            standing = view.refresh(f"{last.what} {last.target}" if last else "")
-            if chaos.is_over and not supervisor.workers[PRODUCER].is_running and _is_done(standing, expected):
+            standing = view.refresh(chaos.latest)
+            if chaos.is_over and not supervisor.members[PRODUCER].is_running and _is_done(standing, expected):
                 return chaos
             clock.look(standing)
-            clock.pause()
+            time.sleep(PAUSE_SECONDS)
 
 
 def _is_done(standing: Standing, expected: Expected) -> bool:
@@ -146,23 +143,19 @@ class _Standstill:
 
     def __init__(self) -> None:
         self._standing = Standing()
-        self._patience = Patience(STANDSTILL_SECONDS_MAX)
+        self._deadline = Deadline(STANDSTILL_SECONDS_MAX)
 
     def look(self, standing: Standing) -> None:
         """Raise `DemoFailed` when the standing has been the same for too long."""
         if standing != self._standing:
             self._standing = standing
-            self._patience = Patience(STANDSTILL_SECONDS_MAX)
-        elif self._patience.is_over:
+            self._deadline = Deadline(STANDSTILL_SECONDS_MAX)
+        elif self._deadline.is_over:
             message = (
                 f"no progress for {STANDSTILL_SECONDS_MAX:.0f} s: {standing.events:,} events appended, "
                 f"{standing.acknowledged:,} deliveries acknowledged, {standing.under_way:,} outstanding"
             )
             raise DemoFailed(message)
-
-    def pause(self) -> None:
-        """Leave the processor to the others for a moment."""
-        self._patience.pause()
 
 
 @contextmanager
@@ -192,9 +185,3 @@ def _databases(settings: DemoSettings, folder: Path) -> Generator[Databases, Non
             _ = stack.callback(databases_of_run.drop, databases)
         databases_of_run.create(databases)
         yield databases
-
-
-def _python_path() -> str:
-    """Where the processes find this package, wherever they are started."""
-    given = os.environ.get("PYTHONPATH")
-    return f"{ROOT}{os.pathsep}{given}" if given else str(ROOT)

@@ -8,9 +8,7 @@ from __future__ import annotations
 
 import re
 import socket
-import sys
-from collections.abc import Sequence
-from contextlib import ExitStack
+import time
 from pathlib import Path
 from typing import Final
 
@@ -21,7 +19,9 @@ from examples.flights.databases import SOURCE, Databases
 from examples.flights.events import MILEAGE, PUNCTUALITY
 from examples.flights.producer import ProducerSettings
 from examples.flights.settings import BATCH_SIZE, CALL_SECONDS_MAX, LEASE_SECONDS
-from examples.flights.supervisor import DemoFailed, Patience, Supervisor
+from seapost.harness.chaos import Deadline
+from seapost.harness.scratch import free_ports
+from seapost.harness.supervisor import DemoFailed, Supervisor
 
 DISPATCHERS: Final = ("dispatcher-1", "dispatcher-2")
 CONSUMERS: Final = (PUNCTUALITY, MILEAGE)
@@ -29,6 +29,9 @@ PRODUCER: Final = "producer"
 HOST: Final = "127.0.0.1"
 START_SECONDS_MAX: Final = 60.0
 CONNECT_SECONDS_MAX: Final = 0.2
+PAUSE_SECONDS: Final = 0.02
+SEAPOST: Final = ("-c", "from seapost.cli.main import main; main()")
+PRELOAD: Final = ("seapost.cli.main", "seapost.runtime.http", "seapost.server.receiver", "examples.flights.consumers")
 
 _OWNER: Final = re.compile(r'"event": "dispatcher.started".*"owner": "([^"]+)"')
 
@@ -74,7 +77,7 @@ class Workers:
         self._folder = folder
         self._databases = databases
         names: tuple[str, ...] = (*CONSUMERS, *DISPATCHERS)
-        self.ports: dict[str, int] = dict(zip(names, _free_ports(len(names)), strict=True))
+        self.ports: dict[str, int] = dict(zip(names, free_ports(len(names)), strict=True))
         _write_keys(folder)
         destinations = [
             _DESTINATION.format(
@@ -99,39 +102,42 @@ class Workers:
             DemoFailed: one does not come up; the message holds the end of its log.
         """
         for name in CONSUMERS:
-            _ = supervisor.start(
+            supervisor.start(
                 name,
-                [*_seapost(), "serve", f"examples.flights.consumers:{name}"],
-                {
+                *SEAPOST,
+                "serve",
+                f"examples.flights.consumers:{name}",
+                environment={
                     "SEAPOST_CONFIG": str(self._folder / f"{name}.toml"),
                     "SEAPOST_CONSUMER_DSN": self._databases.dsns[name],
                     "SEAPOST_CONSUMER_ROLE": "seapost_consumer",
                 },
             )
         for name in DISPATCHERS:
-            _ = supervisor.start(
+            supervisor.start(
                 name,
-                [*_seapost(), "dispatch"],
-                {
+                *SEAPOST,
+                "dispatch",
+                environment={
                     "SEAPOST_CONFIG": str(self._folder / "dispatch.toml"),
                     "SEAPOST_DATABASE_DSN": self._databases.source,
                     "SEAPOST_DATABASE_ROLE": "seapost_dispatcher",
                     "SEAPOST_MONITOR_PORT": str(self.ports[name]),
                 },
             )
-        patience = Patience(START_SECONDS_MAX)
+        deadline = Deadline(START_SECONDS_MAX)
         while not all(self.is_up(name) for name in self.ports):
             supervisor.tend()
-            if patience.is_over:
+            if deadline.is_over:
                 waiting = ", ".join(name for name in self.ports if not self.is_up(name))
                 raise DemoFailed(f"not ready after {START_SECONDS_MAX:.0f} s: {waiting}")
-            patience.pause()
+            time.sleep(PAUSE_SECONDS)
 
     def start_producer(self, supervisor: Supervisor, settings: ProducerSettings) -> None:
         """Start appending."""
         dsn = self._databases.as_role(SOURCE, "producer")
-        command = [sys.executable, "-m", "examples.flights.producer"]
-        _ = supervisor.start(PRODUCER, command, settings.to_environment(dsn), restarts=False)
+        command = ["-m", "examples.flights.producer"]
+        supervisor.start(PRODUCER, *command, environment=settings.to_environment(dsn), restarts=False)
 
     def name_in_facts(self, name: str) -> str:
         """A dispatcher's owner id, fresh with each start, as its log last told it; a consumer's own name."""
@@ -147,20 +153,6 @@ class Workers:
                 return True
         except OSError:
             return False
-
-
-def _seapost() -> Sequence[str]:
-    """The program that was installed beside the interpreter that runs us."""
-    return (str(Path(sys.executable).with_name("seapost")),)
-
-
-def _free_ports(count: int) -> list[int]:
-    """Ports that nobody uses now, all different: each is held until the last is found."""
-    with ExitStack() as held:
-        sockets = [held.enter_context(socket.socket()) for _ in range(count)]
-        for one in sockets:
-            one.bind((HOST, 0))
-        return [int(one.getsockname()[1]) for one in sockets]
 
 
 def _write_keys(folder: Path) -> None:

@@ -7,7 +7,6 @@ and the embedded PostgreSQL server that `seapost init` sets up.
 from __future__ import annotations
 
 import os
-import socket
 import subprocess
 import sys
 import tempfile
@@ -21,6 +20,7 @@ import httpx
 
 from examples.shop import billing, orders
 from seapost.database.embedded import EmbeddedServer
+from seapost.harness.scratch import free_port
 
 ORDERS: Final = 20
 CANCELLED: Final = 5
@@ -128,13 +128,6 @@ def running(folder: Path, command: list[str], environment: dict[str, str]) -> Ge
 def with_path(environment: dict[str, str]) -> dict[str, str]:
     """The environment of a child, which finds this package as we do."""
     return os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)} | environment
-
-
-def free_port() -> int:
-    """An unused port."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 if __name__ == "__main__":

@@ -11,10 +11,12 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from tempfile import TemporaryFile
 from types import TracebackType
 from typing import IO, Any, Final, Self
 
 from tests.kit.eventually import eventually
+from tests.kit.forked import Child, command
 
 PROGRAM: Final = Path(sys.executable).with_name("seapost")
 ORBIT: Final = Path(sys.executable).with_name("orbit")
@@ -43,18 +45,33 @@ def environment(changes: Mapping[str, str] | None = None) -> dict[str, str]:
 
 def seapost(*arguments: str, folder: Path, env: Mapping[str, str] | None = None, stdin: str = "") -> Finished:
     """Run one command of `seapost` to its end."""
-    return finished(PROGRAM, arguments, folder=folder, env=env, stdin=stdin)
+    return forked(command("seapost", *arguments), folder=folder, env=env, stdin=stdin)
 
 
 def orbit(*arguments: str, folder: Path, env: Mapping[str, str] | None = None) -> Finished:
     """Run one command of `orbit` to its end."""
-    return finished(ORBIT, arguments, folder=folder, env=env)
+    return forked(command("orbit", *arguments), folder=folder, env=env)
+
+
+def forked(arguments: Sequence[str], *, folder: Path, env: Mapping[str, str] | None, stdin: str = "") -> Finished:
+    """Run a Python program to its end, in a process from the fork server."""
+    with TemporaryFile("w+") as source, TemporaryFile("w+") as out, TemporaryFile("w+") as err:
+        source.write(stdin)
+        source.seek(0)
+        child = Child(arguments, cwd=folder, env=environment(env), stdin=source, stdout=out, stderr=err)
+        try:
+            code = child.wait(SECONDS_MAX)
+        finally:
+            child.kill()
+        out.seek(0)
+        err.seek(0)
+        return Finished(code, out.read(), err.read())
 
 
 def finished(
     program: Path, arguments: Sequence[str], *, folder: Path, env: Mapping[str, str] | None, stdin: str = ""
 ) -> Finished:
-    """Run one command of a program to its end."""
+    """Run one command of a program to its end, in a fresh interpreter."""
     done = subprocess.run(
         [program, *arguments],
         cwd=folder,
@@ -74,15 +91,11 @@ class Running:
     def __init__(
         self, *arguments: str, folder: Path, env: Mapping[str, str] | None = None, program: Path = PROGRAM
     ) -> None:
-        self._process = subprocess.Popen(
-            [program, *arguments],
-            cwd=folder,
-            env=environment(env),
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            text=True,
-        )
+        options = {"cwd": folder, "env": environment(env), "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+        if program in {PROGRAM, ORBIT} and arguments[0] != "dev":  # reloading needs a fresh interpreter
+            self._process = Child(command(program.name, *arguments), **options)
+        else:
+            self._process = subprocess.Popen([program, *arguments], stdin=subprocess.DEVNULL, text=True, **options)
         self.stdout: list[str] = []
         self.stderr: list[str] = []
         self._readers = [

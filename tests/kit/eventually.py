@@ -13,9 +13,15 @@ from psycopg import Connection
 
 DEADLINE_SECONDS: Final = 20.0
 PAUSE_SECONDS: Final = 0.005
+PAUSE_SECONDS_MAX: Final = 0.025
 
 ValueT = TypeVar("ValueT")
 Parameters = Sequence[object] | Mapping[str, object]
+
+
+def _pause(started: float) -> float:
+    """Poll less often during a long wait, which leaves the CPU to what is awaited."""
+    return min(PAUSE_SECONDS_MAX, max(PAUSE_SECONDS, (time.monotonic() - started) / 20))
 
 
 def eventually(
@@ -27,7 +33,7 @@ def eventually(
     while not (answer := question()):
         if time.monotonic() > deadline:
             raise AssertionError(f"{what} did not come true within {deadline_seconds:g} s; last answer: {answer!r}")
-        pause.wait(PAUSE_SECONDS)
+        pause.wait(_pause(deadline - deadline_seconds))
     return answer
 
 
@@ -46,7 +52,7 @@ async def eventually_async(
             return value
         if time.monotonic() > deadline:
             raise AssertionError(f"{what} did not come true within {deadline_seconds:g} s; last answer: {value!r}")
-        await asyncio.sleep(PAUSE_SECONDS)
+        await asyncio.sleep(_pause(deadline - deadline_seconds))
 
 
 def eventually_row(

@@ -2,95 +2,78 @@
 
 from __future__ import annotations
 
-import json
-import os
 import signal
-import subprocess
-import sys
-import threading
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
-from types import TracebackType
 from typing import Final, Self
 
+import psutil
+
+from seapost.harness.forking import ForkedProcess, start_fork_server
 from tests.kit.commands import environment
 from tests.kit.eventually import eventually
+from tests.kit.forked import PRELOAD
 from tests.kit.orders import Order
-from tests.kit.tree import ROOT
 
 LOG_LINES: Final = 15
 
 
+PROGRAM: Final = """
+import json, os, sys
+from seapost.telemetry.sink import SINK
+from tests.kit.worker import Order, work
+code = work(Order.from_document(json.loads(sys.argv[1])))
+SINK.flush()
+os._exit(code)  # without waiting for a handler's thread
+"""
+
+
 class Nursery:
-    """The program that forks; one for each test process."""
+    """Starts workers from the fork server, and kills those that remain at the end of the block."""
 
     def __init__(self) -> None:
-        self._process = subprocess.Popen(
-            [sys.executable, "-m", "tests.kit.nursery"],
-            cwd=ROOT,
-            env=environment({"TZ": "America/New_York"}),  # the process's zone must not matter (F19)
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            text=True,
-        )
-        self._workers: dict[int, Worker] = {}
-        self._reader = threading.Thread(target=self._read, daemon=True)
-        self._reader.start()
+        start_fork_server(PRELOAD)
+        self._started = 0
+        self._workers: list[Worker] = []
 
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        assert self._process.stdin is not None
-        self._process.stdin.close()
-        self._process.wait(30)
-        self._reader.join()
-        assert self._process.stdout is not None
-        self._process.stdout.close()
+    def __exit__(self, *_exception: object) -> None:
+        for worker in self._workers:
+            worker.kill()
 
     def start(self, order: Order, folder: Path) -> Worker:
         """Fork one process; its files are called after it."""
-        number = len(self._workers) + 1
-        place = folder / f"{number}-{order.name}"
-        order = replace(order, report=f"{place}.report", log=f"{place}.log")
-        worker = Worker(order)
-        self._workers[number] = worker
-        assert self._process.stdin is not None
-        self._process.stdin.write(f'{{"number": {number}, "order": {order.to_line()}}}\n')
-        self._process.stdin.flush()
-        eventually(lambda: worker.process_id or self._process.poll() is not None, what=f"the start of {order.name}")
-        assert worker.process_id, "the nursery has died; its errors are above"
+        self._started += 1
+        place = folder / f"{self._started}-{order.name}"
+        worker = Worker(replace(order, report=f"{place}.report", log=f"{place}.log"))
+        self._workers = [worker, *(other for other in self._workers if other.lives)]
         return worker
-
-    def _read(self) -> None:
-        assert self._process.stdout is not None
-        for line in self._process.stdout:
-            report = json.loads(line)
-            worker = self._workers[report["number"]]
-            match report["state"]:
-                case "started":
-                    worker.process_id = report["code"]
-                case "ended":
-                    worker.code = report["code"]
-                case state:
-                    worker.is_stopped = state == "stopped"
 
 
 class Worker:
-    """One forked process.
-
-    Attributes:
-        code: how it ended, None while it lives; below 0 is the signal that ended it.
-    """
+    """One forked process."""
 
     def __init__(self, order: Order) -> None:
         self.order = order
-        self.process_id = 0
-        self.code: int | None = None
-        self.is_stopped = False
+        variables = environment({"TZ": "America/New_York"})  # the process's zone must not matter (F19)
+        self._process = ForkedProcess.logging_to(Path(order.log), ["-c", PROGRAM, order.to_line()], variables)
+        self.process_id = self._process.pid
+
+    @property
+    def code(self) -> int | None:
+        """The exit code, the negated number of the fatal signal, or None while it runs."""
+        return self._process.poll()
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether SIGSTOP has suspended it."""
+        try:
+            return psutil.Process(self.process_id).status() == psutil.STATUS_STOPPED
+        except psutil.NoSuchProcess:
+            return False
 
     @property
     def lives(self) -> bool:
@@ -120,8 +103,7 @@ class Worker:
 
     def signal(self, number: signal.Signals) -> None:
         """Send one signal, if it lives."""
-        if self.lives:
-            os.kill(self.process_id, number)
+        self._process.send_signal(number)
 
     def kill(self) -> None:
         """End it at once; return when it is gone."""
@@ -136,7 +118,6 @@ class Worker:
     def wake(self) -> None:
         """Let a frozen one go on."""
         self.signal(signal.SIGCONT)
-        self._await(lambda: not self.is_stopped, "awake")
 
     def end(self) -> int:
         """Ask it to stop in order and wait; returns its exit code."""

@@ -3,43 +3,24 @@
 from __future__ import annotations
 
 import asyncio
-import random
-import socket
-from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
-from contextlib import asynccontextmanager, contextmanager, suppress
-from typing import Final
+from collections.abc import AsyncGenerator, Awaitable, Callable
+from contextlib import asynccontextmanager
 
-import uvicorn
 from fastapi import FastAPI
 
-PORTS: Final = (15_000, 30_000)
-"""Linux gives outgoing connections ports from 32768, others from 49152: one of those may be gone before it is used."""
+from seapost.harness.scratch import free_port as free_port  # noqa: PLC0414 - part of this kit
+from seapost.runtime.http import HttpServer, listen
 
 Script = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
-
-
-class _Server(uvicorn.Server):
-    """A server inside the test's own event loop; signals stay with pytest."""
-
-    @contextmanager
-    def capture_signals(self) -> Generator[None]:
-        yield
 
 
 @asynccontextmanager
 async def serving(app: FastAPI) -> AsyncGenerator[str]:
     """Serve an ASGI application on a loopback port; gives its base URL."""
-    listening = socket.socket()
-    listening.bind(("127.0.0.1", 0))
-    config = uvicorn.Config(app, log_config=None, ws="none", timeout_graceful_shutdown=5, timeout_keep_alive=30)
-    server = _Server(config)
-    task = asyncio.create_task(server.serve([listening]))
-    try:
-        yield f"http://127.0.0.1:{listening.getsockname()[1]}"
-    finally:
-        server.should_exit = True
-        await task
-        listening.close()
+    server = HttpServer(app, drain_seconds=5, lifespan="auto", ws="none", timeout_keep_alive=30)
+    with listen() as listener:
+        async with server.running(listener) as url:
+            yield url
 
 
 @asynccontextmanager
@@ -59,16 +40,6 @@ async def peer(script: Script) -> AsyncGenerator[str]:
         yield f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
     finally:
         server.close()
-
-
-def free_port() -> int:
-    """A loopback port on which nobody listens, outside of the range that outgoing connections are given theirs from."""
-    rng = random.SystemRandom()
-    while True:
-        port = rng.randrange(*PORTS)
-        with socket.socket() as probe, suppress(OSError):
-            probe.bind(("127.0.0.1", port))
-            return port
 
 
 async def read_request(reader: asyncio.StreamReader) -> bytes:

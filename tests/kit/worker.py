@@ -1,30 +1,28 @@
 """The processes that the fault tests start and kill: a dispatcher, a consumer behind HTTP, producers.
 
-They run the product as it is, with crash points around its seams; `tests.kit.nursery` forks them.
+They run the product as it is, with crash points around its seams; `tests.kit.processes` forks them.
 """
 
 from __future__ import annotations
 
 import asyncio
 import signal
-import socket
 import sys
 import time
-from collections.abc import AsyncGenerator, Generator
-from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
+from collections.abc import AsyncGenerator
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from datetime import datetime, timedelta, tzinfo
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Final
 
-import uvicorn
-
 from seapost.database.pool import RoleTimeouts, open_pool, open_sync_pool
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings, pool_size
 from seapost.inbox.receive import Receiving
+from seapost.runtime.http import HttpServer, listen
 from seapost.server.receiver import create_app
 from seapost.transport.address import AddressPolicy
 from seapost.transport.http import HttpTransport
@@ -131,32 +129,12 @@ async def _consume(order: Order, points: Points) -> None:
     """A receiver that checks no tokens: nobody else can reach it."""
     async with _receivings(order, points) as receivings:
         app = create_app(receivings, verifier=None)
-        config = uvicorn.Config(
-            app, host=HOST, port=order.port, log_config=None, ws="none", timeout_graceful_shutdown=5
-        )
-        server = _Server(config, points)
-        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, server.end)
-        await server.serve()
-
-
-class _Server(uvicorn.Server):
-    """Reports when it listens, and ends at SIGTERM with code 0; left to itself it would raise the signal once more."""
-
-    def __init__(self, config: uvicorn.Config, points: Points) -> None:
-        super().__init__(config)
-        self._points = points
-
-    async def startup(self, sockets: list[socket.socket] | None = None) -> None:
-        await super().startup(sockets)
-        if self.started:
-            self._points.say("ready")
-
-    @contextmanager
-    def capture_signals(self) -> Generator[None]:
-        yield
-
-    def end(self) -> None:
-        self.should_exit = True
+        stopping = asyncio.Event()
+        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stopping.set)
+        with listen(HOST, order.port) as listener:
+            async with HttpServer(app, drain_seconds=5, lifespan="auto", ws="none").running(listener):
+                points.say("ready")
+                await stopping.wait()
 
 
 def _shift_clock(seconds: float) -> None:

@@ -12,7 +12,7 @@ import sys
 from collections.abc import Sequence
 from contextlib import ExitStack, closing
 from dataclasses import asdict, dataclass, field
-from statistics import linear_regression, median, quantiles
+from statistics import linear_regression, median
 from typing import TYPE_CHECKING, Any, Final
 
 import psycopg
@@ -21,8 +21,9 @@ from psycopg import conninfo
 from oceanway.bench import store_bench as store
 from oceanway.demo import supervise
 from oceanway.demo.plan import PlannedRun, plan
-from oceanway.demo.processes import DemoFailed, Processes
 from oceanway.installation.layout import Database
+from seapost.harness.percentiles import percentile
+from seapost.harness.supervisor import DemoFailed, Supervisor, inherited_environment
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.signals import interruptible
 
@@ -102,7 +103,7 @@ def run_bench(settings: BenchSettings, console: Console) -> Figures:
     with ExitStack() as stack:
         stack.enter_context(interruptible())
         folder = stack.enter_context(supervise.open_folder())
-        processes = Processes(folder / supervise.PRIVATE, supervise.environment())
+        processes = Supervisor(folder / supervise.PRIVATE, preload=supervise.PRELOAD)
         stack.enter_context(closing(processes))
         platform = stack.enter_context(supervise.open_platform(folder, None, _server_settings()))
         _ = stack.callback(processes.close)
@@ -158,7 +159,7 @@ class _Bench:
         }
         command = [sys.executable, "-m", "oceanway.demo.drive", *(str(one) for pair in given.items() for one in pair)]
         done = subprocess.run(  # noqa: S603 - our own module
-            command, env=supervise.environment(), capture_output=True, text=True, check=False
+            command, env=inherited_environment(), capture_output=True, text=True, check=False
         )
         if done.returncode != 0:
             raise DemoFailed(f"the load generator exited with code {done.returncode}:\n{done.stderr[-2000:]}")
@@ -191,7 +192,7 @@ def _latency(bench: _Bench, settings: BenchSettings, figures: Figures) -> None:
     names = [f"run-{run.name}" for run in runs if not run.closes_early and run.trouble == "none"]
     closed, settled = store.closed_at(bench.execution, names), store.settled_at(bench.billing, names)
     waits = [(settled[name] - closed[name]).total_seconds() for name in names]
-    figures.closure_to_settled = (median(waits), quantiles(waits, n=100)[-1])
+    figures.closure_to_settled = (median(waits), percentile(waits, 99))
 
 
 def _growth(bench: _Bench, settings: BenchSettings, figures: Figures, console: Console) -> None:

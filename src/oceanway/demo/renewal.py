@@ -33,9 +33,9 @@ from seapost.projections.rebuild import Rebuild, RebuildSettings
 from seapost.store import projection_cutover, projection_feed
 
 if TYPE_CHECKING:
-    from oceanway.demo.processes import Processes
     from oceanway.demo.supervise import Platform
     from seapost.database.pool import SyncPool
+    from seapost.harness.supervisor import Supervisor
     from seapost.projections.projection import Projection
     from seapost.projections.rebuild import RebuildReport
 
@@ -72,7 +72,7 @@ class Renewal:
         runs: of the day.
     """
 
-    def __init__(self, platform: Platform, processes: Processes, *, runs: int) -> None:
+    def __init__(self, platform: Platform, processes: Supervisor, *, runs: int) -> None:
         self._dsns = platform.dsns
         self._login_dsn = load_settings(platform.config).process_dsn(SERVER)
         self._former, self._new = (rebuilt(one, lambda: self._login_dsn) for one in (PROJECTION[1], NEXT))

@@ -2,23 +2,20 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, Protocol, Self
+from typing import TYPE_CHECKING, Final, Protocol
 
 from rich.console import Console
-from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 from rich.table import Table
 
+from seapost.harness.progress import LiveProgress
+
 if TYPE_CHECKING:
-    from types import TracebackType
-
-    from oceanway.demo.chaos import Incident
-    from oceanway.demo.processes import Processes
     from oceanway.demo.renewal import Renewed
+    from seapost.harness.chaos import Incident
+    from seapost.harness.supervisor import Supervisor
 
-LINE_SECONDS: Final = 5.0
 DEFECTS_SHOWN: Final = 20
 
 
@@ -84,54 +81,30 @@ class Standing:
     works: int = 0
 
 
-class View:
+class View(LiveProgress):
     """Bars on a terminal, a line every few seconds elsewhere."""
 
     def __init__(self, console: Console, *, runs: int) -> None:
-        self._console = console
+        super().__init__(console)
         self._runs = runs
-        self._printed_at = 0.0
-        self._progress = Progress(
-            TextColumn("{task.description:<12}"),
-            BarColumn(bar_width=36),
-            MofNCompleteColumn(),
-            TimeElapsedColumn(),
-            TextColumn("{task.fields[note]}", style="yellow"),
-            console=console,
-            transient=True,
-            disable=not console.is_terminal,
-        )
-        self._finalized = self._progress.add_task("finalized", total=runs, note="")
-        self._delivered = self._progress.add_task("delivered", total=None, note="")
-
-    def __enter__(self) -> Self:
-        self._progress.start()
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self._progress.stop()
 
     def refresh(self, standing: Standing, note: str) -> None:
         """Show a standing, and the last thing that happened beside it."""
         total = standing.acknowledged + standing.under_way
-        self._progress.update(self._finalized, completed=standing.finalized, note=note)
-        self._progress.update(self._delivered, completed=standing.acknowledged, total=total or None)
-        now = time.monotonic()
-        if not self._console.is_terminal and now - self._printed_at >= LINE_SECONDS:
-            self._printed_at = now
-            self._console.print(
-                f"finalized {standing.finalized:,} of {self._runs:,} runs; {standing.events:,} events, "
-                f"{standing.acknowledged:,} of {total:,} deliveries acknowledged" + (f"; {note}" if note else "")
-            )
+        self.bar("finalized", standing.finalized, self._runs, note)
+        self.bar("delivered", standing.acknowledged, total)
+        self.line(
+            f"finalized {standing.finalized:,} of {self._runs:,} runs; {standing.events:,} events, "
+            f"{standing.acknowledged:,} of {total:,} deliveries acknowledged",
+            note,
+        )
 
 
 def show(
     console: Console,
     *,
     incidents: Sequence[Incident],
-    processes: Processes,
+    processes: Supervisor,
     evidence: Evidence,
     seconds: float,
 ) -> None:

@@ -6,8 +6,6 @@ work waits. Where a work waits for a person, the figures have stood still for lo
 
 from __future__ import annotations
 
-import subprocess
-import sys
 import time
 from collections.abc import Generator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
@@ -21,10 +19,11 @@ from rich.console import Console
 from oceanway.demo import store_platform, supervise
 from oceanway.demo.audit import audit
 from oceanway.demo.chaos import Chaos, make_plan
-from oceanway.demo.processes import LOG_LINES_SHOWN, DemoFailed, Processes
 from oceanway.demo.renewal import Renewal, Renewed
 from oceanway.demo.report import Evidence, Standing, View, show
 from oceanway.installation.layout import DISPATCHED, Database
+from seapost.harness.forking import ForkedProcess
+from seapost.harness.supervisor import DemoFailed, Supervisor, inherited_environment, last_lines
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.signals import interruptible
 
@@ -94,13 +93,13 @@ def run_demo(settings: DemoSettings, console: Console) -> Evidence:
         stack.enter_context(interruptible())
         with console.status("setting up: PostgreSQL, five databases, thirteen processes"):
             folder = stack.enter_context(supervise.open_folder())
-            processes = Processes(folder / supervise.PRIVATE, supervise.environment())  # loads while databases are made
+            processes = Supervisor(folder / supervise.PRIVATE, preload=supervise.PRELOAD)
             stack.enter_context(closing(processes))
             platform = stack.enter_context(supervise.open_platform(folder, settings.server_dsn, linger=LINGER))
             _ = stack.callback(processes.close)  # before the databases go
             started = time.monotonic()
-            driver = stack.enter_context(_driving(platform, settings))  # loads while the processes come up
             supervise.start(platform, processes)
+            driver = stack.enter_context(_driving(platform, settings))
         with _Day(settings, console, platform, processes, driver) as day:
             day.run()
             seconds = time.monotonic() - started
@@ -127,8 +126,8 @@ class _Day:
         settings: DemoSettings,
         console: Console,
         platform: Platform,
-        processes: Processes,
-        driver: subprocess.Popen[bytes],
+        processes: Supervisor,
+        driver: ForkedProcess,
     ) -> None:
         self._settings = settings
         self._driver = driver
@@ -181,7 +180,7 @@ class _Day:
                 standing = self._look()
                 if self._renewal is not None:
                     self._renewal.tend(standing.finalized)
-                view.refresh(standing, self._last_incident())
+                view.refresh(standing, self._chaos.latest)
                 now = time.monotonic()
                 if standing != before:
                     moved_at, before = now, standing
@@ -193,7 +192,7 @@ class _Day:
                     return  # a work that waits for a person is for the auditor to judge
                 if still > STANDSTILL_SECONDS_MAX:
                     what = f"no progress for {STANDSTILL_SECONDS_MAX:.0f} s: {standing}"
-                    raise DemoFailed(f"{what}\n{self._processes.troubles()}")
+                    raise DemoFailed(f"{what}\n{self._processes.warnings()}")
                 _ = pause.wait(PAUSE_SECONDS)
 
     def _look(self) -> Standing:
@@ -227,12 +226,9 @@ class _Day:
         found += [(one.process, one.leased) for one in self._works()]
         return sorted(((name, count) for name, count in found if count), key=lambda pair: -pair[1])
 
-    def _last_incident(self) -> str:
-        return f"SIGKILL {self.incidents[-1].target}" if self.incidents else ""
-
 
 @contextmanager
-def _driving(platform: Platform, settings: DemoSettings) -> Generator[subprocess.Popen[bytes]]:
+def _driving(platform: Platform, settings: DemoSettings) -> Generator[ForkedProcess]:
     """The driver's process; ended with the run."""
     arguments: Mapping[str, object] = {
         "--config": platform.config,
@@ -241,16 +237,8 @@ def _driving(platform: Platform, settings: DemoSettings) -> Generator[subprocess
         "--seconds": DRIVE_SECONDS_MIN,
         "--ledger": platform.ledger,
     }
-    command = [sys.executable, "-m", "oceanway.demo.drive", *(str(one) for pair in arguments.items() for one in pair)]
-    with (platform.folder / "driver.log").open("ab") as log:
-        driver = subprocess.Popen(  # noqa: S603 - our own module
-            command,
-            env=supervise.environment(),
-            stdin=subprocess.DEVNULL,
-            stdout=log,
-            stderr=subprocess.STDOUT,
-            start_new_session=True,
-        )
+    command = ["-m", "oceanway.demo.drive", *(str(one) for pair in arguments.items() for one in pair)]
+    driver = ForkedProcess.logging_to(platform.folder / "driver.log", command, inherited_environment())
     try:
         yield driver
     finally:
@@ -258,8 +246,7 @@ def _driving(platform: Platform, settings: DemoSettings) -> Generator[subprocess
         _ = driver.wait()
 
 
-def _check(driver: subprocess.Popen[bytes], platform: Platform) -> None:
+def _check(driver: ForkedProcess, platform: Platform) -> None:
     code = driver.poll()
     if code not in {None, 0}:
-        lines = (platform.folder / "driver.log").read_text(encoding="utf-8", errors="replace").splitlines()
-        raise DemoFailed(f"the load generator exited with code {code}:\n" + "\n".join(lines[-LOG_LINES_SHOWN:]))
+        raise DemoFailed(f"the load generator exited with code {code}:\n" + last_lines(platform.folder / "driver.log"))

@@ -4,14 +4,11 @@ from __future__ import annotations
 
 import os
 import secrets
-import shutil
-import socket
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Generator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from threading import Event
@@ -23,10 +20,11 @@ import psycopg
 from psycopg import sql
 
 from oceanway.billing.finalization.gate import ROUTES, CommandChain, open_gate
-from oceanway.demo.processes import DemoFailed, Processes
 from oceanway.installation.databases import named_dsn
 from oceanway.installation.layout import PROCESSES, SERVED, Database, Kind
 from seapost.database.embedded import EmbeddedServer
+from seapost.harness.scratch import free_ports, scratch_folder
+from seapost.harness.supervisor import DemoFailed, Supervisor, inherited_environment
 
 if TYPE_CHECKING:
     from oceanway.installation.layout import Process
@@ -40,6 +38,7 @@ PAUSE_SECONDS: Final = 0.03
 WORKERS: Final = tuple(one for one in PROCESSES if one.kind in {Kind.SERVE, Kind.DISPATCH, Kind.WORK})
 OCEANWAY: Final = ("-c", "from oceanway.cli.main import main; main()")
 """The `oceanway` program, wherever this Python finds it."""
+PRELOAD: Final = ("oceanway.cli.preload",)
 
 _SETTINGS: Final = """\
 [dispatch]
@@ -90,16 +89,9 @@ class Platform:
         return self.folder / "ledger.jsonl"
 
 
-@contextmanager
-def open_folder() -> Generator[Path]:
-    """A folder for the run: open at the top, so that the database's own user can pass, private where secrets lie."""
-    folder = Path(tempfile.mkdtemp(prefix="oceanway-demo-"))
-    try:
-        folder.chmod(0o755)
-        (folder / PRIVATE).mkdir(mode=0o700)
-        yield folder
-    finally:
-        shutil.rmtree(folder, ignore_errors=True)
+def open_folder() -> AbstractContextManager[Path]:
+    """A temporary directory for the run."""
+    return scratch_folder("oceanway-demo-")
 
 
 @contextmanager
@@ -127,7 +119,7 @@ def open_platform(
 
 def _prepare(folder: Path, server_dsn: str, prefix: str, linger: Linger | None) -> Platform:
     dsns = {one: named_dsn(server_dsn, f"{prefix}_{one}") for one in Database}
-    addresses = {owner: f"http://{HOST}:{port}" for owner, port in zip(SERVED, _free_ports(len(SERVED)), strict=True)}
+    addresses = {owner: f"http://{HOST}:{port}" for owner, port in zip(SERVED, free_ports(len(SERVED)), strict=True)}
     config = folder / "oceanway.toml"
     lingering = ("", "") if linger is None else (f"linger_seconds = {seconds}\n" for seconds in linger)
     settings = _SETTINGS.format(*lingering)
@@ -137,7 +129,7 @@ def _prepare(folder: Path, server_dsn: str, prefix: str, linger: Linger | None) 
         _ = file.write(f"[databases]\n{databases}\n[addresses]\n{owners}\n{settings}")
     command = [sys.executable, *OCEANWAY, "init", "--server", server_dsn, "--prefix", prefix, "--config", str(config)]
     done = subprocess.run(  # noqa: S603 - our own program
-        command, env=environment(), capture_output=True, text=True, timeout=INIT_SECONDS_MAX, check=False
+        command, env=inherited_environment(), capture_output=True, text=True, timeout=INIT_SECONDS_MAX, check=False
     )
     if done.returncode != 0:
         raise DemoFailed(f"the databases cannot be prepared: {done.stderr.strip()}")
@@ -152,20 +144,14 @@ def _open_gate(dsn: str) -> None:
         open_gate(connection, chain, actor="oceanway.demo")
 
 
-def environment() -> dict[str, str]:
-    """Our environment without what would configure OceanWay or PostgreSQL behind the demo's back."""
-    kept = {key: value for key, value in os.environ.items() if not key.startswith(("OCEANWAY_", "SEAPOST_"))}
-    return {key: value for key, value in kept.items() if not key.startswith("PG") or key == "PGPASSWORD"}
-
-
-def start(platform: Platform, processes: Processes) -> None:
+def start(platform: Platform, processes: Supervisor) -> None:
     """Start every worker, and return when the owners answer and the others live.
 
     Raises:
         DemoFailed: one does not come up; the message holds the end of its log.
     """
     for one in WORKERS:
-        processes.start(one.workload, one.kind.value, one.subject, "--config", str(platform.config))
+        processes.start(one.workload, *OCEANWAY, one.kind.value, one.subject, "--config", str(platform.config))
     deadline = time.monotonic() + READY_SECONDS_MAX
     waiting = dict(platform.addresses)
     pause = Event()
@@ -180,7 +166,7 @@ def start(platform: Platform, processes: Processes) -> None:
             _ = pause.wait(PAUSE_SECONDS)
 
 
-def stop(processes: Processes) -> dict[str, int]:
+def stop(processes: Supervisor) -> dict[str, int]:
     """End the workers in order: who makes work first, who serves last; the exit codes."""
     codes: dict[str, int] = {}
     for kind in (Kind.WORK, Kind.DISPATCH, Kind.SERVE):
@@ -199,13 +185,6 @@ def _is_ready(client: httpx.Client, address: str) -> bool:
         return client.get(f"{parts.scheme}://{parts.netloc}/readyz").status_code == httpx.codes.OK
     except httpx.HTTPError:
         return False
-
-
-def _free_ports(count: int) -> list[int]:
-    """Ports that nobody uses now, all different: each is held until the last is found."""
-    with ExitStack() as held:
-        found = [held.enter_context(socket.create_server((HOST, 0))) for _ in range(count)]
-        return [int(one.getsockname()[1]) for one in found]
 
 
 def _drop_databases(server_dsn: str, prefix: str) -> None:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Sequence
 from dataclasses import dataclass
+
+from seapost.harness.percentiles import percentile
 
 MILLISECONDS = 1000.0
 
@@ -25,10 +26,5 @@ class Spread:
         ordered = sorted(seconds)
         if not ordered:
             return cls(0, 0.0, 0.0, 0.0, 0.0)
-        p50, p95, p99 = (_nearest(ordered, share) * MILLISECONDS for share in (0.50, 0.95, 0.99))
+        p50, p95, p99 = (percentile(ordered, percent) * MILLISECONDS for percent in (50, 95, 99))
         return cls(len(ordered), p50, p95, p99, ordered[-1] * MILLISECONDS)
-
-
-def _nearest(ordered: Sequence[float], share: float) -> float:
-    """The nearest-rank percentile."""
-    return ordered[max(0, math.ceil(share * len(ordered)) - 1)]

@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-import tempfile
 from collections.abc import AsyncGenerator, Generator, Mapping
 from contextlib import asynccontextmanager, contextmanager
-from pathlib import Path
 from types import MappingProxyType
 from typing import Any, Final
-from uuid import uuid4
 
 import psycopg
-from psycopg import AsyncConnection, conninfo, sql
+from psycopg import AsyncConnection, conninfo
 
 from orbit.store.schema import orbit_tree
-from seapost.database.embedded import EmbeddedServer
 from seapost.database.installer import migrate
+from seapost.harness.scratch import scratch_database, scratch_server
 from seapost.runtime.signals import interruptible
 
 ROOMY: Final[Mapping[str, str]] = MappingProxyType(
@@ -44,28 +41,16 @@ SHOWN: Final = (
 @contextmanager
 def bench_server(dsn: str | None) -> Generator[str]:
     """The connection string of a superuser while the block runs; `dsn` names a server that is there already."""
-    if dsn is not None:
-        yield dsn
-        return
-    with interruptible(), tempfile.TemporaryDirectory(prefix="orbit-bench-") as directory:
-        Path(directory).chmod(0o755)  # as root, the server runs as a user of its own and must get in
-        with EmbeddedServer(Path(directory) / "data", settings=ROOMY) as server:
-            yield server.dsn()
+    with interruptible(), scratch_server(dsn, ROOMY, prefix="orbit-bench-") as server:
+        yield server
 
 
 @contextmanager
 def bench_database(server: str) -> Generator[str]:
     """A migrated database of its own; it is dropped with whoever is still connected."""
-    name = f"orbit_bench_{uuid4().hex[:12]}"
-    with psycopg.connect(server, autocommit=True) as admin:
-        _ = admin.execute(sql.SQL("create database {} template template0").format(sql.Identifier(name)))
-    dsn = conninfo.make_conninfo(server, dbname=name)
-    try:
+    with scratch_database(server, "orbit_bench") as dsn:
         _ = migrate(dsn, tree=orbit_tree())
         yield dsn
-    finally:
-        with psycopg.connect(server, autocommit=True) as admin:
-            _ = admin.execute(sql.SQL("drop database if exists {} with (force)").format(sql.Identifier(name)))
 
 
 def server_settings(dsn: str) -> dict[str, str]:

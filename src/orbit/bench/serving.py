@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import socket
 import subprocess
 import sys
 import time
@@ -14,6 +13,7 @@ from typing import Final
 import httpx
 
 from orbit.tasks.fence import CommitMode
+from seapost.harness.scratch import free_port
 from seapost.model.errors import SeapostError
 
 START_SECONDS_MAX: Final = 30.0
@@ -25,7 +25,7 @@ _PROGRAM: Final = ("-c", "from orbit.cli.main import main; main()", "serve", "--
 @contextmanager
 def serving(dsn: str, commit: CommitMode) -> Generator[str]:
     """The base address of a server that is ready, while the block runs."""
-    port = _free_port()
+    port = free_port()
     process = subprocess.Popen(  # noqa: S603 - our own program
         [sys.executable, *_PROGRAM, "--port", str(port), "--commit", str(commit)],
         env={**os.environ, "ORBIT_DATABASE_URL": dsn},
@@ -55,8 +55,3 @@ def _wait_until_ready(base_url: str, process: subprocess.Popen[bytes]) -> None:
             pass
         time.sleep(POLL_SECONDS)
     raise SeapostError(f"The benchmark server did not become ready (exit code {process.poll()}).")
-
-
-def _free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listening:
-        return int(listening.getsockname()[1])

@@ -15,9 +15,9 @@ import httpx
 from psycopg import AsyncConnection
 
 from orbit.demo.flights import Fate, Flight, fate_of, result_text_of
-from orbit.demo.processes import DemoFailed
 from orbit.model.codes import ErrorCode
 from orbit.model.states import EffectPolicy, Resolution
+from seapost.harness.supervisor import DemoFailed
 
 PAUSE_SECONDS: Final = 0.2
 LOOK_SECONDS: Final = 0.3

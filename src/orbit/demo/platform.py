@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import secrets
-import shutil
-import socket
-import tempfile
 from collections.abc import Generator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -22,6 +19,7 @@ from orbit.store.database import Database
 from orbit.store.schema import orbit_tree
 from seapost.database.embedded import EmbeddedServer
 from seapost.database.installer import migrate
+from seapost.harness.scratch import free_port
 
 NAMESPACE: Final = "demo"
 APPLICATION: Final = "flights"
@@ -88,18 +86,6 @@ class Platform:
 
 
 @contextmanager
-def open_folder() -> Generator[Path, None, None]:
-    """A folder for the run: open at the top, so that the database's own user can pass, private where secrets lie."""
-    folder = Path(tempfile.mkdtemp(prefix="orbit-demo-"))
-    try:
-        folder.chmod(0o755)
-        (folder / "private").mkdir(mode=0o700)
-        yield folder
-    finally:
-        shutil.rmtree(folder, ignore_errors=True)
-
-
-@contextmanager
 def open_database(folder: Path, server_dsn: str | None) -> Generator[str, None, None]:
     """A migrated database, on the user's server or on one made for the run and as durable as any; gone afterwards."""
     name = f"orbit_demo_{secrets.token_hex(4)}"
@@ -142,9 +128,4 @@ async def set_up(folder: Path, dsn: str) -> Platform:
                 database, application=APPLICATION, name=name, actions=actions, queues=queues
             )
             tokens[name] = str(issued["token"])
-    return Platform(folder / "private", dsn, _free_port(), tokens)
-
-
-def _free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listening:
-        return int(listening.getsockname()[1])
+    return Platform(folder / "private", dsn, free_port(), tokens)

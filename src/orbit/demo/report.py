@@ -7,18 +7,18 @@ from collections.abc import Sequence
 from rich.console import Console
 from rich.table import Table
 
-from orbit.demo.chaos import Incident
 from orbit.demo.evidence import Evidence
 from orbit.demo.platform import ROLES
-from orbit.demo.processes import Processes
 from orbit.history.verdict import Verdict
+from seapost.harness.chaos import Incident
+from seapost.harness.supervisor import Supervisor
 
 
 def show(
     console: Console,
     *,
     incidents: Sequence[Incident],
-    processes: Processes,
+    processes: Supervisor,
     evidence: Evidence,
     verdict: Verdict,
     seconds: float,

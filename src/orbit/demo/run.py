@@ -15,12 +15,11 @@ import psycopg
 from psycopg import AsyncConnection
 from rich.console import Console
 
-from orbit.demo.chaos import BLOWS_SECONDS, SERVER, WORKERS, Chaos, Incident, make_plan
+from orbit.demo.chaos import BLOWS_SECONDS, SERVER, WORKERS, Chaos, make_plan
 from orbit.demo.evidence import Evidence, judge
-from orbit.demo.flights import FLIGHTS_MAX, Fate, Flight, fate_of, read_flights
+from orbit.demo.flights import Fate, Flight, fate_of, read_flights
 from orbit.demo.people import Office, produce, review
-from orbit.demo.platform import OBSERVER, ROLES, Platform, open_database, open_folder, set_up
-from orbit.demo.processes import DemoFailed, Processes
+from orbit.demo.platform import OBSERVER, ROLES, Platform, open_database, set_up
 from orbit.demo.report import show
 from orbit.demo.standing import Standing, View, look
 from orbit.history.checker import check_history
@@ -28,6 +27,10 @@ from orbit.history.exporting import export_history
 from orbit.history.reading import read_history
 from orbit.history.verdict import Verdict
 from orbit.sdk import AsyncManagementClient
+from seapost.harness.chaos import Incident
+from seapost.harness.flights import FLIGHTS_MAX
+from seapost.harness.scratch import scratch_folder
+from seapost.harness.supervisor import DemoFailed, Supervisor
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.signals import interruptible
 
@@ -97,10 +100,10 @@ def run_demo(settings: DemoSettings, console: Console) -> Outcome:
     with contextlib.ExitStack() as stack:
         stack.enter_context(interruptible())
         with console.status("setting up: PostgreSQL, schema, credentials"):
-            folder = stack.enter_context(open_folder())
+            folder = stack.enter_context(scratch_folder("orbit-demo-"))
             dsn = stack.enter_context(open_database(folder, settings.server_dsn))
             platform = asyncio.run(set_up(folder, dsn))
-            processes = Processes(platform.folder)
+            processes = Supervisor(platform.folder, preload=("orbit.cli.main", "orbit.sdk", "orbit.server.run"))
             _ = stack.callback(processes.close)
         started = time.monotonic()
         try:
@@ -108,8 +111,8 @@ def run_demo(settings: DemoSettings, console: Console) -> Outcome:
         except* DemoFailed as failed:
             raise failed.exceptions[0] from None
         seconds = time.monotonic() - started
-        processes.end(*WORKERS, *(role.name for role in ROLES))
-        processes.end(SERVER)
+        _ = processes.end([*WORKERS, *(role.name for role in ROLES)])
+        _ = processes.end([SERVER])
         evidence = judge(platform, flights, kills=processes.kills)
         verdict = _verify(platform)
         show(console, incidents=incidents, processes=processes, evidence=evidence, verdict=verdict, seconds=seconds)
@@ -125,25 +128,25 @@ def _verify(platform: Platform) -> Verdict:
 
 
 async def _deliver(
-    settings: DemoSettings, console: Console, platform: Platform, processes: Processes, flights: Sequence[Flight]
+    settings: DemoSettings, console: Console, platform: Platform, processes: Supervisor, flights: Sequence[Flight]
 ) -> list[Incident]:
     """Submit, work, deliver and strike until every subscriber has everything."""
     await _start_server(platform, processes)
     subscriptions = await _subscribe(platform)
     _start_others(platform, processes, subscriptions)
-    async with _observer(platform) as eye, _observer(platform) as second_eye, _observer(platform) as third_eye:
-        chaos = Chaos(platform, processes, second_eye, subscriptions=subscriptions)
+    async with _observer(platform) as eye, _observer(platform) as second_eye, contextlib.AsyncExitStack() as stack:
+        observer = stack.enter_context(psycopg.connect(platform.dsn, autocommit=True, application_name=OBSERVER))
+        plan = make_plan(settings.seed, kills=settings.kills, seconds=settings.seconds)
+        chaos = Chaos(plan, processes, platform, observer, subscriptions)
         headers = {"Authorization": f"Bearer {platform.tokens['operator']}"}
         async with httpx.AsyncClient(base_url=platform.base_url, headers=headers, timeout=10.0) as client:
             office = Office(client)
             async with asyncio.TaskGroup() as group:
                 busy = [
                     group.create_task(produce(office, flights, seconds=settings.seconds)),
-                    group.create_task(
-                        chaos.carry_out(make_plan(settings.seed, kills=settings.kills, seconds=settings.seconds))
-                    ),
+                    group.create_task(chaos.carry_out()),
                 ]
-                operator = group.create_task(review(office, third_eye))
+                operator = group.create_task(review(office, second_eye))
                 await _watch(console, processes, eye, chaos, busy, tasks=len(flights))
                 _ = operator.cancel()
     return chaos.incidents
@@ -151,7 +154,7 @@ async def _deliver(
 
 async def _watch(
     console: Console,
-    processes: Processes,
+    processes: Supervisor,
     eye: AsyncConnection[Any],
     chaos: Chaos,
     busy: Sequence[asyncio.Task[None]],
@@ -167,8 +170,7 @@ async def _watch(
         while True:
             processes.tend()
             standing = await look(eye)
-            last = chaos.incidents[-1] if chaos.incidents else None
-            view.refresh(standing, f"{last.what} {last.target}" if last else "")
+            view.refresh(standing, chaos.latest)
             if all(task.done() for task in busy) and standing.is_done(tasks):
                 return
             if standing != before:
@@ -183,7 +185,7 @@ def _missing(standing: Standing, tasks: int) -> str:
     return f"{standing.final} of {tasks} tasks finished; acknowledged: {shares}"
 
 
-async def _start_server(platform: Platform, processes: Processes) -> None:
+async def _start_server(platform: Platform, processes: Supervisor) -> None:
     processes.start(
         SERVER,
         *("-c", ORBIT, "serve", "--port", str(platform.port), "--role", "orbit_server", "--no-access-log"),
@@ -214,7 +216,7 @@ async def _subscribe(platform: Platform) -> dict[str, str]:
     return subscriptions
 
 
-def _start_others(platform: Platform, processes: Processes, subscriptions: dict[str, str]) -> None:
+def _start_others(platform: Platform, processes: Supervisor, subscriptions: dict[str, str]) -> None:
     for name in WORKERS:
         processes.start(
             name,

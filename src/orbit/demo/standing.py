@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import dataclass
-from types import TracebackType
-from typing import Any, Final, Self
+from typing import Any, Final
 
 from psycopg import AsyncConnection
 from rich.console import Console
-from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
 from orbit.demo.platform import ROLES, Role
-
-LINE_SECONDS: Final = 5.0
+from seapost.harness.progress import LiveProgress
 
 _TASKS: Final = """
 select count(*) filter (where t.state in ('succeeded', 'failed', 'cancelled')), count(*),
@@ -66,49 +62,21 @@ async def look(observer: AsyncConnection[Any]) -> Standing:
     return Standing(final, all_tasks, results, {row[0]: Share(*row[1:]) for row in rows})
 
 
-class View:
+class View(LiveProgress):
     """Bars on a terminal, a line every few seconds elsewhere."""
 
     def __init__(self, console: Console, *, tasks: int) -> None:
-        self._console = console
+        super().__init__(console)
         self._tasks = tasks
-        self._printed_at = 0.0
-        self._progress = Progress(
-            TextColumn("{task.description:<12}"),
-            BarColumn(bar_width=36),
-            MofNCompleteColumn(),
-            TimeElapsedColumn(),
-            TextColumn("{task.fields[note]}", style="yellow"),
-            console=console,
-            transient=True,
-            disable=not console.is_terminal,
-        )
-        self._main = self._progress.add_task("tasks", total=tasks, note="")
-        self._bars = {role.name: self._progress.add_task(role.name, total=None, note="") for role in ROLES}
-
-    def __enter__(self) -> Self:
-        self._progress.start()
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self._progress.stop()
 
     def refresh(self, standing: Standing, note: str) -> None:
         """Show a standing, and the last thing that happened beside it."""
-        self._progress.update(self._main, completed=standing.final, note=note)
+        self.bar("tasks", standing.final, self._tasks, note)
         for role in ROLES:
             share = standing.share(role)
             said = "paused" if share.status == "PAUSED" else f"{share.leased} leased" if share.leased else ""
-            self._progress.update(self._bars[role.name], completed=share.acked, total=share.results or None, note=said)
-        now = time.monotonic()
-        if not self._console.is_terminal and now - self._printed_at >= LINE_SECONDS:
-            self._printed_at = now
-            shares = ", ".join(
-                f"{role.name} {standing.share(role).acked:,} of {standing.share(role).results:,}" for role in ROLES
-            )
-            self._console.print(
-                f"{standing.final:,} of {self._tasks:,} tasks done; acknowledged: {shares}"
-                + (f"; {note}" if note else "")
-            )
+            self.bar(role.name, share.acked, share.results, said)
+        shares = ", ".join(
+            f"{role.name} {standing.share(role).acked:,} of {standing.share(role).results:,}" for role in ROLES
+        )
+        self.line(f"{standing.final:,} of {self._tasks:,} tasks done; acknowledged: {shares}", note)

@@ -13,13 +13,14 @@ from psycopg import conninfo
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.main import run
 from oceanway.demo import supervise
-from oceanway.demo.processes import CRASHES_MAX, DemoFailed, Processes
 from oceanway.demo.supervise import Platform
 from oceanway.installation.layout import DISPATCHED, OWNERS, PROCESSES, Database, Kind, Process
 from oceanway.installation.logins import processes_of
 from oceanway.installation.settings import load_settings
+from seapost.harness.supervisor import CRASHES_MAX, DemoFailed, Supervisor
 from seapost.testing.databases import DatabaseServer
 from tests.kit.eventually import eventually
+from tests.kit.forked import PRELOAD
 
 OWNER_TABLES = """
 select c.oid::regclass::text from pg_class as c join pg_namespace as n on n.oid = c.relnamespace
@@ -42,9 +43,9 @@ def platform(database_server: DatabaseServer) -> Iterator[Platform]:
 
 
 @pytest.fixture(scope="module")
-def processes(platform: Platform) -> Iterator[Processes]:
+def processes(platform: Platform) -> Iterator[Supervisor]:
     """Start the thirteen processes."""
-    running = Processes(platform.folder, supervise.environment())
+    running = Supervisor(platform.folder, preload=PRELOAD)
     try:
         supervise.start(platform, running)
         yield running
@@ -179,15 +180,15 @@ def test_an_identifier_that_nobody_knows_has_no_timeline(
 
 @pytest.mark.req("GEN-14")
 def test_a_killed_process_is_started_again_and_all_of_them_stop_in_order(
-    platform: Platform, processes: Processes
+    platform: Platform, processes: Supervisor
 ) -> None:
     """SIGKILL ends each; its successor comes up; then SIGTERM stops every process with exit code 0."""
     sessions = platform_sessions(platform)
     for name in ("serve.metering", "dispatch.billing", "work.finalization"):
-        before = processes.members[name].process_id
+        before = processes.members[name].process.pid
         assert processes.kill(name)
         member = processes.members[name]
-        assert member.process_id not in {None, before}
+        assert member.process.pid not in {None, before}
         assert (member.kills, member.starts, member.crashes) == (1, 2, 0)
     assert processes.kills == 3
     eventually(lambda: len(platform_sessions(platform) - sessions) >= 3, what="sessions of the successors")
@@ -197,10 +198,10 @@ def test_a_killed_process_is_started_again_and_all_of_them_stop_in_order(
     }
 
 
-def test_a_process_that_does_not_stay_up_ends_the_run(platform: Platform, processes: Processes) -> None:
+def test_a_process_that_does_not_stay_up_ends_the_run(platform: Platform, processes: Supervisor) -> None:
     """A worker with a mistake in its command line is started again some times, and then told about."""
-    processes.start("broken", "serve", "core", "--config", str(platform.config))
+    processes.start("broken", *supervise.OCEANWAY, "serve", "core", "--config", str(platform.config))
     with pytest.raises(DemoFailed, match="exited with code 2"):
         eventually(processes.tend, what="the end of the run")
     assert processes.members["broken"].starts == CRASHES_MAX + 1
-    processes.members["broken"].wanted = False
+    processes.end(["broken"])

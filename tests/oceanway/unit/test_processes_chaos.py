@@ -7,9 +7,10 @@ from typing import cast
 
 import pytest
 
-from oceanway.demo.chaos import HOLDER, Blow, Chaos, make_plan
-from oceanway.demo.processes import Processes
+from oceanway.demo.chaos import HOLDER, Chaos, make_plan
 from oceanway.demo.report import Audited, Evidence
+from seapost.harness.chaos import KILL, Fault
+from seapost.harness.supervisor import Supervisor
 
 NAMES = [f"worker-{number}" for number in range(5)]
 
@@ -55,7 +56,7 @@ def test_a_plan_follows_from_its_seed_and_hits_everybody_before_anybody_again(se
 def test_a_blow_for_a_holder_hits_who_holds_most() -> None:
     """It waits while nobody holds anything, and then strikes the first of the holders."""
     victims, holders = Victims(), list[tuple[str, int]]()
-    chaos = Chaos([Blow(0, HOLDER)], cast("Processes", victims), lambda: holders)
+    chaos = Chaos([Fault(0, KILL, HOLDER)], cast("Supervisor", victims), lambda: holders)
     chaos.tend()
     assert victims.killed == []
     assert not chaos.is_over

@@ -11,7 +11,6 @@ import asyncio
 import json
 import sqlite3
 import subprocess
-import sys
 import threading
 import time
 from collections.abc import Callable, Generator, Sequence
@@ -35,6 +34,7 @@ from orbit.store.database import Database
 from tests.kit.commands import environment
 from tests.kit.database import DatabaseServer, TestDatabase
 from tests.kit.eventually import eventually
+from tests.kit.forked import Child
 from tests.kit.tree import ROOT
 from tests.orbit.kit.database import new_orbit_database
 from tests.orbit.kit.invariants import assert_invariants
@@ -216,7 +216,7 @@ class Receiver:
     subscription: str = ""
     kills: int = 0
     lines: list[str] = field(default_factory=list[str])
-    _process: subprocess.Popen[str] | None = None
+    _process: Child | None = None
     _reader: threading.Thread | None = None
 
     def __post_init__(self) -> None:
@@ -231,13 +231,12 @@ class Receiver:
         self.lines = []
         options = ("--base-url", self.stage.base_url, "--subscription", self.subscription, "--db", self.address)
         with self._log.open("ab") as log:
-            self._process = subprocess.Popen(
-                [sys.executable, "-m", "examples.orbit.result_inbox", *options],
+            self._process = Child(
+                ["-m", "examples.orbit.result_inbox", *options],
                 cwd=ROOT,
                 env=environment(variables),
                 stdout=subprocess.PIPE,
                 stderr=log,
-                text=True,
             )
         assert self._process.stdout is not None
         self._reader = threading.Thread(target=self._read, args=(self._process.stdout, self.lines))

@@ -11,8 +11,6 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
-import subprocess
-import sys
 import threading
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
@@ -26,6 +24,7 @@ from orbit.server.run import OrbitServer, ServerSettings
 from tests.kit.commands import environment
 from tests.kit.database import TestDatabase
 from tests.kit.eventually import eventually
+from tests.kit.forked import Child
 from tests.kit.serving import free_port
 from tests.kit.tree import ROOT
 
@@ -45,11 +44,6 @@ class Serving:
     server: OrbitServer
     loop: asyncio.AbstractEventLoop
 
-    @property
-    def ws_url(self) -> str:
-        """The base address for WebSocket clients."""
-        return self.base_url.replace("http", "ws", 1)
-
     def stop(self) -> None:
         """Give the order to stop, without waiting for the end."""
         self.loop.call_soon_threadsafe(self.server.stop)
@@ -60,7 +54,7 @@ class ServingProcess:
     """A server in a process of its own."""
 
     base_url: str
-    process: subprocess.Popen[bytes]
+    process: Child
 
     def kill(self) -> None:
         """End it at once, as by `kill -9`."""
@@ -114,8 +108,8 @@ def serving(dsn: str, **settings: Any) -> Generator[Serving]:
 def serving_process(dsn: str, *, port: int | None = None) -> Generator[ServingProcess]:
     """Serve in a process on `port`, or a free one, ready when the block begins; it is stopped at the end."""
     port = free_port() if port is None else port
-    process = subprocess.Popen(
-        [sys.executable, "-m", "tests.orbit.kit.serve", str(port)],
+    process = Child(
+        ["-m", "tests.orbit.kit.serve", str(port)],
         cwd=ROOT,
         env=environment({"ORBIT_DATABASE_URL": dsn}),
     )
@@ -129,7 +123,7 @@ def serving_process(dsn: str, *, port: int | None = None) -> Generator[ServingPr
         _ = process.wait(START_SECONDS_MAX)
 
 
-def _is_ready(base_url: str, process: subprocess.Popen[bytes]) -> bool:
+def _is_ready(base_url: str, process: Child) -> bool:
     assert process.poll() is None, f"the server ended with exit code {process.returncode}"
     try:
         return httpx.get(base_url + "/readyz").status_code == httpx.codes.OK

@@ -7,24 +7,18 @@ import base64
 import os
 import socket
 import struct
-from collections.abc import AsyncGenerator, Generator
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Any, Final
 
-import uvicorn
 from starlette.types import ASGIApp
 
 from orbit.server.ws.options import ws_options
 from orbit.wire.frames import PROTOCOL
+from seapost.runtime.http import HttpServer, listen
 
 SECONDS_MAX: Final = 20.0
-
-
-class _Server(uvicorn.Server):
-    @contextmanager
-    def capture_signals(self) -> Generator[None]:
-        yield
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +30,7 @@ class Listening:
     """
 
     url: str
-    server: uvicorn.Server
+    server: HttpServer
 
     @property
     def connections(self) -> int:
@@ -61,23 +55,12 @@ async def listening(
         pong_timeout: seconds.
         send_buffer: bytes of the kernel's buffer for each connection, for clients that do not read.
     """
-    with socket.create_server(("127.0.0.1", 0)) as bound:
+    with listen() as bound:
         if send_buffer is not None:
             bound.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, send_buffer)
-        config = uvicorn.Config(
-            app,
-            lifespan="off",
-            log_config=None,
-            timeout_graceful_shutdown=10,
-            **ws_options(ping_interval=ping_interval, pong_timeout=pong_timeout),
-        )
-        server = _Server(config)
-        running = asyncio.create_task(server.serve([bound]))
-        try:
-            yield Listening(f"ws://127.0.0.1:{bound.getsockname()[1]}", server)
-        finally:
-            server.should_exit = True
-            await running
+        server = HttpServer(app, drain_seconds=10, **ws_options(ping_interval=ping_interval, pong_timeout=pong_timeout))
+        async with server.running(bound) as url:
+            yield Listening(url.replace("http", "ws", 1), server)
 
 
 @dataclass(slots=True)

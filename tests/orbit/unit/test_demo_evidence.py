@@ -12,10 +12,11 @@ import pytest
 
 from orbit.demo.chaos import BLOWS_SECONDS, SERVER, WORKERS, make_plan
 from orbit.demo.evidence import Evidence, expected_end, judge_deliveries, judge_inbox, judge_tasks
-from orbit.demo.flights import DataMissing, Fate, Flight, fate_of, read_flights, result_text_of
+from orbit.demo.flights import Fate, Flight, fate_of, read_flights, result_text_of
 from orbit.demo.inbox import Contents, Entry
 from orbit.demo.platform import KILLED, PAUSED
 from orbit.model.states import TaskState
+from seapost.harness.flights import DataMissing
 
 ROLE: Final = KILLED
 

@@ -6,14 +6,15 @@ from collections import Counter
 
 import pytest
 
-from examples.flights.chaos import Act, Blow, make_plan
+from examples.flights.chaos import Blow, make_plan
 from examples.flights.settings import DemoSettings, InvalidChoice, measure_for
+from seapost.harness.chaos import Fault
 
 DISPATCHERS = ("dispatcher-1", "dispatcher-2")
 CONSUMERS = ("punctuality", "mileage")
 
 
-def plan(seed: int, flights: int) -> list[Act]:
+def plan(seed: int, flights: int) -> list[Fault]:
     """The plan of a run."""
     return make_plan(seed, measure_for(flights), dispatchers=DISPATCHERS, consumers=CONSUMERS)
 
@@ -27,11 +28,11 @@ def test_a_seed_makes_one_plan() -> None:
 def test_a_month_is_struck_often_enough(seed: int) -> None:
     """January sees ten kills or more, everybody two or more, a halted dispatcher and ended sessions, all in time."""
     acts = plan(seed, 27_004)
-    kills = Counter(act.target for act in acts if act.blow is Blow.KILL)
+    kills = Counter(act.target for act in acts if act.what is Blow.KILL)
     assert kills.total() >= 10
     assert min(kills[name] for name in (*DISPATCHERS, *CONSUMERS)) >= 2
-    assert any(act.blow is Blow.HALT and act.target in DISPATCHERS for act in acts)
-    assert any(act.blow is Blow.TERMINATE for act in acts)
+    assert any(act.what is Blow.HALT and act.target in DISPATCHERS for act in acts)
+    assert any(act.what is Blow.TERMINATE for act in acts)
     moments = [act.at_seconds for act in acts]
     assert moments == sorted(moments)
     assert 0 < moments[0] < moments[-1] < measure_for(27_004).seconds
@@ -41,10 +42,10 @@ def test_a_month_is_struck_often_enough(seed: int) -> None:
 def test_a_short_run_still_sees_everything(seed: int) -> None:
     """Even a thousand flights see a dispatcher and a consumer killed, a dispatcher halted and sessions ended."""
     acts = plan(seed, 1_000)
-    killed = {act.target for act in acts if act.blow is Blow.KILL}
+    killed = {act.target for act in acts if act.what is Blow.KILL}
     assert killed & set(DISPATCHERS)
     assert killed & set(CONSUMERS)
-    assert {act.blow for act in acts} == set(Blow)
+    assert {act.what for act in acts} == set(Blow)
 
 
 @pytest.mark.parametrize(("name", "text"), [("SEED", "x"), ("SEED", "-1"), ("FLIGHTS", "february")])

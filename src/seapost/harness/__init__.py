@@ -1,0 +1,1 @@
+"""Process supervision, fault injection and scratch servers, shared by the demos and benchmarks."""
