@@ -2,28 +2,17 @@
 
 from __future__ import annotations
 
-import gc
+import os
 import signal
-
-import pytest
 
 # A shell lets what it starts in the background ignore Ctrl-C, and every process below inherits that.
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
-# Modules and collected tests live until the end, so scanning them for garbage is wasted time.
-gc.disable()
-
-
-@pytest.hookimpl(tryfirst=True)
-def pytest_runtestloop() -> None:
-    """Resume garbage collection, for the objects that the tests create."""
-    gc.freeze()
-    gc.set_threshold(10_000)
-    gc.enable()
-
+os.environ.pop("DATABASE_URL", None)  # the programs fall back to it, and it may name a contributor's own database
 
 pytest_plugins = [
+    "tests.kit.speed",  # first: it also speeds up the imports of the others
     "tests.kit.database",
     "tests.kit.kernel",
     "tests.oceanway.kit.database",

@@ -3,7 +3,10 @@
 import gc
 from importlib import import_module
 
+from tests.kit.certificates import skip_public_roots
+
 gc.disable()
+skip_public_roots()
 for name in (
     "pytest",  # every child imports the main script of the test process again
     "orbit.cli.main",
