@@ -45,7 +45,7 @@ def test_the_switch_goes_there_and_back(lean_kernel: Kernel) -> None:
         "event_definition",
         "finish_start",
         "publication_event",
-        "start_delivery",
+        "start_delivery on seapost.delivery_attempt_start",
         "complete on seapost.delivery",
         "complete on seapost.event",
         "strict on seapost.event",

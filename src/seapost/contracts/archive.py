@@ -19,6 +19,8 @@ SourceKind = Literal["event", "accepted_event"]
 SourceId = Annotated[str, Field(pattern=r"^[a-z0-9][a-z0-9._-]{0,99}$")]
 FileName = Annotated[str, Field(pattern=r"^[a-z0-9][a-z0-9._-]{0,99}$")]
 Positive = Annotated[int, Field(ge=1, le=2**53 - 1)]
+_Uuid = Annotated[str, Field(pattern=r"^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$")]
+_Text = Annotated[str, Field(min_length=1, max_length=200)]
 
 FACTS_LIMITS: Final = Limits(bytes_max=67_108_864, items_max=5_000_000)
 """An event may have been tried for months, and every attempt is a fact."""
@@ -99,7 +101,7 @@ class ArchivedAttempt(Contract):
 
     attempt_id: Positive
     attempt_number: Positive
-    token: Annotated[str, Field(pattern=r"^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$")]
+    token: _Uuid
     owner: Annotated[str, Field(min_length=1, max_length=64)]
     started_at: Timestamp
     finish: AttemptFinish | None = None
@@ -116,12 +118,52 @@ class ArchivedAcknowledgement(Contract):
 
 
 class ArchivedDelivery(Contract):
-    """One delivery with everything that happened to it."""
+    """One delivery with everything that happened to it. Only a retired delivery has no acknowledgement."""
 
     destination: Name
     created_at: Timestamp
     attempts: list[ArchivedAttempt]
-    acknowledgement: ArchivedAcknowledgement
+    acknowledgement: ArchivedAcknowledgement | None = None
+
+
+class ArchivedAuthorization(Contract):
+    """The authorization under which an operator created a generation."""
+
+    authorization_id: _Uuid
+    operator_name: _Text
+    case_id: _Text
+    destination: Name | None = None
+    granted_by: _Text
+    granted_login: _Text
+    granted_at: Timestamp
+    expires_at: Timestamp
+
+
+class ArchivedQuarantine(Contract):
+    """A quarantine record."""
+
+    attempt_id: Positive
+    quarantined_at: Timestamp
+    reason: _Text
+    error_ref: _Text | None = None
+    reviewed_at: Timestamp | None = None
+    case_id: _Text | None = None
+
+
+class ArchivedRedelivery(Contract):
+    """A later generation of a delivery. `quarantine` is the record of the generation before it."""
+
+    destination: Name
+    generation: Positive
+    job_id: _Uuid
+    authorization: ArchivedAuthorization
+    quarantine: ArchivedQuarantine | None = None
+    created_at: Timestamp
+    finished_at: Timestamp
+    outcome: Literal["acknowledged", "quarantined", "retired"]
+    attempt_id: Positive | None = None
+    receipt_ref: _Text | None = None
+    receipt_digest: Digest | None = None
 
 
 class EventFacts(_Large):
@@ -133,6 +175,7 @@ class EventFacts(_Large):
     delivery_set_definition_digest: Digest
     deliveries: list[ArchivedDelivery]
     published_at: Timestamp | None = None
+    redeliveries: list[ArchivedRedelivery] | None = None
 
 
 class AcceptedFacts(_Large):

@@ -290,6 +290,21 @@ class ReceiptsStay(SeapostError):
     sqlstate = "SP063"
 
 
+# Redelivery ----------------------------------------------------------------------------------------
+
+
+class NotAuthorized(SeapostError):
+    """The redelivery authorization has expired, was revoked, or is for another operator, case or destination."""
+
+    sqlstate = "SP070"
+
+
+class RedeliveryRefused(SeapostError):
+    """The job conflicts with an earlier use of its idempotency key, the active routes or a stored event digest."""
+
+    sqlstate = "SP071"
+
+
 # The classes keep their released names, which commands report in JSON output.
 RetentionBlocked = EventsStay
 ReceiptRetentionBlocked = ReceiptsStay

@@ -1,18 +1,24 @@
 -- Purpose: integrity violations that no foreign key prevents, one per row, from one snapshot. Scans all data; meant for tests,
 -- `seapost doctor` and restore drills.
 create view seapost.audit_places as
-with places as (
+with latest as (  -- audit_generations checks where these deliveries are
+    select distinct on (g.event_id, g.destination) g.* from seapost.delivery_generation as g
+    order by g.event_id, g.destination, g.generation desc),
+places as (
     select r.event_id, r.destination from seapost.delivery_ready as r
     union all select l.event_id, l.destination from seapost.delivery_lease as l
     union all select a.event_id, a.destination from seapost.delivery_acknowledgement as a
     union all select q.event_id, q.destination from seapost.delivery_quarantine as q)
 select 'delivery in ' || count(p.event_id) || ' places' as defect, d.event_id, d.destination
 from seapost.delivery as d left join places as p on p.event_id = d.event_id and p.destination = d.destination
+where not exists (select from latest as g where g.event_id = d.event_id and g.destination = d.destination)
 group by d.event_id, d.destination having count(p.event_id) <> 1
 union all
 select 'place without delivery', p.event_id, p.destination
 from places as p left join seapost.delivery as d on d.event_id = p.event_id and d.destination = p.destination
-where d.event_id is null
+where d.event_id is null and not exists (select from latest as g where g.event_id = p.event_id and g.destination = p.destination)
+union all
+select g.defect, g.event_id, g.destination from seapost.audit_generations as g
 union all
 select 'delivery without event', d.event_id, d.destination
 from seapost.delivery as d left join seapost.event as e on e.event_id = d.event_id where e.event_id is null
@@ -39,6 +45,7 @@ union all
 select 'start without delivery', s.event_id, s.destination
 from seapost.delivery_attempt_start as s
 left join seapost.delivery as d on d.event_id = s.event_id and d.destination = s.destination where d.event_id is null
+  and not exists (select from latest as g where g.event_id = s.event_id and g.destination = s.destination)
 union all
 select 'finish without start', f.event_id, f.attempt_id::text
 from seapost.delivery_attempt_finish as f
@@ -66,12 +73,15 @@ union all
 select 'acknowledging finish without acknowledgement', f.event_id, f.attempt_id::text
 from seapost.delivery_attempt_finish as f
 left join seapost.delivery_acknowledgement as a on a.event_id = f.event_id and a.attempt_id = f.attempt_id
-where f.outcome = 1 and a.attempt_id is null
+where f.outcome = 1 and a.attempt_id is null and not exists (
+    select from seapost.delivery_generation as g where g.event_id = f.event_id and g.attempt_id = f.attempt_id and g.outcome = 'acknowledged')
 union all
 select 'quarantined without its finish', q.event_id, q.destination
 from seapost.delivery_quarantine as q
 left join seapost.delivery_attempt_finish as f on f.event_id = q.event_id and f.attempt_id = q.attempt_id and f.outcome = 3
-where f.attempt_id is null
+where f.attempt_id is null and (  -- the record outlives purged attempts, and archives omit those of a replay to a new destination
+    exists (select from seapost.delivery as d where d.event_id = q.event_id and d.destination = q.destination)
+    or not exists (select from latest as g where g.event_id = q.event_id and g.destination = q.destination))
 union all
 select 'quarantining finish without quarantine', f.event_id, f.attempt_id::text
 from seapost.delivery_attempt_finish as f
@@ -92,7 +102,9 @@ from (select r.event_id, r.destination, r.member_id, r.created_at, r.event_diges
       join seapost.delivery as d on d.event_id = q.event_id and d.destination = q.destination) as p
 join seapost.delivery as d on d.event_id = p.event_id and d.destination = p.destination
 join seapost.event as e on e.event_id = p.event_id
+left join latest as g on g.event_id = p.event_id and g.destination = p.destination
 where (p.member_id, p.created_at, p.event_digest) is distinct from (d.member_id, d.created_at, e.digest)
+  and (p.member_id, p.created_at, p.event_digest) is distinct from (g.member_id, g.created_at, e.digest)
 union all
 select 'published too early or not at all', e.event_id, null
 from seapost.event as e left join seapost.publication as p on p.event_id = e.event_id

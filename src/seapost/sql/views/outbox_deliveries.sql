@@ -1,12 +1,15 @@
 -- Purpose: all deliveries, with the same columns in every state. The status comes from the table that holds the delivery;
--- counts and last errors come from its attempts (STO-08, AMB-01, AMB-32).
+-- counts and last errors come from its attempts. A replay does not change the status of an acknowledged delivery; see
+-- outbox_redeliveries (STO-08, AMB-01, AMB-32).
 create view seapost.outbox_deliveries as
 select d.event_id, v.delivery_set_version, d.destination, m.consumer_name,
        m.expected_receipt_type, m.expected_receipt_schema_version,
        m.projection_name as required_projection_name, m.projection_version as required_projection_version,
        m.mandatory,
        case when a.event_id is not null then 'acknowledged' when q.event_id is not null then 'quarantined'
-            when l.event_id is not null then 'leased' when r.event_id is not null then 'pending' end as status,
+            when l.event_id is not null then 'leased' when r.event_id is not null then 'pending'
+            when exists (select from seapost.delivery_generation as g where g.event_id = d.event_id and g.destination = d.destination
+                           and g.outcome = 'retired' offset 0) then 'retired' end as status,
        d.created_at, r.available_at,
        case when l.event_id is not null then s.owner end as lease_owner,
        l.token as lease_token, l.expires_at as lease_expires_at,
@@ -32,7 +35,8 @@ join seapost.event as e on e.event_id = d.event_id
 left join seapost.delivery_ready as r on r.event_id = d.event_id and r.destination = d.destination
 left join seapost.delivery_lease as l on l.event_id = d.event_id and l.destination = d.destination
 left join seapost.delivery_acknowledgement as a on a.event_id = d.event_id and a.destination = d.destination
-left join seapost.delivery_quarantine as q on q.event_id = d.event_id and q.destination = d.destination
+left join lateral (
+    select q.event_id from seapost.outbox_quarantine as q where q.event_id = d.event_id and q.destination = d.destination limit 1) as q on true
 left join lateral (
     select s.attempt_id, s.attempt_number, s.started_at, s.owner
     from seapost.delivery_attempt_start as s

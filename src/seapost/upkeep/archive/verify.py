@@ -180,7 +180,14 @@ class _Verification:
         owed = self._destinations(digest, envelope)
         if len(facts.deliveries) != len(owed) or {one.destination for one in facts.deliveries} != owed:
             raise ArchiveUnreadable("The event's deliveries do not match its delivery set.")
+        retired = {one.destination for one in facts.redeliveries or () if one.outcome == "retired"}
         for delivery in facts.deliveries:
+            if delivery.acknowledgement is None:
+                if delivery.destination not in retired:
+                    raise ArchiveUnreadable(
+                        f"The delivery to {delivery.destination} has no acknowledgement and was not retired."
+                    )
+                continue
             receipt = delivery.acknowledgement.receipt
             if receipt is None:
                 continue

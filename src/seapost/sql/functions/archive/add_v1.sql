@@ -1,5 +1,5 @@
--- Purpose: registers a durably written archive file and its events. Each event must match its stored digest, be fully
--- acknowledged and be in no other archive. Files and events must be in event ID order.
+-- Purpose: registers a durably written archive file and its events. Each event must match its stored digest, be
+-- acknowledged or retired at every destination, and be in no other archive. Files and events must be in event ID order.
 -- Locks: the archive's row; the advisory lock "archive kind"; the rows inserted, in event order.
 -- Errors: SP013 invalid argument; SP050 an event differs, is unfinished or is in another archive; SP051 the archive is sealed,
 -- or another export has advanced it.

@@ -1,4 +1,4 @@
--- Purpose: selects the next events to archive, in ID order: those older than the cutoff, fully acknowledged and in no other
+-- Purpose: selects the next events to archive, in ID order: those older than the cutoff, acknowledged or retired, and in no other
 -- archive. Unfinished and quarantined events are left for a later archive. Scans at most `p_limit` events and selects at most
 -- `p_bytes` of envelopes; the first may exceed that. `last_seen` is the next cursor, or null at the end.
 -- Locks: none.
@@ -30,7 +30,8 @@ begin
         with seen as materialized (
             select e.event_id, octet_length(e.envelope) as size, coalesce(m.archive_id = p_archive_id,
                 e.created_at < v_archive.archived_before and (e.mandatory_count = 0
-                    or exists (select from seapost.publication as p where p.event_id = e.event_id offset 0))) as is_due
+                    or exists (select from seapost.publication as p where p.event_id = e.event_id offset 0)
+                    or seapost.archive_is_finished(e.event_id))) as is_due
             from seapost.event as e
             left join lateral (select r.archive_id from seapost.archived_event as r where r.event_id = e.event_id offset 0) as m on true
             where e.event_id > p_after and e.event_id < v_border order by e.event_id limit p_limit),

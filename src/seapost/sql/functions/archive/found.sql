@@ -1,5 +1,5 @@
 -- Purpose: of the events that an archive was given, those that stand here with this very digest and are finished: every delivery
--- is acknowledged.
+-- is acknowledged or retired. The first test spares ordinary events a function call.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.archive_found(p_kind text, p_event_ids uuid[], p_event_digests bytea[])
@@ -29,5 +29,5 @@ begin
     where not exists (
         select from seapost.delivery as d where d.event_id = e.event_id and not exists (
             select from seapost.delivery_acknowledgement as a where a.event_id = d.event_id and a.destination = d.destination offset 0)
-        offset 0);
+        offset 0) or seapost.archive_is_finished(e.event_id);
 end $$;

@@ -1,5 +1,5 @@
 -- Purpose: returns events in archive format: the envelope, the delivery set digest and the history as JSON. The history has
--- deliveries, attempts, acknowledgements, publication and any receipts stored in this database.
+-- deliveries, attempts, acknowledgements, redeliveries, publication and any receipts stored in this database.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.archive_read_v1(p_kind text, p_event_ids uuid[])
@@ -27,6 +27,8 @@ begin
         'createdAt', seapost.archive_moment(e.created_at),
         'deliverySetDefinitionDigest', encode(v.definition_digest, 'hex'),
         'deliveries', coalesce(d.list, '[]'::json),
+        'redeliveries', case when exists (select from seapost.delivery_generation as g where g.event_id = e.event_id offset 0)
+            then seapost.archive_redeliveries(e.event_id) end,
         'publishedAt', seapost.archive_moment(p.published_at)))::text
     from seapost.event as e
     join seapost.delivery_set_version as v on v.definition_id = e.definition_id

@@ -37,7 +37,8 @@ as $$
         from tries as t where t.finish is not null),
     acknowledgements as (
         insert into seapost.delivery_acknowledgement (event_id, attempt_id, acknowledged_at, destination, receipt_digest, receipt_ref)
-        select o.event_id, o."attemptId", o."acknowledgedAt", o.destination, decode(o."receiptDigest", 'hex'), o."receiptRef" from owed as o),
+        select o.event_id, o."attemptId", o."acknowledgedAt", o.destination, decode(o."receiptDigest", 'hex'), o."receiptRef" from owed as o
+        where o."attemptId" is not null),
     receipts as (
         insert into seapost.restored_receipt (event_id, destination, receipt_candidate)
         select o.event_id, o.destination, convert_to(o.receipt, 'UTF8') from owed as o

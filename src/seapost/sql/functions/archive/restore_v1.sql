@@ -40,6 +40,7 @@ begin
           on s.definition_id = v.definition_id and s.event_type = h.event_type and s.schema_version = h.schema_version;
         get diagnostics v_stored = row_count;
         perform seapost.archive_restore_deliveries(p_event_ids, p_facts);
+        perform seapost.archive_restore_redeliveries(p_event_ids, p_facts);
     end if;
     if v_stored <> cardinality(p_event_ids) then
         raise exception using errcode = 'SP008', message = 'an envelope or the delivery set definition of an event is missing';

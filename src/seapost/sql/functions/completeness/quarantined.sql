@@ -1,4 +1,4 @@
--- Purpose: events in quarantine on their way to a projection that the version with these receipts did not fold either (ORD-05 d),
+-- Purpose: events quarantined or retired on the way to a projection that the version with these receipts did not fold either (ORD-05 d),
 -- and old rows that a bootstrap set aside and that may have been for it: those whose event is not known, or is one that it folds.
 -- Locks: none.
 -- Errors: none.
@@ -10,9 +10,8 @@ set search_path = pg_catalog, pg_temp
 as $$
     select (
         select count(*)
-        from seapost.delivery_quarantine as q
-        join seapost.delivery as d on d.event_id = q.event_id and d.destination = q.destination
-        join seapost.delivery_set_member as m on m.member_id = d.member_id
+        from seapost.delivery_undelivered as q
+        join seapost.delivery_set_member as m on m.member_id = q.member_id
         where m.projection_name = p_name
           and not exists (select from seapost.inbox_receipt as i where i.consumer = p_key and i.event_id = q.event_id)
     ) + (

@@ -22,13 +22,12 @@ as $$
 declare
     v_moment timestamptz := seapost.clock_now();
     v_taken_over constant int[] := array(select b.definition_id from seapost.bootstrap as b);
-    v_members int[];
-    v_consumers text[];
-    v_projection_names text[];
-    v_projection_versions text[];
-    v_usual text[];
-    v_alone int[];
-    v_several int[];
+    v_again constant uuid[] := array(  -- later generations, which redelivery_acknowledge records
+        select g.event_id from seapost.delivery_generation as g
+        where g.destination = p_destination and g.outcome is null and g.event_id = any (p_event_ids));
+    v_members int[]; v_alone int[]; v_several int[];
+    v_consumers text[]; v_projection_names text[]; v_projection_versions text[]; v_usual text[];
+    v_accepted bigint[];
     v_shared uuid[];
     v_done bigint[];
     v_held int;
@@ -60,10 +59,11 @@ begin
 
     with given as materialized (
         select g.*
-        from unnest(p_event_ids, p_attempt_ids, p_tokens, p_event_digests, p_receipt_refs, p_receipt_candidates)
-            as g (event_id, attempt_id, token, event_digest, receipt_ref, receipt_candidate) order by event_id),
+        from unnest(p_event_ids, p_attempt_ids, p_tokens, p_event_digests, p_receipt_refs, p_receipt_candidates) with ordinality
+            as g (event_id, attempt_id, token, event_digest, receipt_ref, receipt_candidate, place) order by event_id),
     held as materialized (  -- lateral: one index probe per argument, whatever the statistics of an often empty table say
-        select g.event_id, g.attempt_id, g.receipt_ref, sha256(g.receipt_candidate) as receipt_digest, l.member_id
+        select g.event_id, g.attempt_id, g.receipt_ref, sha256(g.receipt_candidate) as receipt_digest, l.member_id,
+            g.place, g.event_id = any (v_again) as is_again
         from given as g
         cross join lateral (
             select l.member_id, array_position(v_members, l.member_id) as line from seapost.delivery_lease as l
@@ -87,13 +87,17 @@ begin
         select h.event_id, h.attempt_id, v_moment, 1 from held as h),
     frozen as (
         insert into seapost.delivery_acknowledgement (event_id, attempt_id, acknowledged_at, destination, receipt_digest, receipt_ref)
-        select h.event_id, h.attempt_id, v_moment, p_destination, h.receipt_digest, h.receipt_ref from held as h),
+        select h.event_id, h.attempt_id, v_moment, p_destination, h.receipt_digest, h.receipt_ref from held as h where not h.is_again),
     published as (
         insert into seapost.publication (event_id, published_at)
-        select h.event_id, v_moment from held as h where h.member_id = any (v_alone))
-    select array_agg(m.attempt_id), (select count(*) from held) into v_done, v_held from moved as m;
+        select h.event_id, v_moment from held as h where h.member_id = any (v_alone) and not h.is_again)
+    select array_agg(m.attempt_id), (select count(*) from held), (select array_agg(h.place) from held as h where h.is_again)
+    into v_done, v_held, v_accepted from moved as m;
     if coalesce(cardinality(v_done), 0) <> v_held then
         raise exception using errcode = 'SP011', message = 'a lease was settled more than once', detail = 'destination ' || p_destination;
+    end if;
+    if v_accepted is not null then
+        perform seapost.redelivery_acknowledge(p_destination, v_accepted, p_event_ids, p_attempt_ids, p_receipt_refs, p_receipt_candidates, v_moment);
     end if;
     if v_shared is not null then
         perform seapost.delivery_publish(v_shared);

@@ -14,9 +14,7 @@ as $$
     select s.event_id, seapost.clock_now()
     from (select distinct u.event_id from unnest(p_event_ids) as u (event_id)) as s
     where not exists (select from seapost.publication as p where p.event_id = s.event_id offset 0)
-      and not exists (
-          select from seapost.delivery as d
-          where d.event_id = s.event_id
-            and not exists (select from seapost.delivery_acknowledgement as a
-                            where a.event_id = d.event_id and a.destination = d.destination offset 0) offset 0)
+      and (select bool_and(exists (select from seapost.delivery_acknowledgement as a
+                                   where a.event_id = d.event_id and a.destination = d.destination offset 0))
+           from seapost.delivery as d where d.event_id = s.event_id)  -- null for a replayed event without deliveries
 $$;

@@ -1,4 +1,4 @@
--- Purpose: finishes attempts as non_retryable and quarantines their deliveries permanently. Returns only the deliveries that it
+-- Purpose: finishes attempts as non_retryable and quarantines the current generation. Returns only the deliveries that it
 -- could not settle (DLV-05, DLV-13, STO-16).
 -- Locks: the delivery_lease rows in event order.
 -- Errors: SP011 a lease was settled twice, SP013 invalid argument, 23505 duplicate delivery in the call, 23514 a reference does
@@ -29,13 +29,16 @@ begin
         select * from unnest(p_event_ids, p_attempt_ids, p_tokens, p_codes, p_refs)
             as g (event_id, attempt_id, token, code, ref) order by event_id),
     held as materialized (
-        select g.event_id, g.attempt_id, g.code, g.ref, l.event_digest
+        select g.event_id, g.attempt_id, g.code, g.ref, l.event_digest, n.address, coalesce(n.generation, 1) as generation
         from given as g
         cross join lateral (
             select l.event_digest from seapost.delivery_lease as l
             where l.event_id = g.event_id and l.destination = p_destination
               and l.attempt_id = g.attempt_id and l.token = g.token
-            for update) as l),
+            for update) as l
+        left join lateral (  -- only the holder of the lease updates an open generation, so its ctid is stable
+            select n.ctid as address, n.generation from seapost.delivery_generation as n
+            where n.event_id = g.event_id and n.destination = p_destination and n.outcome is null limit 1) as n on true),
     moved as (
         delete from seapost.delivery_lease as l
         where l.event_id = any (array(select h.event_id from held as h)) and l.destination = p_destination
@@ -43,9 +46,13 @@ begin
     finished as (
         insert into seapost.delivery_attempt_finish (event_id, attempt_id, finished_at, outcome, error_code, error_ref)
         select h.event_id, h.attempt_id, v_moment, 3, h.code, h.ref from held as h),
+    closed as (
+        update seapost.delivery_generation as g
+        set outcome = 'quarantined', finished_at = v_moment, attempt_id = h.attempt_id
+        from held as h where g.ctid = h.address),
     isolated as (
-        insert into seapost.delivery_quarantine (event_id, attempt_id, quarantined_at, destination, reason, error_ref, event_digest)
-        select h.event_id, h.attempt_id, v_moment, p_destination, h.code, h.ref, h.event_digest from held as h)
+        insert into seapost.delivery_quarantine (event_id, attempt_id, quarantined_at, destination, reason, generation, error_ref, event_digest)
+        select h.event_id, h.attempt_id, v_moment, p_destination, h.code, h.generation, h.ref, h.event_digest from held as h)
     select array_agg(m.attempt_id), (select count(*) from held) into v_done, v_held from moved as m;
     if coalesce(cardinality(v_done), 0) <> v_held then
         raise exception using errcode = 'SP011', message = 'a lease was settled more than once', detail = 'destination ' || p_destination;

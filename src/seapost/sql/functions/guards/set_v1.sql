@@ -22,8 +22,13 @@ begin
         alter table seapost.delivery add constraint delivery_event
             foreign key (event_id) references seapost.event deferrable initially deferred,
             add constraint delivery_member foreign key (member_id) references seapost.delivery_set_member;
-        alter table seapost.delivery_attempt_start add constraint start_delivery
-            foreign key (event_id, destination) references seapost.delivery;
+        create constraint trigger start_delivery after insert on seapost.delivery_attempt_start
+            for each row execute function seapost.guard_attempt_delivery();
+        if exists (select s.event_id, s.destination from seapost.delivery_attempt_start as s
+                   except select d.event_id, d.destination from seapost.delivery as d
+                   except select g.event_id, g.destination from seapost.delivery_generation as g) then
+            raise exception using errcode = '23503', constraint = 'start_delivery', message = 'a stored attempt belongs to no delivery';
+        end if;
         alter table seapost.delivery_attempt_finish add constraint finish_start
             foreign key (event_id, attempt_id) references seapost.delivery_attempt_start;
         alter table seapost.delivery_acknowledgement add constraint acknowledgement_delivery
@@ -56,7 +61,7 @@ begin
         alter table seapost.publication drop constraint publication_event;
         alter table seapost.delivery_acknowledgement drop constraint acknowledgement_delivery;
         alter table seapost.delivery_attempt_finish drop constraint finish_start;
-        alter table seapost.delivery_attempt_start drop constraint start_delivery;
+        drop trigger start_delivery on seapost.delivery_attempt_start;
         alter table seapost.delivery drop constraint delivery_member, drop constraint delivery_event;
         alter table seapost.event drop constraint event_definition;
     end if;

@@ -28,10 +28,9 @@ begin
         when exists (select from seapost.projection_cutover as c where c.projection_name = p_name) then 'a cutover of the '
             'projection is in progress'
         when seapost.completeness_unfinished(p_name, p_version) > 0 then 'it has unfinished deliveries'
-        when exists (select from seapost.delivery_quarantine as q
-            join seapost.delivery as d on d.event_id = q.event_id and d.destination = q.destination
-            join seapost.delivery_set_member as m on m.member_id = d.member_id
-            where m.projection_name = p_name and m.projection_version = p_version and q.acknowledged_at is null) then 'deliveries to it are in quarantine'
+        when exists (select from seapost.delivery_undelivered as q
+            join seapost.delivery_set_member as m on m.member_id = q.member_id
+            where m.projection_name = p_name and m.projection_version = p_version and not q.is_reviewed) then 'deliveries to it are in quarantine'
         when exists (select from seapost.delivery_set_member as m join seapost.delivery_set_version as s on s.definition_id = m.definition_id
             where s.status = 'active' and m.projection_name = p_name and m.projection_version = p_version) then 'the active '
                 'delivery set '

@@ -13,7 +13,9 @@ begin
         raise exception using errcode = 'SP013', message = 'p_actor and p_case_id must have 1 to 200 characters';
     end if;
     update seapost.delivery_quarantine as q set acknowledged_at = seapost.clock_now(), case_id = p_case_id
-    where q.event_id = p_event_id and q.destination = p_destination;
+    where q.event_id = p_event_id and q.destination = p_destination and q.generation = (
+        select coalesce(max(g.generation), 1) from seapost.delivery_generation as g
+        where g.event_id = p_event_id and g.destination = p_destination);
     if not found then
         raise exception using errcode = 'SP022', message = 'there is no such quarantined delivery',
             detail = format('event %s, destination %s', p_event_id, p_destination);

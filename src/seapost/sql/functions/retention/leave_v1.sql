@@ -1,5 +1,5 @@
 -- Purpose: purges events in one short transaction: replaces the expired partitions of each table with a small partition of the
--- retained events. Returns true if done or already done, and false if a new hold or projection requires another scan.
+-- retained events. Returns true if done or already done, and false if a hold, projection or replay requires another scan.
 -- retention_drop_v1 drops the detached tables later.
 -- Locks: the retention run's row; the advisory locks "projection register" and "retention hold"; then as retention_lock.
 -- Errors: SP060 refused, with the reason; SP012 wrong isolation level; SP013 invalid argument; 55P03 lock timeout: try again.
@@ -35,6 +35,8 @@ begin
     perform pg_advisory_xact_lock(hashtextextended('seapost.retention.hold', 0));
     if v_run.obligations <> seapost.retention_obligations() then
         update seapost.retention_run as r set state = 'examining' where r.run_id = p_run_id;
+        return false;
+    elsif not seapost.retention_keep_redeliveries(v_run) then
         return false;
     end if;
 

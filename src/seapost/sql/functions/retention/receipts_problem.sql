@@ -31,9 +31,8 @@ begin
               and m.projection_version = p_version.projection_version) then 'the active delivery set routes to it'
         when seapost.completeness_unfinished(p_version.projection_name, p_version.projection_version) > 0 then 'it has unfinished '
             'deliveries'
-        when exists (select from seapost.delivery_quarantine as q
-            join seapost.delivery as d on d.event_id = q.event_id and d.destination = q.destination
-            join seapost.delivery_set_member as m on m.member_id = d.member_id
+        when exists (select from seapost.delivery_undelivered as q
+            join seapost.delivery_set_member as m on m.member_id = q.member_id and q.outcome = 'quarantined'
             where m.projection_name = p_version.projection_name and m.projection_version = p_version.projection_version)
             then 'deliveries to it are in quarantine'
         when exists (select from seapost.projection_version as v where v.receipt_key = p_version.receipt_key and v.state <> 'retired')

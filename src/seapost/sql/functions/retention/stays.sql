@@ -24,7 +24,7 @@ begin
     from (select s.event_id, case
         when exists (select from seapost.delivery_ready as d where d.event_id = s.event_id offset 0) then 'unfinished'
         when exists (select from seapost.delivery_lease as l where l.event_id = s.event_id offset 0) then 'leased'
-        when exists (select from seapost.delivery_quarantine as q where q.event_id = s.event_id offset 0) then 'quarantined'
+        when exists (select from seapost.outbox_quarantine as q where q.event_id = s.event_id offset 0) then 'quarantined'
         when v_all_held
           or s.event_type in (select h.event_type from seapost.retention_holds_active(v_moment) as h where h.scope = 'event_type')
           or s.event_id in (select h.event_id from seapost.retention_holds_active(v_moment) as h where h.scope = 'event')

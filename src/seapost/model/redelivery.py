@@ -1,0 +1,153 @@
+"""What an operator asks of a redelivery job, and what the job reports."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any, Literal
+from uuid import UUID
+
+from seapost.model.errors import InvalidArgument
+
+JobKind = Literal["redeliver", "replay", "reconcile", "retire"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Selection:
+    """The deliveries of a job. All filters must match. None matches everything; an empty list matches nothing.
+
+    Attributes:
+        destination: required, except for `redeliver`. It is the only filter of `retire`.
+        event_ids: at most 10,000.
+        reasons: quarantine reasons, for `redeliver`.
+        since, until: the time of quarantine for `redeliver`, otherwise the time in the event ID. `until` is exclusive.
+        undelivered: makes `replay` skip events that the destination has acknowledged.
+    """
+
+    destination: str | None = None
+    event_ids: Sequence[UUID] | None = None
+    event_types: Sequence[str] | None = None
+    reasons: Sequence[str] | None = None
+    since: datetime | None = None
+    until: datetime | None = None
+    undelivered: bool = False
+
+    def to_json(self) -> dict[str, object]:
+        """The stored form, which is the same for equivalent selections.
+
+        Raises:
+            InvalidArgument: a list is a single value, an ID is not a UUID, or a time has no time zone.
+        """
+        ids = _sorted("event_ids", self.event_ids)
+        try:
+            ids = ids and sorted({str(UUID(one)) for one in ids})
+        except ValueError:
+            raise InvalidArgument("event_ids must contain only UUIDs.") from None
+        found = {
+            "destination": self.destination,
+            "eventIds": ids,
+            "eventTypes": _sorted("event_types", self.event_types),
+            "reasons": _sorted("reasons", self.reasons),
+            "since": _utc("since", self.since),
+            "until": _utc("until", self.until),
+            "undelivered": self.undelivered or None,
+        }
+        return {name: value for name, value in found.items() if value is not None}
+
+
+def _sorted(name: str, values: Sequence[object] | UUID | None) -> list[str] | None:
+    if isinstance(values, str | UUID):
+        raise InvalidArgument(f"{name} must be a list, not a single value.")
+    return None if values is None else sorted({str(value) for value in values})
+
+
+def _utc(name: str, moment: datetime | None) -> str | None:
+    if moment is not None and moment.utcoffset() is None:
+        raise InvalidArgument(f"{name} must have a time zone.")
+    return None if moment is None else moment.astimezone(UTC).isoformat()
+
+
+@dataclass(frozen=True, slots=True)
+class RedeliveryPreview:
+    """What a job would change.
+
+    Attributes:
+        as_of: the database time of the preview. Only `retire` includes deliveries that are settled later.
+        groups: the number of deliveries by destination, event type, and state or quarantine reason.
+        skipped: the number of matching deliveries that are left alone, by cause.
+        from_archives: how many of the events must be read from archives.
+        conflicts: the first 100 events for which the consumer has a receipt with another digest.
+    """
+
+    kind: JobKind
+    selection: Selection
+    as_of: datetime
+    groups: Mapping[tuple[str, str, str], int]
+    skipped: Mapping[str, int]
+    from_archives: int
+    conflicts: Sequence[UUID]
+
+    @property
+    def total(self) -> int:
+        """The number of deliveries that would be queued or retired."""
+        return sum(self.groups.values())
+
+    def to_json(self) -> dict[str, object]:
+        """The form that is stored with the job."""
+        return {
+            "total": self.total,
+            "groups": [
+                {"destination": destination, "eventType": event_type, "state": state, "count": count}
+                for (destination, event_type, state), count in self.groups.items()
+            ],
+            "skipped": dict(self.skipped),
+            "fromArchives": self.from_archives,
+            "conflicts": [str(one) for one in self.conflicts],
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class RedeliveryJob:
+    """A recorded job.
+
+    Attributes:
+        state: `finished` means that everything is queued or retired. Dispatchers do the delivering.
+        processed: the deliveries queued or retired so far.
+        last_event_id: the cursor from which the job resumes.
+    """
+
+    job_id: UUID
+    idempotency_key: str
+    kind: JobKind
+    selection: dict[str, Any]
+    as_of: datetime
+    preview: dict[str, Any]
+    case_id: str
+    started_by: str
+    started_at: datetime
+    authorization_id: UUID
+    last_event_id: UUID
+    processed: int
+    state: Literal["running", "finished", "cancelled"]
+    ended_at: datetime | None
+
+
+@dataclass(frozen=True, slots=True)
+class RedeliveryOptions:
+    """How a job runs.
+
+    Attributes:
+        batch_size: events per transaction, 1 to 10,000.
+        wait_seconds: how long to wait without progress, for leases to end or for room under a backpressure limit.
+            After that the job is returned as `running`, and can be resumed.
+    """
+
+    batch_size: int = 1_000
+    wait_seconds: float = 120.0
+
+    def __post_init__(self) -> None:
+        if self.batch_size not in range(1, 10_001):
+            raise InvalidArgument("batch_size must be 1 to 10000.")
+        if not self.wait_seconds >= 0:
+            raise InvalidArgument("wait_seconds must be at least 0.")

@@ -1,0 +1,76 @@
+-- Purpose: returns the deliveries of these events that match a selection. Previews and batches both use it. A job changes those
+-- with `is_selected` and skips the others because of their `state`: queued (now or at `p_as_of`), acknowledged, quarantined,
+-- retired, unrouted (never sent to this destination) or archived (only the archive knows). `archive_id` is set if the envelope
+-- must be read from that archive.
+-- Locks: none.
+-- Errors: SP013 invalid argument.
+create or replace function seapost.redelivery_candidates_v1(
+    p_kind text, p_selection jsonb, p_as_of timestamptz, p_event_ids uuid[]
+)
+returns table (
+    event_id uuid, destination text, generation int, member_id int, event_type text, schema_version text, event_digest bytea,
+    state text, reason text, archive_id int, is_selected boolean
+)
+language plpgsql
+stable
+security definer
+set search_path = pg_catalog, pg_temp
+set enable_seqscan = off
+set jit = off
+as $$
+#variable_conflict use_column
+declare
+    v_destination constant text := p_selection ->> 'destination';
+    v_since constant timestamptz := greatest((p_selection ->> 'since')::timestamptz, 'epoch');
+    v_until constant timestamptz := greatest(coalesce(p_selection ->> 'until', '9999-12-31')::timestamptz, 'epoch');
+    v_low constant uuid := seapost.archive_border(v_since);
+    v_high constant uuid := seapost.archive_border(v_until);
+    v_active constant int := (select v.definition_id from seapost.delivery_set_version as v where v.status = 'active');
+    v_ids uuid[];
+    v_destinations text[];
+begin
+    if (cardinality(p_event_ids) <= 10000) is not true then
+        raise exception using errcode = 'SP013', message = 'p_event_ids must have at most 10000 items';
+    end if;
+    select array_agg(k.event_id), array_agg(k.destination) into v_ids, v_destinations
+    from (select u.event_id, v_destination as destination from unnest(p_event_ids) as u (event_id) where v_destination is not null
+          union
+          select q.event_id, q.destination from seapost.delivery_quarantine as q
+          where v_destination is null and q.event_id = any (p_event_ids)) as k
+    where not p_selection ? 'eventIds' or k.event_id in (select jsonb_array_elements_text(p_selection -> 'eventIds')::uuid);
+    return query
+    select s.event_id, s.destination, s.generation,
+        -- A delivery that can still publish its event must satisfy the route frozen at append.
+        case when p_kind = 'replay' and not s.is_owed then m.member_id else coalesce(s.member_id, m.member_id) end,
+        e.event_type, e.schema_version, e.digest, t.state, s.reason,
+        case when p_kind in ('replay', 'reconcile') then e.archive_id end,
+        case p_kind
+            when 'replay' then t.state in ('unrouted', 'archived', 'retired')
+                or t.state = 'acknowledged' and not p_selection @> '{"undelivered": true}'
+            when 'reconcile' then t.state in ('acknowledged', 'archived')
+            else true end
+    from seapost.redelivery_state(v_ids, v_destinations) as s
+    cross join lateral (
+        select e.event_type, e.schema_version, e.digest, null::int as archive_id from seapost.event as e where e.event_id = s.event_id
+        union all
+        select k.event_type, k.schema_version, a.digest, a.archive_id
+        from seapost.archived_event as a
+        join seapost.archived_kind as k on k.kind_id = a.kind_id
+        join seapost.archive as r on r.archive_id = a.archive_id and r.source_kind = 'event'
+        where a.event_id = s.event_id
+        order by archive_id nulls first limit 1) as e
+    cross join lateral (
+        select case when s.settled_at > p_as_of and p_kind <> 'retire' then 'queued' when s.state is not null then s.state
+                    when e.archive_id is null then 'unrouted' else 'archived' end as state) as t
+    left join lateral (  -- the active route, or else the last one that the destination had for this event type
+        select m.member_id, m.definition_id from seapost.delivery_set_member as m
+        where (p_kind = 'replay' and m.definition_id = v_active or p_kind = 'reconcile' and s.member_id is null)
+          and m.event_type = e.event_type and m.schema_version = e.schema_version and m.destination = s.destination and m.mandatory
+        order by m.definition_id = v_active desc, m.member_id desc limit 1) as m on true
+    where coalesce(p_selection -> 'eventTypes' ? e.event_type, true) and case p_kind
+        when 'redeliver' then t.state = 'quarantined' and s.settled_at >= v_since and s.settled_at < v_until
+            and coalesce(p_selection -> 'reasons' ? s.reason, true)
+        when 'retire' then t.state in ('queued', 'quarantined')
+        else s.event_id >= v_low and s.event_id < v_high and (m.member_id is not null or p_kind = 'reconcile' and s.member_id is not null) end
+    order by s.event_id, s.destination;
+end $$;

@@ -1,0 +1,26 @@
+-- Purpose: queues new generations. Attempt numbers continue, and the failure count starts at zero.
+-- Locks: the rows inserted.
+-- Errors: none.
+create or replace function seapost.redelivery_enqueue(
+    p_event_ids uuid[], p_destinations text[], p_member_ids int[], p_digests bytea[], p_moment timestamptz
+)
+returns void
+language plpgsql
+set search_path = pg_catalog, pg_temp
+set enable_seqscan = off
+set jit = off
+as $$
+begin
+    insert into seapost.delivery_ready (event_id, available_at, created_at, member_id, attempt_count, failure_count, lost_count,
+        event_digest, destination, lane)
+    select u.event_id, p_moment, p_moment, u.member_id,
+        (select count(*) from seapost.delivery_attempt_start as s where s.event_id = u.event_id and s.destination = u.destination),
+        0, 0, u.digest, u.destination,
+        case when f.fair_lanes > 1 then seapost.delivery_tenant_hash(coalesce(
+            (select e.envelope from seapost.event as e where e.event_id = u.event_id),
+            (select x.envelope from seapost.redelivery_envelope as x where x.event_id = u.event_id and x.destination = u.destination)))
+            % f.fair_lanes else 0 end
+    from unnest(p_event_ids, p_destinations, p_member_ids, p_digests) as u (event_id, destination, member_id, digest)
+    left join seapost.destination_setting as f on f.destination = u.destination;
+    perform seapost.outbox_notify_sleepers(array(select distinct unnest(p_destinations)));
+end $$;

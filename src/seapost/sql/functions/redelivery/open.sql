@@ -1,0 +1,38 @@
+-- Purpose: creates and queues the next generation of a job's deliveries among these events, and returns their number. An
+-- archived envelope is accepted only if it has the digest that the database kept (RTY-08).
+-- Locks: the rows inserted; the caller holds the advisory lock "redelivery".
+-- Errors: SP071 an archived envelope is missing or altered.
+create or replace function seapost.redelivery_open(p_job seapost.redelivery_job, p_event_ids uuid[], p_envelopes bytea[])
+returns bigint
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+    v_moment constant timestamptz := seapost.clock_now();
+    v_batch record;
+begin
+    with given as materialized (
+        select distinct on (1) sha256(u.envelope) as digest, u.envelope from unnest(p_envelopes) as u (envelope)),
+    chosen as materialized (
+        select c.*, g.envelope
+        from seapost.redelivery_candidates_v1(p_job.kind, p_job.selection, p_job.as_of, p_event_ids) as c
+        left join given as g on g.digest = c.event_digest and c.archive_id is not null
+        where c.is_selected),
+    opened as (
+        insert into seapost.delivery_generation (event_id, destination, generation, job_id, authorization_id, member_id, created_at)
+        select c.event_id, c.destination, c.generation + 1, p_job.job_id, p_job.authorization_id, c.member_id, v_moment from chosen as c),
+    copied as (
+        insert into seapost.redelivery_envelope (event_id, destination, envelope)
+        select c.event_id, c.destination, c.envelope from chosen as c where c.envelope is not null)
+    select count(*) as size, array_agg(c.event_id) as event_ids, array_agg(c.destination) as destinations,
+        array_agg(c.member_id) as member_ids, array_agg(c.event_digest) as digests,
+        min(c.event_id::text) filter (where c.archive_id is not null and c.envelope is null) as missing
+    into v_batch from chosen as c;
+    if v_batch.missing is not null then
+        raise exception using errcode = 'SP071', message = 'the original envelope of a purged event was not supplied',
+            detail = format('event %s; if it was purged just now, resume the job', v_batch.missing);
+    elsif v_batch.size > 0 then
+        perform seapost.redelivery_enqueue(v_batch.event_ids, v_batch.destinations, v_batch.member_ids, v_batch.digests, v_moment);
+    end if;
+    return v_batch.size;
+end $$;

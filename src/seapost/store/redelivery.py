@@ -1,0 +1,209 @@
+"""Calls of `functions/redelivery/`, and reads of the views that redelivery jobs need."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Final, NamedTuple
+from uuid import UUID
+
+from psycopg import AsyncConnection
+from psycopg.types.json import Jsonb
+
+from seapost.model.errors import InvalidArgument, UnknownDelivery
+from seapost.model.redelivery import JobKind, RedeliveryJob
+from seapost.store.calls import call_async, records_async
+
+Connection = AsyncConnection[Any]
+
+_JOBS: Final = (
+    "select job_id, idempotency_key, kind, selection, as_of, preview, case_id, started_by, started_at,"
+    " authorization_id, last_event_id, processed, state, ended_at from seapost.redelivery_jobs"
+)
+
+
+class Scope(NamedTuple):
+    """What a job selects, and as of when."""
+
+    kind: JobKind
+    selection: Mapping[str, Any]
+    as_of: datetime
+
+    def arguments(self) -> tuple[object, ...]:
+        """The three SQL arguments."""
+        return self.kind, Jsonb(self.selection), self.as_of
+
+
+class Candidate(NamedTuple):
+    """A row of `redelivery_candidates_v1`."""
+
+    event_id: UUID
+    destination: str
+    generation: int
+    member_id: int
+    event_type: str
+    schema_version: str
+    event_digest: bytes
+    state: str
+    reason: str | None
+    archive_id: int | None
+    is_selected: bool
+
+
+@dataclass(frozen=True, slots=True)
+class RouteRecord:
+    """A route to a destination in one delivery set."""
+
+    member_id: int
+    definition_digest: str
+    event_type: str
+    schema_version: str
+    receipt_type: str
+    consumer_name: str
+    projection_name: str | None
+    projection_version: str | None
+
+
+async def authorize_redelivery(
+    connection: Connection,
+    *,
+    operator: str,
+    case: str,
+    actor: str,
+    destination: str | None = None,
+    valid_seconds: int = 3_600,
+) -> UUID:
+    """Allow `operator` to run jobs for one case, for at most 24 hours, and return the authorization's ID."""
+    query = "select seapost.redelivery_authorize_v1(%s, %s, %s, %s::int, %s)"
+    return (await call_async(connection, query, (operator, case, destination, valid_seconds, actor)))[0][0]
+
+
+async def revoke_redelivery(connection: Connection, authorization: UUID, *, actor: str) -> None:
+    """End an authorization early. Its jobs stop before their next batch."""
+    _ = await call_async(connection, "select seapost.redelivery_revoke_v1(%s, %s)", (authorization, actor))
+
+
+async def redelivery_job(connection: Connection, key: str) -> RedeliveryJob:
+    """Return the job with this idempotency key.
+
+    Raises:
+        UnknownDelivery: there is none.
+    """
+    for job in await records_async(connection, RedeliveryJob, _JOBS + " where idempotency_key = %s", (key,)):
+        return job
+    raise UnknownDelivery(f"There is no redelivery job with the key {key!r}.")
+
+
+async def redelivery_jobs(connection: Connection, *, limit: int = 50) -> list[RedeliveryJob]:
+    """Return jobs: running ones first, then the newest."""
+    if limit < 1:
+        raise InvalidArgument("limit must be at least 1.")
+    query = _JOBS + " order by state <> 'running', started_at desc, job_id limit %s"
+    return await records_async(connection, RedeliveryJob, query, (limit,))
+
+
+async def redelivery_outcomes(connection: Connection, key: str) -> dict[str, int]:
+    """Count a job's deliveries by status: queued, acknowledged, quarantined or retired."""
+    job = await redelivery_job(connection, key)
+    query = "select status, count(*) from seapost.outbox_redeliveries where job_id = %s group by 1 order by 1"
+    return {row[0]: row[1] for row in await call_async(connection, query, (job.job_id,))}
+
+
+async def cancel_redelivery(connection: Connection, key: str, *, actor: str) -> RedeliveryJob:
+    """Stop a job for good. Deliveries that it has queued are still delivered."""
+    job = await redelivery_job(connection, key)
+    _ = await call_async(connection, "select seapost.redelivery_cancel_v1(%s, %s)", (job.job_id, actor))
+    return await redelivery_job(connection, key)
+
+
+async def now(connection: Connection) -> datetime:
+    """The database's time."""
+    return (await call_async(connection, "select seapost.clock_now()"))[0][0]
+
+
+async def page(connection: Connection, scope: Scope, *, after: UUID, limit: int) -> list[UUID]:
+    """The next events to examine; none at the end."""
+    query = "select seapost.redelivery_page_v1(%s, %s, %s, %s, %s::int)"
+    return (await call_async(connection, query, (*scope.arguments(), after, limit)))[0][0]
+
+
+async def candidates(connection: Connection, scope: Scope, event_ids: list[UUID]) -> list[Candidate]:
+    """The deliveries of these events that match the selection, in event order."""
+    query = "select * from seapost.redelivery_candidates_v1(%s, %s, %s, %b::uuid[])"
+    rows = await call_async(connection, query, (*scope.arguments(), event_ids), many_identifiers=True)
+    return [Candidate(*row) for row in rows]
+
+
+async def start(
+    connection: Connection,
+    scope: Scope,
+    *,
+    key: str,
+    preview: Mapping[str, object],
+    case: str,
+    authorization: UUID,
+    actor: str,
+) -> None:
+    """Record a job, or continue the one with this key under `authorization`."""
+    _ = await call_async(
+        connection,
+        "select seapost.redelivery_start_v1(%s, %s, %s, %s, %s, %s, %s, %s)",
+        (key, *scope.arguments(), Jsonb(preview), case, authorization, actor),
+    )
+
+
+async def room(connection: Connection, destinations: set[str]) -> int | None:
+    """How many deliveries may be queued for each destination; None without a backpressure limit."""
+    return (await call_async(connection, "select seapost.redelivery_room_v1(%s::text[])", (list(destinations),)))[0][0]
+
+
+async def step(
+    connection: Connection,
+    job: RedeliveryJob,
+    *,
+    actor: str,
+    last: UUID | None,
+    event_ids: Sequence[UUID] = (),
+    envelopes: Sequence[bytes] = (),
+) -> None:
+    """Run one batch and move the job's cursor to `last`; None finishes the job."""
+    _ = await call_async(
+        connection,
+        "select seapost.redelivery_step_v1(%s, %s, %s, %s, %s::uuid[], %s::bytea[])",
+        (job.job_id, actor, job.last_event_id, last, list(event_ids), list(envelopes)),
+    )
+
+
+async def routes(connection: Connection, destination: str) -> list[RouteRecord]:
+    """The routes to a destination in every delivery set."""
+    return await records_async(
+        connection,
+        RouteRecord,
+        "select member_id, delivery_set_definition_digest as definition_digest, event_type, schema_version,"
+        " expected_receipt_type as receipt_type, consumer_name, projection_name, projection_version"
+        " from seapost.delivery_set_members where destination = %s and mandatory",
+        (destination,),
+    )
+
+
+async def compare(consumer: Connection, route: RouteRecord, found: Sequence[Candidate]) -> dict[UUID, str]:
+    """The events without a matching receipt in the consumer's database, each with the kind of difference."""
+    owner = (route.consumer_name, route.projection_name, route.projection_version)
+    rows = await call_async(
+        consumer,
+        "select * from seapost.inbox_compare_v1(%s, %s, %s, %s::uuid[], %s::bytea[])",
+        (*owner, [one.event_id for one in found], [one.event_digest for one in found]),
+    )
+    return {row[0]: row[1] for row in rows}
+
+
+async def archive_file(connection: Connection, archive_id: int | None, event_id: UUID) -> tuple[str, str, str] | None:
+    """The archive's location and manifest digest, and the name of the file that holds an event."""
+    rows = await call_async(
+        connection,
+        "select location, manifest_sha256, name from seapost.archive_files"
+        " where archive_id = %s and %s between first_event_id and last_event_id",
+        (archive_id, event_id),
+    )
+    return rows[0] if rows else None

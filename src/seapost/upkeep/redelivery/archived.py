@@ -1,0 +1,51 @@
+"""Reads purged events from their archives."""
+
+from __future__ import annotations
+
+import asyncio
+from hashlib import sha256
+from typing import Final
+
+from seapost.model.errors import ArchiveUnreadable
+from seapost.store import redelivery as store
+from seapost.upkeep.archive.lines import parts_of
+from seapost.upkeep.archive.places import open_place
+from seapost.upkeep.archive.reading import Archive
+
+FILES_MAX: Final = 3
+"""Files kept in memory. Archives overlap, because an event that was unfinished at one export goes into a later one."""
+
+_Lines = dict[bytes, tuple[bytes, bytes]]
+
+
+class ArchivedEvents:
+    """Finds events by their stored digest. Reading in event order opens each file once."""
+
+    def __init__(self, connection: store.Connection) -> None:
+        self._connection = connection
+        self._files: dict[int | None, _Lines] = {}  # by archive, least recently used first
+
+    async def read(self, event: store.Candidate) -> tuple[bytes, bytes]:
+        """Return the event's envelope and its delivery history.
+
+        Raises:
+            ArchiveUnreadable: the archive is missing, damaged or not the one that was sealed.
+        """
+        lines = self._files.pop(event.archive_id, {})
+        if event.event_digest not in lines:
+            file = await store.archive_file(self._connection, event.archive_id, event.event_id)
+            lines = {} if file is None else await asyncio.to_thread(_load, *file)
+            if event.event_digest not in lines:
+                raise ArchiveUnreadable(f"Event {event.event_id} is not in its archive.")
+        self._files[event.archive_id] = lines
+        if len(self._files) > FILES_MAX:
+            del self._files[next(iter(self._files))]
+        return lines[event.event_digest]
+
+
+def _load(location: str, manifest_sha256: str, name: str) -> _Lines:
+    archive = Archive(open_place(location))
+    if archive.manifest_sha256 != manifest_sha256:
+        raise ArchiveUnreadable(f"{location} does not match the sealed archive.")
+    parts = (parts_of(line) for file in archive.event_files if file.name == name for line in archive.lines(file))
+    return {sha256(envelope).digest(): (envelope, facts) for envelope, facts in parts}

@@ -1,0 +1,183 @@
+"""Previews, starts and resumes jobs. Each batch commits with the job's cursor, so a job can be killed at any point."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import Counter
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+from uuid import UUID
+
+from psycopg import AsyncConnection
+from psycopg.pq import TransactionStatus
+
+from seapost.model.errors import InvalidArgument
+from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
+from seapost.store import redelivery as store
+from seapost.upkeep.redelivery.scan import Scan
+
+BATCH_BYTES_MAX: Final = 16 * 1024 * 1024
+CONFLICTS_MAX: Final = 100
+POLL_SECONDS: Final = 0.2
+_DEFAULTS: Final = RedeliveryOptions()
+
+
+async def preview_redelivery(
+    connection: AsyncConnection[Any],
+    kind: JobKind,
+    selection: Selection,
+    *,
+    consumer: AsyncConnection[Any] | None = None,
+) -> RedeliveryPreview:
+    """Count what a job would change, without changing anything.
+
+    Args:
+        kind: `redeliver` quarantined deliveries, `replay` history, `reconcile` with a consumer's receipts, or `retire`
+            a destination's backlog.
+        consumer: a connection to the consumer's database, for `reconcile`.
+
+    Raises:
+        InvalidArgument: the selection is invalid.
+        RedeliveryRefused: the active routes do not allow the job.
+        ArchiveUnreadable: an archive with selected events is missing or damaged.
+    """
+    scan = Scan(connection, store.Scope(kind, selection.to_json(), await store.now(connection)), consumer)
+    groups, skipped = Counter[tuple[str, str, str]](), Counter[str]()
+    conflicts: list[UUID] = []
+    from_archives = 0
+    after = UUID(int=0)
+    while after is not None:
+        after, found = await scan.page(after, _DEFAULTS.batch_size)
+        for one in found:
+            if one.is_selected:
+                groups[one.destination, one.event_type, one.reason or one.state] += 1
+                from_archives += one.archive_id is not None
+            else:
+                skipped[one.state] += 1
+                if one.state == "conflict" and len(conflicts) < CONFLICTS_MAX:
+                    conflicts.append(one.event_id)
+    return RedeliveryPreview(
+        kind, selection, scan.scope.as_of, dict(sorted(groups.items())), dict(skipped), from_archives, conflicts
+    )
+
+
+async def run_redelivery(  # noqa: PLR0913 - keyword-only
+    connection: AsyncConnection[Any],
+    preview: RedeliveryPreview,
+    *,
+    key: str,
+    case: str,
+    actor: str,
+    authorization: UUID | None = None,
+    consumer: AsyncConnection[Any] | None = None,
+    options: RedeliveryOptions | None = None,
+    progress: Callable[[int], None] | None = None,
+) -> RedeliveryJob:
+    """Carry out a preview in batches, on a connection in autocommit mode.
+
+    Args:
+        key: the idempotency key. Repeating it resumes the first job, or returns it if it has ended.
+        case: the incident or ticket.
+        actor: the operator's name.
+        authorization: from `authorize_redelivery`. By default the operator authorizes itself for one hour.
+        consumer: a connection to the consumer's database, for `reconcile`.
+        progress: called after each batch with the number of deliveries in it.
+
+    Raises:
+        NotAuthorized: the authorization does not cover the job, or ended while it ran. Finished batches are kept.
+        RedeliveryRefused: the key belongs to another request, or the active routes do not allow the job.
+    """
+    scan = Scan(connection, store.Scope(preview.kind, preview.selection.to_json(), preview.as_of), consumer)
+    job = await _start(
+        connection, scan.scope, preview.to_json(), key=key, case=case, actor=actor, authorization=authorization
+    )
+    scan.scope = scan.scope._replace(as_of=job.as_of)  # a repeated key keeps the first preview
+    return await _run(connection, scan, job, actor=actor, options=options or _DEFAULTS, progress=progress)
+
+
+async def resume_redelivery(
+    connection: AsyncConnection[Any],
+    key: str,
+    *,
+    actor: str,
+    authorization: UUID | None = None,
+    consumer: AsyncConnection[Any] | None = None,
+    options: RedeliveryOptions | None = None,
+    progress: Callable[[int], None] | None = None,
+) -> RedeliveryJob:
+    """Continue an interrupted job. Arguments and errors are those of `run_redelivery`."""
+    job = await store.redelivery_job(connection, key)
+    scan = Scan(connection, store.Scope(job.kind, job.selection, job.as_of), consumer)
+    job = await _start(
+        connection, scan.scope, job.preview, key=key, case=job.case_id, actor=actor, authorization=authorization
+    )
+    return await _run(connection, scan, job, actor=actor, options=options or _DEFAULTS, progress=progress)
+
+
+async def _start(
+    connection: store.Connection,
+    scope: store.Scope,
+    preview: Mapping[str, object],
+    *,
+    key: str,
+    case: str,
+    actor: str,
+    authorization: UUID | None,
+) -> RedeliveryJob:
+    if not connection.autocommit or connection.info.transaction_status != TransactionStatus.IDLE:
+        raise InvalidArgument("A job commits each batch: use a connection in autocommit mode, outside a transaction.")
+    async with connection.transaction():
+        authorization = authorization or await store.authorize_redelivery(
+            connection, operator=actor, case=case, actor=actor, destination=scope.selection.get("destination")
+        )
+        await store.start(
+            connection, scope, key=key, preview=preview, case=case, authorization=authorization, actor=actor
+        )
+    return await store.redelivery_job(connection, key)
+
+
+async def _run(
+    connection: store.Connection,
+    scan: Scan,
+    job: RedeliveryJob,
+    *,
+    actor: str,
+    options: RedeliveryOptions,
+    progress: Callable[[int], None] | None,
+) -> RedeliveryJob:
+    waiting_since: float | None = None
+    while job.state == "running":
+        await _batch(connection, scan, job, actor, options.batch_size)
+        before, job = job, await store.redelivery_job(connection, job.idempotency_key)
+        if job.processed > before.processed:
+            waiting_since = None
+            if progress is not None:
+                progress(job.processed - before.processed)
+        elif job.state == "running" and job.last_event_id <= before.last_event_id:
+            waiting_since = waiting_since or time.monotonic()
+            if time.monotonic() - waiting_since >= options.wait_seconds:
+                break
+            await asyncio.sleep(POLL_SECONDS)
+    return job
+
+
+async def _batch(connection: store.Connection, scan: Scan, job: RedeliveryJob, actor: str, size: int) -> None:
+    """Process the next page, or as much of it as fits the byte limit and the room under backpressure limits."""
+    last, found = await scan.page(job.last_event_id, size)
+    selected = [one for one in found if one.is_selected]
+    room = None if job.kind == "retire" else await store.room(connection, {one.destination for one in selected})
+    if room is not None and room <= 0:
+        return
+    event_ids: list[UUID] = []
+    envelopes: list[bytes] = []
+    bytes_left = BATCH_BYTES_MAX
+    for one in {one.event_id: one for one in selected}.values():
+        if len(event_ids) == room or bytes_left <= 0:
+            last = event_ids[-1]
+            break
+        event_ids.append(one.event_id)
+        if one.archive_id is not None:
+            envelopes.append((await scan.archives.read(one))[0])
+            bytes_left -= len(envelopes[-1])
+    await store.step(connection, job, actor=actor, last=last, event_ids=event_ids, envelopes=envelopes)

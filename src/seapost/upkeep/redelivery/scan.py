@@ -1,0 +1,74 @@
+"""Pages through a job's deliveries, and narrows the database's selection with archives and the consumer's receipts."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import Final
+from uuid import UUID
+
+import orjson
+
+from seapost.model.errors import InvalidArgument
+from seapost.store import redelivery as store
+from seapost.store.redelivery import Candidate
+from seapost.upkeep.redelivery.archived import ArchivedEvents
+
+_WEBHOOK_RECEIPT: Final = "WebhookReceipt"
+
+
+class Scan:
+    """The deliveries in one scope. A preview and its job use the same scan."""
+
+    def __init__(self, connection: store.Connection, scope: store.Scope, consumer: store.Connection | None) -> None:
+        if scope.kind == "reconcile" and consumer is None:
+            raise InvalidArgument("reconcile needs `consumer`, a connection to the consumer's database.")
+        self.scope = scope
+        self.archives = ArchivedEvents(connection)
+        self._connection = connection
+        self._consumer = consumer if scope.kind == "reconcile" else None
+
+    async def page(self, after: UUID, limit: int) -> tuple[UUID | None, list[Candidate]]:
+        """Return the last event examined, or None at the end, and the deliveries found."""
+        event_ids = await store.page(self._connection, self.scope, after=after, limit=limit)
+        if not event_ids:
+            return None, []
+        found = await store.candidates(self._connection, self.scope, event_ids)
+        if self.scope.kind in {"replay", "reconcile"}:
+            routes = await store.routes(self._connection, self.scope.selection["destination"])
+            members = {(one.definition_digest, one.event_type, one.schema_version): one.member_id for one in routes}
+            found = [await self._resolve(one, members) if one.state == "archived" else one for one in found]
+            if self._consumer is not None:
+                found = await _compare(self._consumer, routes, found)
+        return event_ids[-1], found
+
+    async def _resolve(self, event: Candidate, members: dict[tuple[str, str, str], int]) -> Candidate:
+        """Look up in the archive whether a purged event was delivered to the destination, and by which route."""
+        facts = orjson.loads((await self.archives.read(event))[1])
+        if not any(one["destination"] == event.destination and "acknowledgement" in one for one in facts["deliveries"]):
+            return event._replace(state="unrouted", is_selected=self.scope.kind == "replay")
+        return event._replace(
+            state="acknowledged",
+            member_id=members[facts["deliverySetDefinitionDigest"], event.event_type, event.schema_version],
+            is_selected=not self.scope.selection.get("undelivered"),
+        )
+
+
+async def _compare(
+    consumer: store.Connection, routes: list[store.RouteRecord], found: list[Candidate]
+) -> list[Candidate]:
+    """Keep only those acknowledged deliveries selected whose receipt is missing."""
+    by_member: defaultdict[int, list[Candidate]] = defaultdict(list)
+    for one in found:
+        if one.is_selected:
+            by_member[one.member_id].append(one)
+    states: dict[UUID, str] = {}
+    for route in routes:
+        if acknowledged := by_member.get(route.member_id):
+            if route.receipt_type == _WEBHOOK_RECEIPT:
+                raise InvalidArgument("A webhook destination keeps no receipts to reconcile with; use replay.")
+            differences = await store.compare(consumer, route, acknowledged)
+            states |= {one.event_id: differences.get(one.event_id, "received") for one in acknowledged}
+    return [
+        one._replace(state=states.get(one.event_id, one.state), is_selected=states.get(one.event_id) == "missing")
+        for one in found
+    ]
