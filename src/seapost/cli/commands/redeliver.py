@@ -1,0 +1,227 @@
+"""The commands that start a job: `quarantine redeliver`, and `destination replay`, `reconcile` and `retire`."""
+
+from __future__ import annotations
+
+import asyncio
+import shlex
+import sys
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Annotated
+from uuid import UUID, uuid4
+
+import typer
+
+from seapost.cli.commands.redelivery import AuthorizationOption, BatchOption, OnlyOption, client, report
+from seapost.model.errors import SeapostError
+from seapost.model.redelivery import JobKind, RedeliveryOptions, RedeliveryPreview, Selection
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import ActorOption, ConfigOption, DestinationArgument, DsnOption, JsonOption
+from seapost.runtime.cli.output import Output, Table, rendered
+from seapost.runtime.redelivery import Redelivery
+
+
+def _time(text: str) -> datetime:
+    try:
+        moment = datetime.fromisoformat(text)
+    except ValueError:
+        raise typer.BadParameter("must be an ISO 8601 time, such as 2026-03-01T12:00Z.") from None
+    return moment if moment.tzinfo else moment.replace(tzinfo=UTC)
+
+
+EventsOption = Annotated[list[UUID] | None, typer.Option("--event", metavar="ID", help="Only this event. Repeatable.")]
+TypesOption = Annotated[
+    list[str] | None, typer.Option("--type", metavar="TYPE", help="Only this type, such as order.placed@1. Repeatable.")
+]
+SinceOption = Annotated[
+    datetime | None,
+    typer.Option("--since", metavar="TIME", parser=_time, help="From this time on (ISO 8601, UTC by default)."),
+]
+UntilOption = Annotated[
+    datetime | None, typer.Option("--until", metavar="TIME", parser=_time, help="Before this time.")
+]
+CaseOption = Annotated[
+    str | None, typer.Option("--case", metavar="ID", help="The incident or ticket. Required unless --dry-run.")
+]
+KeyOption = Annotated[
+    str | None,
+    typer.Option("--key", metavar="KEY", help="Idempotency key; repeating it resumes the job. Random by default."),
+]
+DryRunOption = Annotated[bool, typer.Option("--dry-run", help="Show the preview and change nothing.")]
+YesOption = Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")]
+
+
+@dataclass(frozen=True, slots=True)
+class _Request:
+    case: str | None
+    key: str | None
+    is_dry_run: bool
+    is_confirmed: bool
+    authorization: UUID | None
+    batch_size: int
+
+
+def redeliver(
+    destination: OnlyOption = None,
+    reasons: Annotated[
+        list[str] | None, typer.Option("--reason", metavar="REASON", help="Only this reason. Repeatable.")
+    ] = None,
+    event_ids: EventsOption = None,
+    event_types: TypesOption = None,
+    since: SinceOption = None,
+    until: UntilOption = None,
+    case: CaseOption = None,
+    key: KeyOption = None,
+    dry_run: DryRunOption = False,
+    yes: YesOption = False,
+    authorization: AuthorizationOption = None,
+    batch_size: BatchOption = 1_000,
+    actor: ActorOption = None,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Deliver quarantined events again, after a preview and a confirmation.
+
+    The quarantine records are kept. --since and --until refer to the time of quarantine.
+    """
+    selection = Selection(
+        destination=destination,
+        reasons=reasons or None,
+        event_ids=event_ids or None,
+        event_types=event_types or None,
+        since=since,
+        until=until,
+    )
+    request = _Request(case, key, dry_run, yes, authorization, batch_size)
+    return _execute(client(dsn, config, actor), "redeliver", selection, request, Output(as_json=as_json))
+
+
+def replay(
+    destination: DestinationArgument,
+    undelivered: Annotated[
+        bool, typer.Option("--undelivered", help="Only events that the destination has never acknowledged.")
+    ] = False,
+    event_ids: EventsOption = None,
+    event_types: TypesOption = None,
+    since: SinceOption = None,
+    until: UntilOption = None,
+    case: CaseOption = None,
+    key: KeyOption = None,
+    dry_run: DryRunOption = False,
+    yes: YesOption = False,
+    authorization: AuthorizationOption = None,
+    batch_size: BatchOption = 1_000,
+    actor: ActorOption = None,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Send past events to a destination, from the database and from archives.
+
+    Covers the types that the active routes send to it. --since and --until refer to the time in the event ID.
+    """
+    selection = Selection(
+        destination=destination,
+        undelivered=undelivered,
+        event_ids=event_ids or None,
+        event_types=event_types or None,
+        since=since,
+        until=until,
+    )
+    request = _Request(case, key, dry_run, yes, authorization, batch_size)
+    return _execute(client(dsn, config, actor), "replay", selection, request, Output(as_json=as_json))
+
+
+def reconcile(
+    destination: DestinationArgument,
+    event_ids: EventsOption = None,
+    event_types: TypesOption = None,
+    since: SinceOption = None,
+    until: UntilOption = None,
+    case: CaseOption = None,
+    key: KeyOption = None,
+    dry_run: DryRunOption = False,
+    yes: YesOption = False,
+    authorization: AuthorizationOption = None,
+    batch_size: BatchOption = 1_000,
+    actor: ActorOption = None,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Redeliver acknowledged events that have no receipt in the consumer database, such as after a restore.
+
+    Exits with 7 if a receipt has another digest than its event, or if --dry-run finds a missing receipt.
+    """
+    selection = Selection(
+        destination=destination, event_ids=event_ids or None, event_types=event_types or None, since=since, until=until
+    )
+    request = _Request(case, key, dry_run, yes, authorization, batch_size)
+    return _execute(client(dsn, config, actor), "reconcile", selection, request, Output(as_json=as_json))
+
+
+def retire(
+    destination: DestinationArgument,
+    case: CaseOption = None,
+    key: KeyOption = None,
+    dry_run: DryRunOption = False,
+    yes: YesOption = False,
+    authorization: AuthorizationOption = None,
+    batch_size: BatchOption = 1_000,
+    actor: ActorOption = None,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """End the backlog of a destination that no longer has a route.
+
+    Its waiting and quarantined deliveries become `retired`, which never counts as delivered.
+    """
+    selection = Selection(destination=destination)
+    request = _Request(case, key, dry_run, yes, authorization, batch_size)
+    return _execute(client(dsn, config, actor), "retire", selection, request, Output(as_json=as_json))
+
+
+def _execute(jobs: Redelivery, kind: JobKind, selection: Selection, request: _Request, output: Output) -> ExitCode:
+    if request.case is None and not request.is_dry_run:
+        raise typer.BadParameter("--case is required unless you pass --dry-run.")
+    with output.progress("previewing"):
+        preview = asyncio.run(jobs.preview(kind, selection))
+    is_empty = preview.total == 0 and request.key is None and kind != "retire"
+    if request.case is None or request.is_dry_run or is_empty:
+        output.emit({"preview": preview.to_json(), "job": None}, *_describe(preview))
+        differs = kind == "reconcile" and (preview.total or preview.conflicts)
+        return ExitCode.CHECK_FAILED if differs else ExitCode.DONE
+    for line in "".join(map(rendered, _describe(preview))).splitlines():
+        output.note(line)
+    if not request.is_confirmed:
+        output.note("Continue? [y/N]")
+        if sys.stdin.readline().strip().lower() not in {"y", "yes"}:
+            raise SeapostError("Not confirmed, so nothing was changed. In a script, pass --yes.")
+    key = f"{kind}-{uuid4().hex[:12]}" if request.key is None else request.key
+    output.note(f"If this is interrupted: seapost redelivery resume {shlex.quote(key)}")
+    with output.progress(kind, total=preview.total) as advance:
+        job = asyncio.run(
+            jobs.run(
+                preview,
+                key=key,
+                case=request.case,
+                authorization=request.authorization,
+                options=RedeliveryOptions(request.batch_size),
+                progress=advance,
+            )
+        )
+    return report(output, job)
+
+
+def _describe(preview: RedeliveryPreview) -> list[str | Table]:
+    rows = [(*group, count) for group, count in preview.groups.items()]
+    action = "retire without delivering them" if preview.kind == "retire" else "queue"
+    archived = f", {preview.from_archives} of them from archives" if preview.from_archives else ""
+    return [
+        *([Table(("destination", "event type", "state", "deliveries"), rows)] if rows else []),
+        *(f"{count} left alone: {state}" for state, count in preview.skipped.items()),
+        *(f"The consumer's receipt for {event_id} has another digest." for event_id in preview.conflicts),
+        f"{preview.total} deliveries to {action}{archived}.",
+    ]

@@ -1,0 +1,151 @@
+"""`seapost redelivery`: manages redelivery jobs and their authorizations. `redeliver.py` starts the jobs."""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import shlex
+from pathlib import Path
+from typing import Annotated
+from uuid import UUID
+
+import typer
+from pydantic.alias_generators import to_camel
+
+from seapost.model.redelivery import RedeliveryJob, RedeliveryOptions
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption, LimitOption
+from seapost.runtime.cli.output import Fields, Output, Table
+from seapost.runtime.identity import actor_name
+from seapost.runtime.redelivery import Redelivery
+from seapost.runtime.settings import load_settings
+
+app = typer.Typer(help="Manage redeliver, replay, reconcile and retire jobs.", no_args_is_help=True)
+
+KeyArgument = Annotated[str, typer.Argument(metavar="KEY", help="The job's idempotency key.")]
+OnlyOption = Annotated[str | None, typer.Option("--destination", metavar="D", help="Only this destination.")]
+BatchOption = Annotated[int, typer.Option("--batch-size", min=1, max=10_000, help="Events per transaction.")]
+AuthorizationOption = Annotated[
+    UUID | None,
+    typer.Option(
+        "--authorization",
+        metavar="ID",
+        help="From `redelivery authorize`; by default you authorize yourself for one hour.",
+    ),
+]
+
+
+def client(dsn: str | None, config: Path | None, actor: str | None = None) -> Redelivery:
+    """The client for a command's options."""
+    return Redelivery(load_settings(file=config, flags={("database", "dsn"): dsn}), actor_name(actor))
+
+
+def report(output: Output, job: RedeliveryJob) -> ExitCode:
+    """Write the result of running a job."""
+    verb = "retired" if job.kind == "retire" else "queued"
+    following = "resume" if job.state == "running" else "show"
+    output.emit(
+        {"preview": job.preview, "job": _document(job)},
+        f"{job.processed} deliveries {verb}; the job is {job.state}.",
+        f"next: seapost redelivery {following} {shlex.quote(job.idempotency_key)}",
+    )
+    if job.state != "finished":
+        return ExitCode.PARTIAL
+    return ExitCode.CHECK_FAILED if job.preview.get("conflicts") else ExitCode.DONE
+
+
+@app.command("list")
+def list_(
+    limit: LimitOption = 50, dsn: DsnOption = None, config: ConfigOption = None, as_json: JsonOption = False
+) -> ExitCode:
+    """List jobs: running ones first, then the newest."""
+    jobs = asyncio.run(client(dsn, config).jobs(limit=limit))
+    Output(as_json=as_json).emit({"jobs": [_document(job) for job in jobs]}, _table(*jobs))
+    return ExitCode.DONE
+
+
+@app.command()
+def show(key: KeyArgument, dsn: DsnOption = None, config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
+    """Show a job, and how many of its deliveries are queued, acknowledged, quarantined or retired."""
+    jobs = client(dsn, config)
+    job, outcomes = asyncio.run(jobs.job(key)), asyncio.run(jobs.outcomes(key))
+    Output(as_json=as_json).emit(
+        {"job": _document(job), "outcomes": outcomes},
+        _table(job),
+        Fields({**job.selection, "previewed": job.preview.get("total"), **outcomes}),
+    )
+    return ExitCode.DONE
+
+
+@app.command()
+def resume(
+    key: KeyArgument,
+    authorization: AuthorizationOption = None,
+    batch_size: BatchOption = 1_000,
+    actor: ActorOption = None,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Continue an interrupted job after its last committed batch."""
+    output, jobs, options = Output(as_json=as_json), client(dsn, config, actor), RedeliveryOptions(batch_size)
+    with output.progress("resuming") as advance:
+        job = asyncio.run(jobs.resume(key, authorization=authorization, options=options, progress=advance))
+    return report(output, job)
+
+
+@app.command()
+def cancel(
+    key: KeyArgument,
+    actor: ActorOption = None,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Stop a job for good. Deliveries that it has queued are still delivered."""
+    job = asyncio.run(client(dsn, config, actor).cancel(key))
+    Output(as_json=as_json).emit({"job": _document(job)}, _table(job))
+    return ExitCode.DONE
+
+
+@app.command()
+def authorize(
+    operator: Annotated[str, typer.Argument(metavar="OPERATOR", help="The operator's name, as given in --actor.")],
+    case: Annotated[str, typer.Option("--case", metavar="ID", help="The incident or ticket.")],
+    destination: OnlyOption = None,
+    minutes: Annotated[int, typer.Option("--minutes", min=1, max=1_440, help="How long it is valid.")] = 60,
+    actor: ActorOption = None,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Allow an operator to run jobs for one case, and print the authorization's ID."""
+    jobs = client(dsn, config, actor)
+    granted = asyncio.run(jobs.authorize(operator, case=case, destination=destination, valid_seconds=minutes * 60))
+    Output(as_json=as_json).emit({"authorizationId": granted}, str(granted))
+    return ExitCode.DONE
+
+
+@app.command()
+def revoke(
+    authorization: Annotated[UUID, typer.Argument(metavar="ID", help="The authorization's ID.")],
+    actor: ActorOption = None,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """End an authorization early. Its jobs stop before their next batch."""
+    asyncio.run(client(dsn, config, actor).revoke(authorization))
+    Output(as_json=as_json).emit({"authorizationId": authorization, "revoked": True}, f"{authorization} is revoked.")
+    return ExitCode.DONE
+
+
+def _document(job: RedeliveryJob) -> dict[str, object]:
+    return {to_camel(name): value for name, value in dataclasses.asdict(job).items()}
+
+
+def _table(*jobs: RedeliveryJob) -> Table:
+    return Table(
+        ("key", "kind", "state", "deliveries", "case", "operator", "started"),
+        [(j.idempotency_key, j.kind, j.state, j.processed, j.case_id, j.started_by, j.started_at) for j in jobs],
+    )

@@ -1,0 +1,118 @@
+"""The operator client's redelivery jobs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager, nullcontext
+from uuid import UUID
+
+from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
+from seapost.runtime.databases import Session, acting, looking
+from seapost.runtime.settings import Settings
+from seapost.upkeep import redelivery as jobs
+
+
+class Redelivery:
+    """Redelivers quarantined events, replays history, reconciles consumers and retires destinations.
+
+    Available as `Operator.redelivery`. Reconciling also connects to the `consumer` database of the settings.
+    """
+
+    def __init__(self, settings: Settings, actor: str) -> None:
+        self._settings = settings
+        self._actor = actor
+
+    async def preview(self, kind: JobKind, selection: Selection) -> RedeliveryPreview:
+        """Count what a `redeliver`, `replay`, `reconcile` or `retire` job would change, without changing anything."""
+        async with acting(self._settings.database) as connection, self._consumer(kind) as consumer:
+            return await jobs.preview_redelivery(connection, kind, selection, consumer=consumer)
+
+    async def run(
+        self,
+        preview: RedeliveryPreview,
+        *,
+        key: str,
+        case: str,
+        authorization: UUID | None = None,
+        options: RedeliveryOptions | None = None,
+        progress: Callable[[int], None] | None = None,
+    ) -> RedeliveryJob:
+        """Carry out a preview in batches. Repeating the idempotency `key` resumes or returns the first job.
+
+        Without `authorization`, the operator is authorized for one hour, unless the database requires approval.
+        """
+        async with acting(self._settings.database) as connection, self._consumer(preview.kind) as consumer:
+            return await jobs.run_redelivery(
+                connection,
+                preview,
+                key=key,
+                case=case,
+                actor=self._actor,
+                authorization=authorization,
+                consumer=consumer,
+                options=options,
+                progress=progress,
+            )
+
+    async def resume(
+        self,
+        key: str,
+        *,
+        authorization: UUID | None = None,
+        options: RedeliveryOptions | None = None,
+        progress: Callable[[int], None] | None = None,
+    ) -> RedeliveryJob:
+        """Continue an interrupted job."""
+        job = await self.job(key)
+        async with acting(self._settings.database) as connection, self._consumer(job.kind) as consumer:
+            return await jobs.resume_redelivery(
+                connection,
+                key,
+                actor=self._actor,
+                authorization=authorization,
+                consumer=consumer,
+                options=options,
+                progress=progress,
+            )
+
+    async def cancel(self, key: str) -> RedeliveryJob:
+        """Stop a job for good. Deliveries that it has queued are still delivered."""
+        async with acting(self._settings.database) as connection:
+            return await jobs.cancel_redelivery(connection, key, actor=self._actor)
+
+    async def job(self, key: str) -> RedeliveryJob:
+        """Look up a job, or raise `UnknownDelivery`."""
+        async with looking(self._settings.database) as connection:
+            return await jobs.redelivery_job(connection, key)
+
+    async def jobs(self, *, limit: int = 50) -> list[RedeliveryJob]:
+        """List jobs: running ones first, then the newest."""
+        async with looking(self._settings.database) as connection:
+            return await jobs.redelivery_jobs(connection, limit=limit)
+
+    async def outcomes(self, key: str) -> dict[str, int]:
+        """Count a job's deliveries by status: queued, acknowledged, quarantined or retired."""
+        async with acting(self._settings.database) as connection:
+            return await jobs.redelivery_outcomes(connection, key)
+
+    async def authorize(
+        self, operator: str, *, case: str, destination: str | None = None, valid_seconds: int = 3_600
+    ) -> UUID:
+        """Allow `operator` to run jobs for one case, for at most 24 hours, and return the authorization's ID."""
+        async with acting(self._settings.database) as connection:
+            return await jobs.authorize_redelivery(
+                connection,
+                operator=operator,
+                case=case,
+                actor=self._actor,
+                destination=destination,
+                valid_seconds=valid_seconds,
+            )
+
+    async def revoke(self, authorization: UUID) -> None:
+        """End an authorization early. Its jobs stop before their next batch."""
+        async with acting(self._settings.database) as connection:
+            await jobs.revoke_redelivery(connection, authorization, actor=self._actor)
+
+    def _consumer(self, kind: JobKind) -> AbstractAsyncContextManager[Session | None]:
+        return acting(self._settings.consumer, "consumer") if kind == "reconcile" else nullcontext()
