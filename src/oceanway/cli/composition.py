@@ -1,21 +1,24 @@
-"""Where the owners meet: each part is imported by the process that needs it, and by no other one.
+"""Connects the services to the processes that host them.
 
-The modules of an owner are found by their names, so that a process loads its own owner's code alone.
+Imports are inside the functions, so that a process loads only the code of its own service.
 """
+# ruff: noqa: PLC0415
 
 from __future__ import annotations
 
-import pkgutil
-from collections.abc import Sequence
-from importlib import import_module
-from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
-from oceanway.installation.layout import OWNERS, Database
+from oceanway.billing.schema import billing_tree
+from oceanway.core.schema import core_tree
+from oceanway.execution.schema import execution_tree
+from oceanway.gateway.schema import gateway_tree
+from oceanway.installation.layout import DESTINATIONS, OWNERS, Database
+from oceanway.metering.schema import metering_tree
+from oceanway.operations.schema import operations_tree
 from seapost.model.delivery_set import ProjectionTarget
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Sequence
     from datetime import timedelta
 
     from oceanway.reads.client import Reader
@@ -27,13 +30,23 @@ if TYPE_CHECKING:
     from seapost.database.pool import SyncPool
     from seapost.inbox.inbox import Inbox
     from seapost.outbox.application import Application
-    from seapost.projections.projection import Projection
+
+CONSUMERS: Final = frozenset(DESTINATIONS.values())
+"""The services that consume events."""
+
+_TREES: Final = {
+    "billing": billing_tree,
+    "core": core_tree,
+    "execution": execution_tree,
+    "gateway": gateway_tree,
+    "metering": metering_tree,
+    "operations": operations_tree,
+}
 
 
 def owner_tree(owner: str) -> SqlTree:
     """The schema of one owner."""
-    made: Callable[[], SqlTree] = _attribute(f"oceanway.{owner}.schema", f"{owner}_tree")
-    return made()
+    return _TREES[owner]()
 
 
 def trees_of(database: Database) -> list[SqlTree]:
@@ -43,8 +56,9 @@ def trees_of(database: Database) -> list[SqlTree]:
 
 def release(view: str | None = None) -> Application:
     """The routes of this release: what all five databases activate; `view` is the version that operations reads."""
-    made: Callable[..., Application] = _attribute("oceanway.contracts.release", "application")
-    return made() if view is None else made(("operations", view))
+    from oceanway.contracts.release import application
+
+    return application() if view is None else application(("operations", view))
 
 
 def projections_of(owners: Sequence[str], application: Application) -> list[ProjectionTarget]:
@@ -58,24 +72,16 @@ def projections_of(owners: Sequence[str], application: Application) -> list[Proj
 
 def receipts() -> ReceiptRegistry:
     """The receipt types that an acknowledgement may name."""
-    found: ReceiptRegistry = _attribute("oceanway.contracts.receipts.registry", "RECEIPTS")
-    return found
+    from oceanway.contracts.receipts.registry import RECEIPTS
+
+    return RECEIPTS
 
 
 def events_of(database: Database) -> list[type[Event]]:
     """The events that the owners of a database write."""
-    every: Sequence[type[Event]] = _attribute("oceanway.contracts.events", "EVENTS")
-    return [event for event in every if event.event_producer == database]
+    from oceanway.contracts.events import EVENTS
 
-
-CONSUMERS: Final[Mapping[str, tuple[str, str]]] = MappingProxyType(
-    {
-        "metering": ("oceanway.metering.consumer", "build_inbox"),
-        "billing": ("oceanway.billing.consumers", "build_inboxes"),
-        "operations": ("oceanway.operations.projector", "build_projection"),
-    }
-)
-"""What builds the consumers of an owner from a reader."""
+    return [event for event in EVENTS if event.event_producer == database]
 
 
 def inboxes_of(owner: str, reader: Reader, versions: Sequence[str] = ()) -> list[Inbox]:
@@ -84,48 +90,63 @@ def inboxes_of(owner: str, reader: Reader, versions: Sequence[str] = ()) -> list
     Args:
         versions: of the owner's projection; by default the first one.
     """
-    if owner not in CONSUMERS:
-        return []
-    build: Callable[..., Projection | Inbox | Sequence[Inbox]] = _attribute(*CONSUMERS[owner])
-    built = [build(reader, version=version) for version in versions] or [build(reader)]
-    return [inbox for one in built for inbox in _inboxes(one)]
+    match owner:
+        case "metering":
+            from oceanway.metering.consumer import build_inbox
 
+            return [build_inbox(reader)]
+        case "billing":
+            from oceanway.billing.consumers import build_inboxes
 
-def _inboxes(built: Projection | Inbox | Sequence[Inbox]) -> Sequence[Inbox]:
-    from seapost.inbox.inbox import Inbox  # noqa: PLC0415 - owners without consumers need none
-    from seapost.projections.projection import Projection  # noqa: PLC0415 - as above
+            return [*build_inboxes(reader)]
+        case "operations":
+            from oceanway.operations.projector import build_projection
 
-    match built:
-        case Projection():
-            return [built.inbox]
-        case Inbox():
-            return [built]
+            built = [build_projection(reader, version=version) for version in versions] or [build_projection(reader)]
+            return [projection.inbox for projection in built]
         case _:
-            return built
+            return []
 
 
 def register_reads(serving: Serving, pool: SyncPool) -> None:
-    """Add every read of an owner: its modules `reads…` each register theirs."""
-    package = import_module(f"oceanway.{serving.owner}")
-    for found in pkgutil.iter_modules(package.__path__):
-        if found.name.startswith("reads"):
-            register: Callable[[Serving, SyncPool], None] | None
-            register = getattr(import_module(f"{package.__name__}.{found.name}"), "register", None)
-            if register is not None:
-                register(serving, pool)
+    """Add every read operation of a service."""
+    match serving.owner:
+        case "execution":
+            from oceanway.execution.reads import register
+        case "gateway":
+            from oceanway.gateway.reads import register
+        case "metering":
+            from oceanway.metering.reads import register
+        case "operations":
+            from oceanway.operations.reads import register
+        case "billing":
+            from oceanway.billing import reads_finalization
+            from oceanway.billing.reads_settlement import register
+
+            reads_finalization.register(serving, pool)
+        case _:
+            return
+    register(serving, pool)
 
 
-def steps_of(loop: str, pool: SyncPool, reader: Reader, *, lease: timedelta) -> list[tuple[str, Step]]:
+def steps_of(
+    loop: str, pool: SyncPool, reader: Reader, *, lease: timedelta, charge_failed_attempts: bool = False
+) -> list[tuple[str, Step]]:
     """The steps of a work process, each with the name of its loop; `lease` is how long a work is held."""
-    if loop == "metering":
-        settings = _attribute("oceanway.metering.worker", "WorkerSettings")(lease=lease)
-        runners = _attribute("oceanway.metering.worker", "build_runners")(pool, reader, settings)
-    else:
-        module = f"oceanway.billing.{loop.replace('-', '_')}.worker"
-        pace = _attribute(module, "Pace")(lease=lease)
-        runners = [_attribute(module, "build_runner")(pool, reader, pace=pace)]
+    match loop:
+        case "metering":
+            from oceanway.metering import worker as metering
+
+            settings = metering.WorkerSettings(lease=lease, charge_failed_attempts=charge_failed_attempts)
+            runners = metering.build_runners(pool, reader, settings)
+        case "finalization":
+            from oceanway.billing.finalization import worker as finalization
+
+            runners = [finalization.build_runner(pool, reader, pace=finalization.Pace(lease=lease))]
+        case "catch-up":
+            from oceanway.billing.catch_up import worker as catch_up
+
+            runners = [catch_up.build_runner(pool, reader, pace=catch_up.Pace(lease=lease))]
+        case _:
+            raise KeyError(loop)
     return [(f"{loop}-{number}", runner.step) for number, runner in enumerate(runners, start=1)]
-
-
-def _attribute(module: str, name: str) -> Any:  # noqa: ANN401 - the caller knows what stands there
-    return getattr(import_module(module), name)
