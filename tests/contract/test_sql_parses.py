@@ -8,16 +8,17 @@ from pathlib import Path
 import pglast
 import pytest
 
-from tests.kit.tree import ORBIT_SQL, ROOT, SQL, SqlObject, sql_files, sql_objects
+from tests.kit.tree import ROOT, SQL_ROOTS, SqlObject, sql_files, sql_objects
 
-FUNCTIONS = sql_objects("function", SQL, ORBIT_SQL)
-SQL_FILES = sql_files(SQL, ORBIT_SQL)
+FUNCTIONS = sql_objects("function", *SQL_ROOTS)
+SQL_FILES = sql_files(*SQL_ROOTS)
 HEADER_LINE = re.compile(r"-- \S")
 
 
 def _without_catalog(text: str) -> str:
     """Return the text without what a parser that has no catalog cannot look up: our schema, and variadic types."""
-    return text.replace("seapost.", "public.").replace("orbit.", "public.").replace("variadic p_", "p_")
+    schemas = "|".join(root.parent.name for root in SQL_ROOTS)
+    return re.sub(rf"\b(?:{schemas})\.", "public.", text).replace("variadic p_", "p_")
 
 
 def _header(text: str) -> list[str]:

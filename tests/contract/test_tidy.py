@@ -10,9 +10,8 @@ from pathlib import Path
 import pytest
 
 from tests.kit.tree import (
-    ORBIT_SQL,
     ROOT,
-    SQL,
+    SQL_ROOTS,
     SqlObject,
     python_files,
     relative,
@@ -21,9 +20,9 @@ from tests.kit.tree import (
     tracked_files,
 )
 
-FUNCTIONS = sql_objects("function", SQL, ORBIT_SQL)
-VIEWS = sql_objects("view", SQL, ORBIT_SQL)
-SQL_FILES = sql_files(SQL, ORBIT_SQL)
+FUNCTIONS = sql_objects("function", *SQL_ROOTS)
+VIEWS = sql_objects("view", *SQL_ROOTS)
+SQL_FILES = sql_files(*SQL_ROOTS)
 
 FILE_LINES_MAX = 400
 FUNCTION_LINES_MAX = 70

@@ -12,6 +12,7 @@ from tests.kit.requirements import ROOT
 
 SQL = ROOT / "src" / "seapost" / "sql"
 ORBIT_SQL = ROOT / "src" / "orbit" / "sql"
+SQL_ROOTS = (SQL, ORBIT_SQL, *sorted(ROOT.glob("src/oceanway/*/sql")))
 _SKIPPED = {".git", ".venv", "build", "dist", "node_modules", "__pycache__"}
 _FUNCTION = re.compile(r"^create or replace function (?P<name>[a-z_.0-9]+)\s*\(", re.MULTILINE)
 _VIEW = re.compile(r"^create (?:or replace )?view (?P<name>[a-z_.0-9]+)", re.MULTILINE)

@@ -1,9 +1,8 @@
-"""What was received and kept beside the projection: accepted envelopes and owners' answers (AMB-39)."""
+"""The services' answers that are stored beside the projection (AMB-39)."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
-from uuid import UUID
 
 from oceanway.contracts.errors import translating
 from seapost.store.arrays import ByteaArray
@@ -14,14 +13,7 @@ if TYPE_CHECKING:
 
     from psycopg import Connection
 
-_ACCEPTED: Final = "select * from operations.query_accepted_v1(%s, %s)"
 _READ_RESULTS: Final = "select * from operations.query_read_result_v1(%t, %t, %b)"
-
-
-def accepted_after(connection: Connection[Any], *, after: UUID | None, limit: int) -> list[tuple[UUID, bytes]]:
-    """At most `limit` accepted envelopes of other producers, in order of their event identifier."""
-    with translating():
-        return [(event_id, envelope) for event_id, envelope in call(connection, _ACCEPTED, (after, limit))]
 
 
 def read_results(

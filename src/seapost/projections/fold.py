@@ -16,7 +16,7 @@ blame by halves.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from itertools import groupby
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -41,9 +41,6 @@ if TYPE_CHECKING:
     from seapost.model.delivery_set import ProjectionTarget
     from seapost.projections.folded import Folded
     from seapost.projections.projection import Projection
-
-Many = Callable[..., None]
-"""The mutation of many events: `(transaction, items)`, in the order of their aggregates."""
 
 
 class FoldResult(NamedTuple):

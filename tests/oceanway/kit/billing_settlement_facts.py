@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final
@@ -195,8 +194,3 @@ class Run:
 def _told(payload: Any, event_id: UUID, correlation_id: str) -> Told:  # noqa: ANN401 - a payload of another owner
     made = envelope_of(payload, event_id=event_id, correlation_id=correlation_id)
     return Told(event_id, made.envelope, payload.event_type)
-
-
-def told_in_order(run: Run, quantities: Sequence[str]) -> list[Told]:
-    """The events of one dimension's inputs, all of them made."""
-    return [run.measure(one) for one in quantities]

@@ -76,10 +76,6 @@ class Peer:
         for frame in frames:
             await self._connection.send(frame if isinstance(frame, str) else json.dumps(frame))
 
-    async def send_binary(self, data: bytes) -> None:
-        """Send what no client should get."""
-        await self._connection.send(data)
-
     async def close(self, code: int, reason: str = "") -> None:
         """Close with a code."""
         await self._connection.close(code, reason)
