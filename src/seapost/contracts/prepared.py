@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from datetime import datetime
 from typing import Final
 from uuid import UUID
 
 GENERATED_TIME: Final = 1
 GENERATED_TRACE: Final = 2
-GENERATED_REVISION: Final = 4
-"""The bits of `p_generated` in `seapost.outbox_append_prepared_v2`."""
+"""The bits of `p_generated` in `seapost.outbox_append_prepared_v1`."""
 
 
 class _Marked:
@@ -21,19 +19,12 @@ class _Marked:
 
 @dataclass(frozen=True, slots=True)
 class PreparedEvent(_Marked):
-    """A serialized event, as returned by `prepare` and accepted by `append_many`.
-
-    Attributes:
-        not_before: the earliest time to deliver it.
-        next_revision: whether the database assigns the revision. The one in `envelope` is then only the minimum.
-    """
+    """A serialized event, as returned by `prepare` and accepted by `append_many`."""
 
     event_id: UUID
     event_type: str
     schema_version: str
     envelope: bytes
-    not_before: datetime | None = None
-    next_revision: bool = False
 
 
 def marked(event: PreparedEvent, generated: int) -> PreparedEvent:
