@@ -113,6 +113,9 @@ test: venv ## Run every test on an embedded PostgreSQL (WORKERS=n, PYTEST_ARGS=.
 test-lowest: $(LOWEST)/.installed ## Run a selection of the tests with the declared minimum of every dependency
 	@$(LOWEST)/bin/python -m pytest -n $(WORKERS) $(PYTEST_ARGS) $(LOWEST_TESTS)
 
+test-install: venv ## Install from a wheel and a git URL, then run the first tutorial and `seapost demo` there
+	@.ci/install
+
 test-pg: venv ## Run the database tests on the server named by SEAPOST_TEST_DSN
 	@test -n "$${SEAPOST_TEST_DSN:-}" || { echo "set SEAPOST_TEST_DSN=postgresql://user@host:5432/postgres" >&2; exit 2; }
 	@$(BIN)/python -m pytest -n $(WORKERS) $(PYTEST_ARGS) $(addprefix --ignore=tests/db/,$(ABOUT_NO_SERVER)) \

@@ -1,7 +1,6 @@
 """`python -m examples.shop`: both services, the dispatcher between them, some orders, and their invoices.
 
-Everything runs as it would in production, each in a process of its own: two services under uvicorn, `seapost dispatch`,
-and the embedded PostgreSQL server that `seapost init` sets up.
+Both services run under uvicorn, on the embedded PostgreSQL server that `seapost init` sets up.
 """
 
 from __future__ import annotations

@@ -30,7 +30,7 @@ PAGES = sorted(
 )
 FENCE = re.compile(r"^ *```(\w*)[^\n]*\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
 COMMAND = re.compile(r"(?:[A-Z_]+=\S+ )*((?:seapost|orbit|oceanway|make) [a-z].*)")
-FOREIGN_FLAGS = {"--no-owner"}  # of PostgreSQL's own programs
+FOREIGN_FLAGS = {"--no-deps", "--no-owner", "--seapost-dsn"}  # of pip, pg_restore and pytest
 each_page = pytest.mark.parametrize("page", PAGES, ids=relative)
 
 

@@ -38,6 +38,7 @@ from tests.kit.eventually import eventually
 from tests.kit.serving import free_port
 
 ROOT: Final = Path(__file__).resolve().parents[2]
+BIN: Final = os.environ.get("SEAPOST_TEST_BIN") or Path(sys.executable).parent
 PORTS_IN_TEXT: Final = ("8700", "8701")
 COMMAND_SECONDS_MAX: Final = 90
 STOP_SECONDS_MAX: Final = 45
@@ -180,7 +181,7 @@ class PageRun:
         environment = {
             name: value for name, value in os.environ.items() if not name.startswith(("SEAPOST_", "PG", "DATABASE_URL"))
         } | {
-            "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
+            "PATH": f"{BIN}{os.pathsep}{os.environ['PATH']}",
             **({} if self.dsn is None else {"DSN": url_of(self.dsn)}),
             **self.variables,
         }

@@ -18,6 +18,7 @@ from seapost.runtime.cli.output import write_stdout
 from seapost.runtime.cli.program import leave, run_program
 
 COMMANDS: Final = (
+    "demo",
     "dev",
     "init",
     "migrate",

@@ -6,4 +6,20 @@ from .serving import Receiver
 from .settings import Settings, load_settings
 from .worker import Worker
 
-__all__ = ["DeliveryDetails", "EventDetails", "Operator", "Page", "Receiver", "Settings", "Status", "Worker", "apply_routes", "apply_routes_async", "configure_logging", "connect", "database_url", "load_settings", "migrate"]
+__all__ = [
+    "DeliveryDetails",
+    "EventDetails",
+    "Operator",
+    "Page",
+    "Receiver",
+    "Settings",
+    "Status",
+    "Worker",
+    "apply_routes",
+    "apply_routes_async",
+    "configure_logging",
+    "connect",
+    "database_url",
+    "load_settings",
+    "migrate",
+]

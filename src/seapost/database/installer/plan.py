@@ -218,8 +218,8 @@ def _dirty(shipment: Shipment, state: SchemaState, on_dirty: OnDirty) -> tuple[M
         if ours is None or (on_dirty is OnDirty.REFUSE and not ours.repeatable):
             raise MigrationDirty(
                 f"Migration {applied.label} of release {applied.release} stopped half-way. Inspect the database, then "
-                "run `seapost migrate --on-dirty again` to rerun it, or `seapost migrate --on-dirty done` if its changes "
-                "are complete."
+                "run `seapost migrate --on-dirty again` to rerun it, or `seapost migrate --on-dirty done` if its "
+                "changes are complete."
             )
         found.append(ours)
     return tuple(found)

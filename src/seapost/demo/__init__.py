@@ -1,0 +1,1 @@
+"""`seapost demo`: orders become invoices while processes are killed."""
