@@ -154,7 +154,7 @@ async def test_unknown_event_is_never_mapped_to_a_similar_one(carried: Carried) 
 async def test_payload_and_digest_are_checked_by_the_consumer(carried: Carried) -> None:
     """A payload outside its class is schema_invalid; bytes without the stated digest are digest_conflict."""
     transport, behind = carried
-    invalid = claim(ORDERED, payload={"do": "apply", "surprise": 1})
+    invalid = claim(ORDERED, payload={"do": 1, "surprise": 1})
     wrong = replace(claim(ORDERED), event_digest=sha256(b"other").digest())
     outcomes = await transport.deliver([invalid, wrong], timeout_seconds=20)
     assert shape(outcomes) == [("NonRetryable", "schema_invalid"), ("NonRetryable", "digest_conflict")]

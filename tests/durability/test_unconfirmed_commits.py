@@ -85,6 +85,8 @@ def test_kernel_replays_wait_for_the_standby(database, assert_replays_wait):
     assert_replays_wait(
         register=call("delivery_set_register_v1(%s, 'test', 'tester')", definition),
         activate=call("delivery_set_activate_v1('1', %s, 'tester')", builders.digest(definition)),
+        copy=call("delivery_set_copy_v1(%s, 'test', 'tester')", builders.definition("1")),
+        declare=call("delivery_set_declare_v1('shop', '[]', 'tester')"),
         append_one=call("outbox_append_v1(%s)", [builders.envelope()]),
         append_many=call("outbox_append_v1(%s)", [builders.envelope(), builders.envelope()]),
         projection=call("projection_register_v1('orders', '1', 'tester')"),

@@ -1,17 +1,19 @@
 """The consumer's own copy of the delivery set registry, kept in memory (REF-11, AMB-03).
 
-Definitions are immutable, so a line once read is true for ever. Only a version that is not known yet makes
+Definitions are immutable, so a line once read is true for ever. Only a definition that is not known yet makes
 the directory read again, and at most once in `REFRESH_SECONDS_MIN`, whatever a caller sends.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from itertools import chain
 from typing import Final
 
+from seapost.contracts.delivery_set import DeliverySetDefinition
 from seapost.database.pool import AsyncPool
-from seapost.model.delivery_set import DefinitionQuad, Member
+from seapost.model.delivery_set import DefinitionQuad, Member, ProjectionTarget
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.store import delivery_set
 
@@ -25,14 +27,14 @@ class MemberDirectory:
 
     def __init__(self, pool: AsyncPool) -> None:
         self._pool = pool
-        self._definitions: dict[str, DefinitionQuad] = {}
+        self._definitions: dict[str, DefinitionQuad] = {}  # by digest: several producers may use one version
         self._members: dict[_Line, Member] = {}
         self._read_at: float | None = None
         self._reading = asyncio.Lock()
 
-    async def know(self, versions: Iterable[str]) -> None:
-        """Read the registry when one of these delivery set versions is not known yet."""
-        if all(version in self._definitions for version in versions):
+    async def know(self, definitions: Iterable[DefinitionQuad]) -> None:
+        """Read the registry when one of these delivery sets is not known yet."""
+        if all(definition.digest in self._definitions for definition in definitions):
             return
         async with self._reading:
             now = asyncio.get_running_loop().time()
@@ -44,8 +46,10 @@ class MemberDirectory:
         """Read the registry; raises what the database raises."""
         async with self._pool.connection() as connection:
             members = await delivery_set.members(connection)
-        for member in members.values():
-            self._definitions[member.definition.version] = member.definition
+            copies = await delivery_set.copies(connection)
+        unread = [copy.candidate for copy in copies if copy.definition_digest not in self._definitions]
+        for member in chain(members.values(), *map(_members_of, unread)):
+            self._definitions[member.definition.digest] = member.definition
             line = (member.definition, member.event_type, member.schema_version, member.destination)
             self._members[line] = member
 
@@ -53,10 +57,32 @@ class MemberDirectory:
         self, definition: DefinitionQuad, event_type: str, schema_version: str, destination: str
     ) -> Member | Outcome:
         """The member with exactly these coordinates, or the outcome of a delivery that names none."""
-        known = self._definitions.get(definition.version)
-        if known is None:
+        known = self._definitions.get(definition.digest)
+        if known is None or known.version != definition.version:
             return Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE)
         if known != definition:
             return NonRetryable(ErrorCode.DIGEST_CONFLICT)
         member = self._members.get((definition, event_type, schema_version, destination))
         return NonRetryable(ErrorCode.IDENTITY_CONFLICT) if member is None else member
+
+
+def _members_of(candidate: bytes) -> Iterator[Member]:
+    """The members of a copy. No delivery in this database refers to them, so they have no ID."""
+    definition = DeliverySetDefinition.from_candidate(candidate)
+    quad = definition.definition_quad()
+    for one in definition.members:
+        target, projection = one.projection_target, None
+        if target.state == "required":
+            projection = ProjectionTarget(target.projection_name, target.projection_version)
+        yield Member(
+            member_id=0,
+            definition=quad,
+            event_type=one.event_type,
+            schema_version=one.event_schema_version,
+            destination=one.destination,
+            consumer_name=one.consumer_name,
+            mandatory=one.mandatory,
+            receipt_type=one.expected_receipt_type,
+            receipt_schema_version=one.expected_receipt_schema_version,
+            projection=projection,
+        )

@@ -6,12 +6,12 @@
 | the bytes do not have the stated digest | non_retryable, digest_conflict |
 | no canonical envelope | non_retryable, envelope_invariant_broken |
 | the envelope is another event than the delivery says | non_retryable, identity_conflict |
-| delivery set version not known here yet | retryable, dependency_unavailable |
-| delivery set version known with another digest | non_retryable, digest_conflict |
+| delivery set version and digest not known here yet | retryable, dependency_unavailable |
+| delivery set known with another schema version or algorithm | non_retryable, digest_conflict |
 | no such member, or it is another consumer's | non_retryable, identity_conflict |
 | the member expects another receipt type | retryable, dependency_unavailable: this consumer is too old or too new |
 | the member names another projection | retryable, dependency_unavailable: this consumer is not the one meant (SET-32) |
-| no handler for the exact pair of type and version | non_retryable, schema_unknown |
+| no handler or upcaster for the exact pair of type and version | non_retryable, schema_unknown |
 | the payload breaks its class | non_retryable, schema_invalid |
 
 The digest covers the exact bytes and is checked before anything is parsed (F36).
@@ -117,7 +117,7 @@ class Examiner:
         self._lines: dict[tuple[int, str, str], Handler | Refused] = {}
 
     def examine(self, delivery: IncomingDelivery) -> Accepted | Refused:
-        """Validate one delivery; only a validator of the application can raise. The request must outlive this."""
+        """Validate one delivery; only a validator or an upcaster can raise. The request must outlive this."""
         if delivery.digest_algorithm != ALGORITHM:
             return _ALGORITHM
         if not hmac.compare_digest(sha256(delivery.envelope).digest(), delivery.digest):
@@ -136,9 +136,10 @@ class Examiner:
         if isinstance(handler, Refused):
             return handler
         try:
-            event = handler.event.decode_canonical(opened.payload, opened.payload_text)
+            event = handler.source.decode_received(opened.payload, opened.payload_text)
         except ContractError as error:
             return Refused(NonRetryable(ErrorCode.SCHEMA_INVALID), error.rule, error.pointer)
+        event = handler.upcast(event)
         subject = ReceiptSubject(opened.event_id, opened.event_type, opened.event_schema_version, delivery.digest.hex())
         inbox = self._inbox
         return Accepted(delivery, event, handler, subject, inbox.receipts.candidate(subject), opened, inbox.name)

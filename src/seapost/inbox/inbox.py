@@ -21,7 +21,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Awaitable, Callable, Mapping
 from contextvars import copy_context
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from types import MappingProxyType
 from typing import Final, Protocol, Self, TypeVar, cast
 
@@ -63,6 +63,15 @@ class EffectLimits:
 
 
 @dataclass(frozen=True, slots=True)
+class Upcaster:
+    """A function that converts one event version to another."""
+
+    old: type[Event]
+    new: type[Event]
+    function: Callable[..., object]
+
+
+@dataclass(frozen=True, slots=True)
 class Handler:
     """One registered handler; `effect` is set for one that runs outside a transaction."""
 
@@ -71,6 +80,23 @@ class Handler:
     is_async: bool
     wants_received: bool
     effect: EffectLimits | None = None
+    upcasters: tuple[Upcaster, ...] = ()
+
+    @property
+    def source(self) -> type[Event]:
+        """The class that decodes the payload."""
+        return self.upcasters[0].old if self.upcasters else self.event
+
+    def upcast(self, event: Event) -> Event:
+        """Convert an instance of `source` to the class that the function takes."""
+        for step in self.upcasters:
+            result = step.function(event)
+            if not isinstance(result, step.new):
+                raise InvalidSetting(
+                    f"The upcaster of {step.old.__name__} must return {step.new.__name__}, not {type(result).__name__}."
+                )
+            event = result
+        return event
 
     def call(self, transaction: object, event: Event, item: Applied) -> None:
         """Run a synchronous handler; context variables that it sets do not reach the next one."""
@@ -144,6 +170,7 @@ class Inbox:
         """The one projection it applies; a delivery whose frozen member names another, or none, is not applied."""
         self._events = EventRegistry()
         self._handlers: dict[tuple[str, str], Handler] = {}
+        self._unlinked: dict[type[Event], Upcaster] = {}
         self._is_closed = False
 
     def consumer(self, event: type[Event]) -> Callable[[Function], Function]:
@@ -200,15 +227,52 @@ class Inbox:
 
         return register
 
+    def upcaster(self, old: type[Event], new: type[Event]) -> Callable[[Function], Function]:
+        """Decorator: the function converts an `old` event to `new`, so that the handler of `new` takes both.
+
+        Upcasters can be chained. They run on the event loop before any transaction, also for redeliveries, so they must
+        be fast and free of side effects. Receipts and `Received` describe the original event.
+
+        Raises:
+            InvalidSetting: `old` already has a handler or upcaster, the function is asynchronous, or the inbox has
+                started.
+        """
+
+        def register(function: Function) -> Function:
+            if is_async(function):
+                raise InvalidSetting(f"The upcaster of {old.__name__} must be a synchronous function.")
+            _ = self._require_unhandled(old)
+            self._events.register(old)
+            self._unlinked[old] = Upcaster(old, new, function)
+            self._link_upcasters()
+            return function
+
+        return register
+
+    def _link_upcasters(self) -> None:
+        """Give each old version the handler that its upcasters lead to, in whatever order they were declared."""
+        while self._unlinked:
+            handlers = {handler.source: handler for handler in self._handlers.values()}
+            step = next((one for one in self._unlinked.values() if one.new in handlers), None)
+            if step is None:
+                return
+            del self._unlinked[step.old]
+            handler, pair = handlers[step.new], (step.old.event_type, step.old.event_schema_version)
+            self._handlers[pair] = replace(handler, upcasters=(step, *handler.upcasters))
+
+    def _require_unhandled(self, event: type[Event]) -> tuple[str, str]:
+        if self._is_closed:
+            raise InvalidSetting("Handlers must be registered before the inbox starts.")
+        pair = (event.event_type, event.event_schema_version)
+        if pair in self._events:
+            raise InvalidSetting(f"The inbox {self.name} already has a handler for {pair[0]} version {pair[1]}.")
+        return pair
+
     def _register(
         self, event: type[Event], function: Callable[..., object], effect: EffectLimits | None = None
     ) -> Handler:
         """Keep the handler of an event; raises as `consumer` does."""
-        if self._is_closed:
-            raise InvalidSetting("Handlers must be registered before the inbox starts.")
-        pair = (event.event_type, event.event_schema_version)
-        if pair in self._handlers:
-            raise InvalidSetting(f"The inbox {self.name} already has a handler for {pair[0]} version {pair[1]}.")
+        pair = self._require_unhandled(event)
         handler = Handler(
             event=event,
             function=function,
@@ -218,6 +282,7 @@ class Inbox:
         )
         self._events.register(event)
         self._handlers[pair] = handler
+        self._link_upcasters()
         return handler
 
     @property
@@ -231,7 +296,10 @@ class Inbox:
         return MappingProxyType(self._handlers)
 
     def close(self) -> Self:
-        """Prevent further handler registrations (AMB-38)."""
+        """Prevent further handler registrations (AMB-38); raise `InvalidSetting` if an upcaster leads to no handler."""
+        if self._unlinked:
+            names = ", ".join(f"{one.old.__name__} to {one.new.__name__}" for one in self._unlinked.values())
+            raise InvalidSetting(f"These upcasters of the inbox {self.name} lead to no handler: {names}.")
         self._is_closed = True
         return self
 

@@ -84,7 +84,7 @@ class Receiving:
         call = Call(request.timeout_seconds)
         try:
             async with asyncio.timeout(request.timeout_seconds):
-                await self._directory.know({delivery.definition.version for delivery in deliveries})
+                await self._directory.know(delivery.definition for delivery in deliveries)
         except Exception as error:  # noqa: BLE001 - the registry cannot be read: try again later
             return [self._answers.unavailable(error)] * len(deliveries)
         accepted: dict[int, Accepted] = {}

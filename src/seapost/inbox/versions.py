@@ -45,7 +45,7 @@ class Versions:
             return await self._receivings[0].receive(request)
         started = monotonic()
         try:
-            await self._directory.know({delivery.definition.version for delivery in request.deliveries})
+            await self._directory.know(delivery.definition for delivery in request.deliveries)
         except Exception:  # noqa: BLE001 - the registry cannot be read, as the first inbox will find and say itself
             return await self._receivings[0].receive(request)
         timeout = request.timeout_seconds and request.timeout_seconds - (monotonic() - started)

@@ -12,7 +12,7 @@ from seapost.contracts.delivery_set import (
     RequiredProjectionTarget,
     derive,
 )
-from seapost.contracts.events import EventRegistry
+from seapost.contracts.events import DEFAULT_PRODUCERS, UNNAMED_PRODUCER, EventRegistry
 from seapost.contracts.identifiers import check_name
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
 from seapost.model.errors import ContractError
@@ -67,10 +67,18 @@ class Application:
     shop = seapost.Application("shop")
     shop.route(OrderPlaced, "billing", "search")
     ```
+
+    Args:
+        name: identifies the application's routes among those of a database.
+        receipts: the receipt types that routes may expect.
+        producer: the producer of events whose class names none. Defaults to `name`, but to `app` for events routed to a
+            projection, whose stored revisions are keyed by producer.
     """
 
-    def __init__(self, name: str, *, receipts: ReceiptRegistry | None = None) -> None:
+    def __init__(self, name: str, *, receipts: ReceiptRegistry | None = None, producer: str | None = None) -> None:
         self.name = check_name(name, "/name")
+        self._producer = None if producer is None else check_name(producer, "/producer")
+        self._projected: set[type[Event]] = set()
         self.events = EventRegistry()
         self.receipts = receipts or DEFAULT_RECEIPTS
         self._members: dict[tuple[str, str, str], DeliverySetMember] = {}
@@ -83,7 +91,12 @@ class Application:
 
     def event(self, event: type[Event]) -> type[Event]:
         """Declare an event class; usable as a decorator. Without a route, its events are stored but not delivered."""
-        return self.events.register(event)
+        _ = DEFAULT_PRODUCERS.setdefault(self.events.register(event), self.producer_of(event))
+        return event
+
+    def producer_of(self, event: type[Event]) -> str:
+        """The producer name that this application gives to events of a class."""
+        return event.event_producer or self._producer or (UNNAMED_PRODUCER if event in self._projected else self.name)
 
     def route(self, event: type[Event], *destinations: str | Destination) -> None:
         """Route every event of this class to `destinations` (SET-07).
@@ -92,7 +105,7 @@ class Application:
             ContractError: a name is invalid, the receipt type is not registered, or the destination is already declared
                 with a different consumer for this event or with different `fair_lanes`.
         """
-        _ = self.events.register(event)
+        _ = self.event(event)
         for given in destinations:
             destination = Destination(given) if isinstance(given, str) else given
             member = self._member(event, destination)
@@ -103,6 +116,9 @@ class Application:
                     f"Destination {destination.name} of {member.event_type} is already routed with different options"
                 )
                 raise ContractError(message, rule="routed_twice")
+            if destination.projection is not None:
+                self._projected.add(event)
+                DEFAULT_PRODUCERS[event] = self.producer_of(event)
             lanes = destination.fair_lanes
             if lanes is not None and self._fair_lanes.setdefault(destination.name, lanes) != lanes:
                 message = f"Destination {destination.name} is already declared with different fair_lanes"

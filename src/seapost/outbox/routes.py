@@ -7,12 +7,16 @@ Declared fair lanes are settings beside the definition: applied with it, changed
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember
+from psycopg.pq import TransactionStatus
+
+from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember, derive
 from seapost.model.errors import ContractError
+from seapost.outbox import declarations
+from seapost.outbox.declarations import BreakingChange, Declaration
 from seapost.store import delivery_set as store
 from seapost.store import destination as settings_store
 
@@ -35,6 +39,9 @@ class RoutePlan:
         added, removed: entries found only in the new or only in the active definition. A changed entry is in both.
         events_added, events_removed: the same for pairs of event type and schema version.
         fair_lanes: the old and new value for each destination whose `fair_lanes` changes.
+        kept: routes of other applications, which `definition` includes.
+        breaking: incompatible changes of event classes since they were applied.
+        unchecked: active events that lack a recorded or a current JSON Schema.
     """
 
     definition: DeliverySetDefinition
@@ -44,6 +51,9 @@ class RoutePlan:
     events_added: tuple[tuple[str, str], ...]
     events_removed: tuple[tuple[str, str], ...]
     fair_lanes: Mapping[str, tuple[int, int]] = field(default_factory=dict[str, tuple[int, int]])
+    kept: tuple[DeliverySetMember, ...] = ()
+    breaking: tuple[BreakingChange, ...] = ()
+    unchecked: tuple[tuple[str, str], ...] = ()
 
     @property
     def changes(self) -> bool:
@@ -53,7 +63,11 @@ class RoutePlan:
 
 
 async def plan(
-    connection: psycopg.AsyncConnection[Any], application: Application, *, version: str | None = None
+    connection: psycopg.AsyncConnection[Any],
+    application: Application,
+    *,
+    version: str | None = None,
+    exclusive: bool = False,
 ) -> RoutePlan:
     """Compare the declared routes with the active delivery set, without changing anything (AMB-03).
 
@@ -63,20 +77,46 @@ async def plan(
         version: the delivery set version. Defaults to the active version if nothing differs, then to an unused
             registered version with the same content, then to the next integer. It must be the same in all databases, so
             pass it for a database that lacks the earlier versions.
+        exclusive: remove the routes of all other applications instead of keeping them.
     """
+    found, _ = await _plan(connection, application, version, exclusive=exclusive, accept=False)
+    return found
+
+
+async def _plan(
+    connection: psycopg.AsyncConnection[Any],
+    application: Application,
+    version: str | None,
+    *,
+    exclusive: bool,
+    accept: bool,
+) -> tuple[RoutePlan, dict[str, Declaration]]:
+    """The plan, and the declarations to record with it."""
     registered = await store.versions(connection)
     active = next((version for version in registered if version.status == "active"), None)
     usable = [version for version in registered if version.status != "retired"]
-    if version is None:
-        definition = _same_content(application, usable) or application.definition(_next_version(registered))
-    else:
-        definition = application.definition(version)
     current = _read(active) if active is not None else None
+    stored = {name: declarations.loads(text) for name, text in (await store.declarations(connection)).items()}
+    if active and current and not stored:
+        stored = declarations.inferred(current, active.source_release)
+    own = stored.get(application.name, {})
+    declaration, breaking = declarations.revised(own, application, accept_breaking=accept)
+    alone = application.definition("1")  # checks the receipt types, which are unknown for other applications
+    own_events = {event.key() for event in alone.applicable_events}
+    kept_events, kept = declarations.of_others(current, stored, application) if current and not exclusive else ((), ())
+
+    def define(name: str) -> DeliverySetDefinition:
+        return derive(name, [*alone.members, *kept], events=[*own_events, *kept_events], receipts=None)
+
+    if version is None:
+        definition = _same_content(define, usable) or define(_next_version(registered))
+    else:
+        definition = define(version)
     old_members = set(current.members) if current else set[DeliverySetMember]()
     new_members = set(definition.members)
     old_events = {event.key() for event in current.applicable_events} if current else set[tuple[str, str]]()
     new_events = {event.key() for event in definition.applicable_events}
-    return RoutePlan(
+    found = RoutePlan(
         definition=definition,
         active_version=active.delivery_set_version if active else None,
         added=tuple(sorted(new_members - old_members, key=DeliverySetMember.key)),
@@ -84,13 +124,76 @@ async def plan(
         events_added=tuple(sorted(new_events - old_events)),
         events_removed=tuple(sorted(old_events - new_events)),
         fair_lanes=await _fair_lanes_changes(connection, application),
+        kept=tuple(kept),
+        breaking=tuple(breaking),
+        unchecked=tuple(sorted((own_events & old_events) - declarations.comparable(own, application))),
     )
+    others = {name: declarations.withdrawn(one) if exclusive else one for name, one in stored.items()}
+    return found, {**others, application.name: declaration}
+
+
+async def deploy(
+    connection: psycopg.AsyncConnection[Any],
+    application: Application,
+    *,
+    source_release: str,
+    actor: str,
+    version: str | None = None,
+    activate: bool = True,
+    exclusive: bool = False,
+    accept_breaking: bool = False,
+) -> RoutePlan:
+    """Plan, register and activate an application's routes in one transaction; return the plan that was carried out.
+
+    Concurrent calls run one after another. If nothing has changed, appends are not blocked. Callers should show the
+    plan's `removed` and `breaking`.
+
+    Args:
+        version, exclusive: see `plan`.
+        activate: if false, only register the delivery set.
+        accept_breaking: make the current classes the baseline, so that later plans stop reporting their changes.
+
+    Raises:
+        ContractError: the producer name of an event that is routed to a projection has changed.
+        DeliverySetConflict, IllegalTransition: as `apply`.
+    """
+    is_outermost = connection.info.transaction_status is TransactionStatus.IDLE
+    async with connection.transaction():
+        if is_outermost:  # the plan must see what the previous holder of the lock committed
+            _ = await connection.execute("set transaction isolation level read committed")
+        await store.lock(connection)
+        found, declared = await _plan(connection, application, version, exclusive=exclusive, accept=accept_breaking)
+        if not accept_breaking:
+            _require_same_aggregates(found)
+        await register(connection, found.definition, source_release=source_release, actor=actor)
+        if activate:
+            for name, one in sorted(declared.items()):
+                await store.declare(connection, application=name, declaration=declarations.dumps(one), actor=actor)
+            if found.changes:
+                lanes = application.fair_lanes
+                await apply(connection, found.definition, source_release=source_release, actor=actor, fair_lanes=lanes)
+    return found
+
+
+def _require_same_aggregates(found: RoutePlan) -> None:
+    """Under a new producer name, a projection would wait for ever for the first revisions of each aggregate."""
+    projected = {one.event_key() for one in found.definition.members if one.projection_target.state == "required"}
+    for change in found.breaking:
+        if change.pointer == declarations.PRODUCER_POINTER and (change.event_type, change.schema_version) in projected:
+            raise ContractError(f"A projection depends on the producer name: {change}", rule="producer_changed")
+
+
+async def register_at_consumer(
+    connection: psycopg.AsyncConnection[Any], definition: DeliverySetDefinition, *, source_release: str, actor: str
+) -> None:
+    """Register a producer's delivery set in a consumer's database, even if another producer uses its version."""
+    await store.copy(connection, candidate=definition.candidate_bytes(), source_release=source_release, actor=actor)
 
 
 async def register(
     connection: psycopg.AsyncConnection[Any], definition: DeliverySetDefinition, *, source_release: str, actor: str
 ) -> None:
-    """Register a delivery set without activating it, as each consumer database requires (REF-11, AMB-03).
+    """Register a delivery set without activating it (REF-11, AMB-03).
 
     Raises:
         DeliverySetConflict: the version is registered with another definition.
@@ -109,6 +212,8 @@ async def apply(
     fair_lanes: Mapping[str, int] | None = None,
 ) -> None:
     """Register a delivery set, apply the declared `fair_lanes`, and activate it for new events.
+
+    Unlike `deploy`, this records neither the application that owns the routes nor its event schemas.
 
     Raises:
         DeliverySetConflict: the version is registered with another definition.
@@ -145,12 +250,12 @@ def _read(version: store.RegisteredVersion) -> DeliverySetDefinition:
 
 
 def _same_content(
-    application: Application, registered: Sequence[store.RegisteredVersion]
+    define: Callable[[str], DeliverySetDefinition], registered: Sequence[store.RegisteredVersion]
 ) -> DeliverySetDefinition | None:
     """The newest registered definition with exactly the declared content, the active one first."""
     for version in sorted(registered, key=lambda version: version.status == "active", reverse=True):
         try:
-            candidate = application.definition(version.delivery_set_version)
+            candidate = define(version.delivery_set_version)
         except ContractError:
             continue
         if candidate.delivery_set_definition_digest == version.definition_digest:

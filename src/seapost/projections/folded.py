@@ -10,6 +10,7 @@ from seapost.contracts.envelope_text import EnvelopeText
 from seapost.inbox.deciding import Arrived, Deciding
 from seapost.inbox.receipts import ReceiptSubject
 from seapost.inbox.received import Received
+from seapost.model.errors import ContractError
 from seapost.store.projections import AggregateKey
 
 if TYPE_CHECKING:
@@ -58,13 +59,17 @@ class Folded:
         """Decode a stored event, or return None if it has no handler.
 
         Raises:
-            ContractError: the envelope or payload is invalid.
+            ContractError: the envelope or payload is invalid, or an upcaster failed.
         """
         opened = open_envelope(source.envelope)
         handler = handlers.get((opened.event_type, opened.event_schema_version))
         if handler is None:
             return None
-        event = handler.event.decode_canonical(opened.payload, opened.payload_text)
+        event = handler.source.decode_received(opened.payload, opened.payload_text)
+        try:
+            event = handler.upcast(event)
+        except Exception as error:  # the application's code; a rebuild reports the event instead of crashing
+            raise ContractError(f"An upcaster raised {type(error).__name__}", rule="upcaster") from error
         key, revision = _place(opened)
         return cls(source.event_id, event, source.envelope, source.digest.hex(), handler, key=key, revision=revision)
 
@@ -87,7 +92,7 @@ class Folded:
     @property
     def subject(self) -> ReceiptSubject:
         """The event identity recorded in the receipt."""
-        event = self.handler.event
+        event = self.handler.source
         return ReceiptSubject(str(self.event_id), event.event_type, event.event_schema_version, self.envelope_sha256)
 
     @cached_property

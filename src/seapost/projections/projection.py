@@ -179,7 +179,7 @@ class Projection:
 
     def _register_many(self, event: type[Event], mutation: Many) -> None:
         def apply(transaction: Connection[Any], event: Event, context: Deciding) -> Receipt:
-            pair = (event.event_type, event.event_schema_version)
+            pair = (context.received.event_type, context.received.schema_version)
             require_finished(mutation(transaction, [Folded.of(event, context, self.inbox.handlers[pair])]))
             return self._applied(context)
 

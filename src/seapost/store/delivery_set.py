@@ -61,6 +61,43 @@ async def versions(connection: Connection) -> list[RegisteredVersion]:
     return [RegisteredVersion(*row) for row in rows]
 
 
+async def lock(connection: Connection) -> None:
+    """Exclude other registrations until the transaction ends. Appends are not blocked."""
+    _ = await call_async(
+        connection, "select pg_advisory_xact_lock(hashtextextended('seapost.delivery_set.register', 0))"
+    )
+
+
+async def copy(connection: Connection, *, candidate: bytes, source_release: str, actor: str) -> None:
+    """Like `register`, but keep a definition whose version is taken as a copy."""
+    _ = await call_async(
+        connection, "select seapost.delivery_set_copy_v1(%b, %s, %s)", (candidate, source_release, actor)
+    )
+
+
+async def copies(connection: Connection) -> list[RegisteredVersion]:
+    """The definitions that are kept as copies, oldest first, with the status `copy`."""
+    rows = await call_async(
+        connection,
+        "select delivery_set_version, delivery_set_definition_digest, 'copy', registered_at, null, source_release,"
+        " candidate from seapost.delivery_set_copies order by registered_at",
+    )
+    return [RegisteredVersion(*row) for row in rows]
+
+
+async def declare(connection: Connection, *, application: str, declaration: str, actor: str) -> None:
+    """Record an application's routes and payload schemas."""
+    _ = await call_async(
+        connection, "select seapost.delivery_set_declare_v1(%s, %s, %s)", (application, declaration, actor)
+    )
+
+
+async def declarations(connection: Connection) -> dict[str, str]:
+    """The recorded declarations by application."""
+    rows = await call_async(connection, "select application, declaration from seapost.route_declarations")
+    return {row[0]: row[1] for row in rows}
+
+
 async def members(connection: Connection) -> dict[int, Member]:
     """Every line of every definition by its short name; definitions are few and immutable, so callers keep them."""
     rows = await call_async(

@@ -228,6 +228,8 @@ class LogEvent(StrEnum):
     EVENT_REFUSED = "inbox.event_refused"
     DIGEST_CONFLICT = "inbox.digest_conflict"
     INBOX_UNAVAILABLE = "inbox.unavailable"
+    ROUTE_REMOVED = "routes.removed"
+    BREAKING_CHANGE = "routes.breaking_change"
     SERVER_STARTED = "server.started"
     SERVER_STOPPED = "server.stopped"
     EXIT_FORCED = "process.exit_forced"

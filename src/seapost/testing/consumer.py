@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, TypeVar
 from uuid import UUID
 
+from seapost.contracts.canonical import encode
 from seapost.contracts.envelope import Envelope, read_envelope
 from seapost.contracts.events import Event
 from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject
@@ -48,7 +49,7 @@ class FakeConsumer:
         """The applied events of one class, in order."""
         pair = (event.event_type, event.event_schema_version)
         return [
-            event.decode(envelope.payload)
+            event.decode_received(envelope.payload, encode(envelope.payload))
             for envelope in self.received
             if (envelope.event_type, envelope.event_schema_version) == pair
         ]

@@ -38,13 +38,13 @@ async def code_of(behind: Consumer, definition: DefinitionQuad = QUAD) -> tuple[
 async def test_unknown_version_waits_and_another_digest_never_passes(
     running: Consumer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A version not registered here is retryable until it is; a known version with another identity is a conflict."""
+    """An unregistered definition is retried, even under a known version; another schema or algorithm is a conflict."""
     monkeypatch.setattr("seapost.inbox.directory.REFRESH_SECONDS_MIN", 0.0)
     assert await code_of(running) == (Retryable, "dependency_unavailable")
     register(running, DEFINITION)
     assert await code_of(running) == (Acknowledged, "")
+    assert await code_of(running, replace(QUAD, digest="0" * 64)) == (Retryable, "dependency_unavailable")
     for changed in (
-        replace(QUAD, digest="0" * 64),
         replace(QUAD, schema_version="2"),
         replace(QUAD, digest_algorithm_version="jcs-sha256-v2"),
     ):

@@ -10,7 +10,7 @@ from typing import Annotated
 import typer
 
 from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember
-from seapost.model.errors import NoActiveDeliverySet, UnknownDeliverySet
+from seapost.model.errors import InvalidSetting, NoActiveDeliverySet, UnknownDeliverySet
 from seapost.outbox import routes as registry
 from seapost.outbox.application import Application
 from seapost.outbox.routes import RoutePlan
@@ -44,6 +44,9 @@ VersionOption = Annotated[
         help="Delivery set version, the same in every database; by default this database's next number.",
     ),
 ]
+ExclusiveOption = Annotated[
+    bool, typer.Option("--exclusive", help="Remove the routes of all other applications in the database.")
+]
 
 
 @app.command()
@@ -51,10 +54,13 @@ def plan(
     application: AppArgument,
     version: VersionOption = None,
     consumer: ConsumerOption = False,
-    check: Annotated[bool, typer.Option("--check", help="Exit with 7 if there are changes to apply.")] = False,
+    check: Annotated[
+        bool, typer.Option("--check", help="Exit with 7 if there are changes to apply or breaking changes to an event.")
+    ] = False,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
+    exclusive: ExclusiveOption = False,
 ) -> ExitCode:
     """Show what `apply` would change, without applying it."""
     routed = load_application(application)
@@ -62,11 +68,12 @@ def plan(
 
     async def look() -> RoutePlan:
         async with looking(_database(settings, section), section) as connection:
-            return await registry.plan(connection, routed, version=version)
+            return await registry.plan(connection, routed, version=version, exclusive=exclusive)
 
     found = asyncio.run(look())
-    Output(as_json=as_json).emit(_plan_document(found), *_plan_blocks(found))
-    return ExitCode.CHECK_FAILED if check and found.changes else ExitCode.DONE
+    unchecked = [f"{kind}: not checked; its JSON Schema is unrecorded or unavailable" for kind, _ in found.unchecked]
+    Output(as_json=as_json).emit(_plan_document(found), *_plan_blocks(found), *_breaking(found), *unchecked)
+    return ExitCode.CHECK_FAILED if check and (found.changes or found.breaking) else ExitCode.DONE
 
 
 @app.command()
@@ -79,7 +86,7 @@ def apply(
         bool,
         typer.Option(
             "--consumer",
-            help="Register in the \\[consumer] database without activating. Do this before events use the "
+            help="Register in the \\[consumer] database, or --dsn, without activating. Do this before events use the "
             "delivery set. The version comes from --version, or else from \\[database].",
         ),
     ] = False,
@@ -94,47 +101,83 @@ def apply(
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
+    exclusive: ExclusiveOption = False,
+    accept_breaking: Annotated[
+        bool, typer.Option("--accept-breaking", help="Accept breaking changes to events, and stop reporting them.")
+    ] = False,
 ) -> ExitCode:
     """Register the declared routes as a delivery set and activate it for new events."""
     routed = load_application(application)
-    settings = load_settings(file=config, flags={("database", "dsn"): dsn})
+    settings = _consumer_settings(dsn, config, version) if consumer else _settings(consumer, dsn, config)[1]
     output = Output(as_json=as_json)
-    entry = {"source_release": source_release or f"{routed.name}, seapost {release()}", "actor": actor_name(actor)}
+    source, operator = source_release or f"{routed.name}, seapost {release()}", actor_name(actor)
     activating = not (register_only or consumer)
 
-    async def act() -> tuple[DeliverySetDefinition, bool, list[str]]:
-        definition = None if version is None else routed.definition(version)
+    async def act() -> RoutePlan | DeliverySetDefinition:
         if consumer:
-            if definition is None:
-                async with looking(settings.database) as connection:
-                    definition = (await registry.plan(connection, routed)).definition
-            async with acting(settings.consumer, "consumer") as connection:
-                await registry.register(connection, definition, **entry)
-            return definition, False, []
+            return await _register_at_consumer(settings, routed, version, exclusive=exclusive, entry=(source, operator))
         async with acting(settings.database) as connection:
-            found = await registry.plan(connection, routed, version=version)
-            definition = definition or found.definition
-            is_new = found.active_version != definition.delivery_set_version
-            if not activating or not (is_new or found.fair_lanes):
-                await registry.register(connection, definition, **entry)
-                return definition, False, []
-            await registry.apply(connection, definition, **entry, fair_lanes=routed.fair_lanes)
-            return definition, is_new, _fair_lanes(found)
+            return await registry.deploy(
+                connection,
+                routed,
+                source_release=source,
+                actor=operator,
+                version=version,
+                activate=activating,
+                exclusive=exclusive,
+                accept_breaking=accept_breaking,
+            )
 
     with output.progress("waiting for appends in flight" if activating else "registering"):
-        definition, activated, lanes = asyncio.run(act())
+        done = asyncio.run(act())
+    _report(output, done, activating=activating, accepted=accept_breaking and activating)
+    return ExitCode.DONE
+
+
+def _consumer_settings(dsn: str | None, config: Path | None, version: str | None) -> Settings:
+    """`--dsn` names the consumer's database, unless the producer's is needed and is the only one not configured."""
+    settings = load_settings(file=config)
+    if version is not None or settings.database.dsn or settings.database.embedded:
+        return load_settings(file=config, flags={("consumer", "dsn"): dsn})
+    if dsn and (settings.consumer.dsn or settings.consumer.embedded):
+        return load_settings(file=config, flags={("database", "dsn"): dsn})
+    raise InvalidSetting("database.dsn: must name the producer's database; set SEAPOST_DATABASE_DSN or pass --version.")
+
+
+async def _register_at_consumer(
+    settings: Settings, routed: Application, version: str | None, *, exclusive: bool, entry: tuple[str, str]
+) -> RoutePlan | DeliverySetDefinition:
+    """With a version, the producer's database is not read, so there is no plan."""
+    found = None
+    if version is None:
+        async with looking(settings.database) as connection:
+            found = await registry.plan(connection, routed, exclusive=exclusive)
+        definition = found.definition
+    else:
+        definition = routed.definition(version)
+    async with acting(settings.consumer, "consumer") as connection:
+        await registry.register_at_consumer(connection, definition, source_release=entry[0], actor=entry[1])
+    return found or definition
+
+
+def _report(output: Output, done: RoutePlan | DeliverySetDefinition, *, activating: bool, accepted: bool) -> None:
+    found, definition = (done, done.definition) if isinstance(done, RoutePlan) else (None, done)
     name = definition.delivery_set_version
+    activated = activating and found is not None and found.active_version != name
+    lines = [_said(name, activated=activated, activating=activating)]
+    if found is not None:
+        lines += _fair_lanes(found) if activating else []
+        lines += [*_removals(found), *_kept(found), *_breaking(found, accepted=accepted)]
     output.emit(
         {
+            **(_plan_document(found) if found else {}),
             "deliverySetVersion": name,
             "deliverySetDefinitionDigest": definition.delivery_set_definition_digest,
             "registered": True,
             "activated": activated,
         },
-        _said(name, activated=activated, activating=activating),
-        *lanes,
+        *lines,
     )
-    return ExitCode.DONE
 
 
 def _said(name: str, *, activated: bool, activating: bool) -> str:
@@ -166,7 +209,7 @@ def show(
 
     async def look() -> list[store.RegisteredVersion]:
         async with looking(_database(settings, section), section) as connection:
-            return await store.versions(connection)
+            return await store.versions(connection) + await store.copies(connection)
 
     versions = asyncio.run(look())
     chosen = _choose(versions, version)
@@ -234,6 +277,17 @@ def _plan_document(found: RoutePlan) -> dict[str, object]:
         "removed": [member.to_json() for member in found.removed],
         "eventsAdded": [list(pair) for pair in found.events_added],
         "eventsRemoved": [list(pair) for pair in found.events_removed],
+        "kept": [member.to_json() for member in found.kept],
+        "unchecked": [list(pair) for pair in found.unchecked],
+        "breaking": [
+            {
+                "eventType": one.event_type,
+                "eventSchemaVersion": one.schema_version,
+                "pointer": one.pointer,
+                "problem": one.problem,
+            }
+            for one in found.breaking
+        ],
         "fairLanes": {name: {"from": before, "to": after} for name, (before, after) in found.fair_lanes.items()},
     }
 
@@ -250,7 +304,32 @@ def _plan_blocks(found: RoutePlan) -> list[Fields | str | Table]:
         blocks.append(Table(("", *_COLUMNS), rows))
     blocks += [f"+ event {kind}, schema version {version}" for kind, version in found.events_added]
     blocks += [f"- event {kind}, schema version {version}" for kind, version in found.events_removed]
-    return [*blocks, *_fair_lanes(found)]
+    return [*blocks, *_fair_lanes(found), *_kept(found)]
+
+
+def _kept(found: RoutePlan) -> list[str]:
+    version = found.definition.delivery_set_version
+    if not found.kept or version == found.active_version:
+        return []
+    names = ", ".join(sorted({member.destination for member in found.kept}))
+    return [f"other applications keep their routes to {names}; those consumers need delivery set {version} too"]
+
+
+def _removals(found: RoutePlan) -> list[str]:
+    """One line for each route or event that the new delivery set lacks."""
+    changed = {member.key()[:3] for member in found.added}
+    return [
+        f"{'~' if one.key()[:3] in changed else '-'} route {one.event_type}, "
+        f"schema version {one.event_schema_version}, to {one.destination}"
+        for one in found.removed
+    ] + [f"- event {kind}, schema version {version}" for kind, version in found.events_removed]
+
+
+def _breaking(found: RoutePlan, *, accepted: bool = False) -> list[str]:
+    lines = [f"{'accepted ' if accepted else ''}breaking change: {change}" for change in found.breaking]
+    if lines and not accepted:
+        lines.append("give the event a new version, or run `seapost routes apply` with --accept-breaking")
+    return lines
 
 
 def _fair_lanes(found: RoutePlan) -> list[str]:

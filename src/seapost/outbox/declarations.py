@@ -1,0 +1,151 @@
+"""What each application last applied: which routes of the delivery set are its own, and its events' schemas."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, replace
+from typing import Final, TypeAlias
+
+from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember
+from seapost.contracts.evolution import Schema, incompatibilities, payload_schema
+from seapost.outbox.application import Application
+
+SCHEMAS_MAX: Final = 32
+PRODUCER_POINTER: Final = "/producer"
+
+_DEFAULT_SOURCE_RELEASE: Final = re.compile(r"([a-z][a-z0-9_.-]{0,99}), seapost \S+")
+
+
+@dataclass(frozen=True, slots=True)
+class DeclaredEvent:
+    """One event version of an application, as stored.
+
+    Attributes:
+        destinations: None once the application no longer declares the event. Its schemas stay, as its events do.
+        schemas: the payload schemas that were applied, the latest last.
+    """
+
+    destinations: Sequence[str] | None = None
+    producer: str | None = None
+    schemas: Sequence[Schema] = ()
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class BreakingChange:
+    """An incompatible change within one event version; `pointer` is the field's place in the envelope."""
+
+    event_type: str
+    schema_version: str
+    pointer: str
+    problem: str
+
+    def __str__(self) -> str:
+        """The change in one line."""
+        return f"{self.event_type}, schema version {self.schema_version}, {self.pointer}: {self.problem}"
+
+
+Pair: TypeAlias = tuple[str, str]
+Declaration: TypeAlias = dict[Pair, DeclaredEvent]
+
+
+def dumps(declaration: Declaration) -> str:
+    """The stored form."""
+    return json.dumps([[*pair, asdict(declaration[pair])] for pair in sorted(declaration)], sort_keys=True)
+
+
+def loads(text: str) -> Declaration:
+    """The inverse of `dumps`."""
+    return {(kind, version): DeclaredEvent(**fields) for kind, version, fields in json.loads(text)}
+
+
+def inferred(active: DeliverySetDefinition, source_release: str) -> dict[str, Declaration]:
+    """The owner of a delivery set from release 0.1.0, which named it only in the default source release."""
+    found = _DEFAULT_SOURCE_RELEASE.fullmatch(source_release)
+    if found is None:
+        return {}
+    routed = _destinations(active.members)
+    return {found[1]: {one.key(): DeclaredEvent(routed.get(one.key(), [])) for one in active.applicable_events}}
+
+
+def withdrawn(declaration: Declaration) -> Declaration:
+    """The same schemas without any routes."""
+    return {pair: replace(event, destinations=None) for pair, event in declaration.items()}
+
+
+def revised(
+    stored: Declaration, application: Application, *, accept_breaking: bool
+) -> tuple[Declaration, list[BreakingChange]]:
+    """The declaration to store, and its breaking changes. These become the new baseline only if accepted."""
+    declaration, routed = withdrawn(stored), _destinations(list(application))
+    breaking: list[BreakingChange] = []
+    for event in application.events:
+        pair = (event.event_type, event.event_schema_version)
+        known, schema = stored.get(pair, DeclaredEvent()), payload_schema(event)
+        producer = application.producer_of(event)
+        latest = [] if schema is None else [schema]
+        earlier = [one for one in known.schemas if one != schema]
+        problems = {
+            (f"/payload{pointer}", problem)
+            for one in earlier
+            if schema is not None
+            for pointer, problem in incompatibilities(one, schema, renames=one is known.schemas[-1])
+        }
+        if known.producer not in {None, producer}:
+            advice = f'set producer="{known.producer}" on {event.__name__} to keep its aggregates'
+            problems.add((PRODUCER_POINTER, f"changed from {known.producer} to {producer}; {advice}"))
+        breaking += [BreakingChange(*pair, *problem) for problem in sorted(problems)]
+        if not problems:
+            known = DeclaredEvent(producer=producer, schemas=[*earlier, *latest][-SCHEMAS_MAX:])
+        elif accept_breaking:
+            known = DeclaredEvent(producer=producer, schemas=latest)
+        declaration[pair] = replace(known, destinations=routed.get(pair, []))
+    return declaration, breaking
+
+
+def comparable(stored: Declaration, application: Application) -> set[Pair]:
+    """The application's events that have both a recorded and a current schema."""
+    recorded = (pair for pair, event in stored.items() if event.schemas and pair in application.events)
+    return {pair for pair in recorded if payload_schema(application.events.get(*pair)) is not None}
+
+
+def of_others(
+    active: DeliverySetDefinition, stored: Mapping[str, Declaration], application: Application
+) -> tuple[set[Pair], list[DeliverySetMember]]:
+    """The events and routes of the active delivery set that applying `application` must keep."""
+    own = {(event.event_type, event.event_schema_version) for event in application.events}
+    others: dict[Pair, set[str]] = {}
+    events = {event.key() for event in active.applicable_events}
+    unowned = set(events)
+    for name, declaration in stored.items():
+        for pair, event in declaration.items():
+            if event.destinations is None:
+                continue
+            unowned.discard(pair)
+            if name == application.name:
+                own.add(pair)
+            else:
+                others.setdefault(pair, set()).update(event.destinations)
+    # Routes without a recorded owner were activated as one definition, so one event in common identifies them all.
+    if _names(unowned) & _names(own):
+        own |= unowned
+    declared = {member.key()[:3] for member in application}
+    members = [
+        member
+        for member in active.members
+        if member.key()[:3] not in declared
+        and (member.event_key() not in own or member.destination in others.get(member.event_key(), ()))
+    ]
+    return {pair for pair in events if pair not in own or pair in others}, members
+
+
+def _names(pairs: set[Pair]) -> set[str]:
+    return {kind.partition("@")[0] for kind, _ in pairs}
+
+
+def _destinations(members: Sequence[DeliverySetMember]) -> dict[Pair, list[str]]:
+    found: dict[Pair, list[str]] = {}
+    for member in members:
+        found.setdefault(member.event_key(), []).append(member.destination)
+    return found
