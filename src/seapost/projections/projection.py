@@ -48,7 +48,6 @@ from seapost.inbox.deciding import Arrived, Deciding, DecidingInbox, Prepare, Ro
 from seapost.inbox.inbox import HANDLER_TIMEOUT_SECONDS, require_finished
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import ContractError, InvalidSetting, Retry
-from seapost.projections.fold import Many
 from seapost.projections.folded import Folded
 from seapost.projections.rounds import Revisions, key_of
 from seapost.store import completeness as completeness_store
@@ -67,6 +66,9 @@ MakeReceipt = Callable[[Deciding], "Receipt"]
 TABLE_PARTS: Final = 2
 
 MutationT = TypeVar("MutationT", bound=Callable[..., "Retry | None"])
+Many = Callable[..., None]
+"""A batch handler: `(transaction, items)`, in the order of their aggregates."""
+
 ManyT = TypeVar("ManyT", bound=Many)
 
 
