@@ -2,6 +2,7 @@ from .databases import connect, database_url
 from .deploy import apply_routes, apply_routes_async, migrate
 from .logs import configure_logging
 from .operator import DeliveryDetails, EventDetails, Operator, Page, Status
+from .redelivery import Redelivery, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
 from .serving import Receiver
 from .settings import Settings, load_settings
 from .worker import Worker
@@ -12,7 +13,7 @@ __all__ = [
     "Operator",
     "Page",
     "Receiver",
-    "Settings",
+    "Redelivery", "RedeliveryJob", "RedeliveryOptions", "RedeliveryPreview", "Selection", "Settings",
     "Status",
     "Worker",
     "apply_routes",

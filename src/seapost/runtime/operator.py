@@ -11,6 +11,7 @@ from uuid import UUID
 from seapost.model.errors import ImmutableFact, InvalidSetting, UnknownDelivery, UnknownEvent
 from seapost.runtime.databases import acting, looking
 from seapost.runtime.identity import actor_name
+from seapost.runtime.redelivery import Redelivery
 from seapost.runtime.settings import Settings, resolve_settings
 from seapost.store import delivery_set, quarantine, status
 from seapost.store.quarantine import LegacyRecord
@@ -85,6 +86,11 @@ class Operator:
     def __init__(self, dsn: str | None = None, *, settings: Settings | None = None, actor: str | None = None) -> None:
         self.settings = resolve_settings(dsn, settings)
         self.actor = actor_name(actor)
+
+    @property
+    def redelivery(self) -> Redelivery:
+        """Redelivery, replay, reconciliation and destination retirement."""
+        return Redelivery(self.settings, self.actor)
 
     async def status(self, *destinations: str, audit: bool = False) -> Status:
         """The backlog of these destinations, or of all. `audit` also checks consistency, which reads every row."""

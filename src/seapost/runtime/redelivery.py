@@ -11,6 +11,8 @@ from seapost.runtime.databases import Session, acting, looking
 from seapost.runtime.settings import Settings
 from seapost.upkeep import redelivery as jobs
 
+__all__ = ["Redelivery", "RedeliveryJob", "RedeliveryOptions", "RedeliveryPreview", "Selection"]
+
 
 class Redelivery:
     """Redelivers quarantined events, replays history, reconciles consumers and retires destinations.

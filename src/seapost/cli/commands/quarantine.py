@@ -1,6 +1,6 @@
-"""`seapost quarantine`: see what could not be processed, and say that somebody has seen it.
+"""`seapost quarantine`: inspects, reviews and redelivers quarantined deliveries.
 
-No command skips, forces, edits or replays a delivery, and none will without a contract of its own (RTY-06, RTY-07).
+No command skips, forces or edits a delivery (RTY-06).
 Acknowledging changes nothing about the delivery (REF-08).
 """
 
@@ -16,6 +16,7 @@ from uuid import UUID
 import typer
 from pydantic.alias_generators import to_camel
 
+from seapost.cli.commands.redeliver import redeliver
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import (
@@ -33,9 +34,10 @@ from seapost.runtime.settings import load_settings
 from seapost.store.status import QuarantineRecord
 
 app = typer.Typer(
-    help="Inspect quarantined (dead-lettered) deliveries and mark them as reviewed.",
+    help="Inspect, review and redeliver quarantined (dead-lettered) deliveries.",
     no_args_is_help=True,
 )
+_ = app.command()(redeliver)
 
 
 @dataclass(frozen=True, slots=True)

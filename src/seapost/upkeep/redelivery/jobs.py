@@ -62,7 +62,7 @@ async def preview_redelivery(
     )
 
 
-async def run_redelivery(  # noqa: PLR0913 - keyword-only
+async def run_redelivery(
     connection: AsyncConnection[Any],
     preview: RedeliveryPreview,
     *,

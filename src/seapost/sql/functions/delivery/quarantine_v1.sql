@@ -51,8 +51,8 @@ begin
         set outcome = 'quarantined', finished_at = v_moment, attempt_id = h.attempt_id
         from held as h where g.ctid = h.address),
     isolated as (
-        insert into seapost.delivery_quarantine (event_id, attempt_id, quarantined_at, destination, reason, generation, error_ref, event_digest)
-        select h.event_id, h.attempt_id, v_moment, p_destination, h.code, h.generation, h.ref, h.event_digest from held as h)
+        insert into seapost.delivery_quarantine (generation, event_id, attempt_id, quarantined_at, destination, reason, error_ref, event_digest)
+        select h.generation, h.event_id, h.attempt_id, v_moment, p_destination, h.code, h.ref, h.event_digest from held as h)
     select array_agg(m.attempt_id), (select count(*) from held) into v_done, v_held from moved as m;
     if coalesce(cardinality(v_done), 0) <> v_held then
         raise exception using errcode = 'SP011', message = 'a lease was settled more than once', detail = 'destination ' || p_destination;
