@@ -16,14 +16,10 @@ Each receipt is one line of JSON. A receipt says that the result is in the journ
 from __future__ import annotations
 
 import argparse
-import asyncio
-import json
 import os
 import sys
 
-from orbit.sdk import AsyncWorker, OrbitSdkError, TaskClaim
-
-PAUSE_SECONDS = 0.2
+from orbit.sdk import NewTask, OrbitSdkError, RawJson, TaskClaim, TaskFailed, TaskRunner, Worker
 
 
 def main() -> int:
@@ -41,14 +37,17 @@ def main() -> int:
     parser.add_argument("--outcome", choices=("succeeded", "failed"), default="succeeded")
     parser.add_argument("--effect", choices=("none", "unknown"), default="none")
     parser.add_argument("--retryable", action="store_true")
-    parser.add_argument("--result", metavar="JSON", help="exact text of every result; default: the task's input")
+    parser.add_argument(
+        "--result", type=RawJson, metavar="JSON", help="exact text of every result; default: the task's input"
+    )
     options = parser.parse_args()
     token = os.environ.get("ORBIT_TOKEN")
     if not token:
         parser.error("ORBIT_TOKEN must be set")
     try:
-        asyncio.run(work(options, token))
-    except OrbitSdkError as error:
+        submit(options, token)
+        work(options, token)
+    except (OrbitSdkError, ValueError) as error:
         print(f"worker: {error}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
@@ -56,37 +55,38 @@ def main() -> int:
     return 0
 
 
-async def work(options: argparse.Namespace, token: str) -> None:
-    """Submit, then claim and confirm."""
-    async with AsyncWorker(options.base_url, token, worker_id=options.worker_id) as worker:
-        for number in range(options.submit):
-            await worker.submit(
-                options.queue,
-                {"number": number},
-                effect_policy=options.effect_policy,
-                max_attempts=options.max_attempts,
-            )
-        done = 0
-        while options.count is None or done < options.count:
-            wanted = 16 if options.count is None else min(16, options.count - done)
-            claims = await worker.claim(options.queue, max=wanted)
-            for claim in claims:
-                await confirm(worker, claim, options)
-            done += len(claims)
-            if not claims:
-                await asyncio.sleep(PAUSE_SECONDS)
+def submit(options: argparse.Namespace, token: str) -> None:
+    """Submit numbered tasks in batches."""
+    tasks = [
+        NewTask(
+            options.queue, {"number": number}, effect_policy=options.effect_policy, max_attempts=options.max_attempts
+        )
+        for number in range(options.submit)
+    ]
+    with Worker(options.base_url, token, worker_id=options.worker_id) as client:
+        for outcome in client.submit_many(tasks):
+            if isinstance(outcome, OrbitSdkError):
+                raise outcome
 
 
-async def confirm(worker: AsyncWorker, claim: TaskClaim, options: argparse.Namespace) -> None:
-    """Report a task's outcome; the SDK retries the same request until it gets a receipt."""
-    receipt = await worker.confirm(
-        claim,
-        outcome=options.outcome,
-        effect=options.effect,
-        retryable=options.retryable,
-        result_text=options.result or json.dumps(claim.input),
+def work(options: argparse.Namespace, token: str) -> None:
+    """Run tasks until `--count` is reached or a signal arrives. The runner waits while the server is down."""
+    runner = TaskRunner(
+        options.base_url,
+        token,
+        worker_id=options.worker_id,
+        tasks_max=options.count,
+        on_receipt=lambda receipt: print(receipt.model_dump_json(), flush=True),
     )
-    print(receipt.model_dump_json(), flush=True)
+
+    @runner.task(options.queue)
+    async def echo(task: TaskClaim) -> RawJson:
+        result = options.result or RawJson(task.input_text)
+        if options.outcome == "failed":
+            raise TaskFailed(result, retryable=options.retryable, effect=options.effect)
+        return result
+
+    runner.run()
 
 
 if __name__ == "__main__":

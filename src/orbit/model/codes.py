@@ -21,6 +21,7 @@ class ErrorCode(StrEnum):
     MALFORMED_REQUEST = "MALFORMED_REQUEST"
     INVALID_MESSAGE = "INVALID_MESSAGE"
     SUBPROTOCOL_REQUIRED = "SUBPROTOCOL_REQUIRED"
+    UPGRADE_REQUIRED = "UPGRADE_REQUIRED"
     INVALID_CURSOR = "INVALID_CURSOR"
     IDEMPOTENCY_KEY_REQUIRED = "IDEMPOTENCY_KEY_REQUIRED"
     UNAUTHENTICATED = "UNAUTHENTICATED"
@@ -84,6 +85,7 @@ CODES: Final[Mapping[ErrorCode, CodeFacts]] = MappingProxyType(
         ErrorCode.MALFORMED_REQUEST: CodeFacts("The body is not valid JSON", 400),
         ErrorCode.INVALID_MESSAGE: CodeFacts("The frame violates the protocol", None, 4400),
         ErrorCode.SUBPROTOCOL_REQUIRED: CodeFacts("The subprotocol orbit.events.v1 is required", 400),
+        ErrorCode.UPGRADE_REQUIRED: CodeFacts("A WebSocket upgrade is required", 426),
         ErrorCode.INVALID_CURSOR: CodeFacts("The cursor is unknown or belongs to another list", 400),
         ErrorCode.IDEMPOTENCY_KEY_REQUIRED: CodeFacts("The Idempotency-Key header is required", 400),
         ErrorCode.UNAUTHENTICATED: CodeFacts("The token is missing, unknown, expired or revoked", 401, 4401, "OB001"),

@@ -15,12 +15,12 @@ import secrets
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from decimal import Decimal, InvalidOperation
 from itertools import accumulate
 from typing import Any, Final, NoReturn, TypeVar, cast
 
-from orbit.model.limits import JSON_DEPTH_MAX
+from orbit.model.limits import JSON_DEPTH_MAX, RESULT_BYTES_MAX
 
 DEPTH_AROUND_RESULT: Final = 2
 """A result lies inside its body, or inside a snapshot inside a frame; its own depth is at most `JSON_DEPTH_MAX`."""
@@ -48,6 +48,17 @@ class RawNumber:
     """A JSON number whose exponent is beyond `decimal.Decimal`, as its exact text; it can be sent again."""
 
     text: str
+
+
+@dataclass(frozen=True, slots=True)
+class RawJson:
+    """One JSON value that is sent byte for byte. Raises ValueError for any other text."""
+
+    text: str = field(repr=False)
+
+    def __post_init__(self) -> None:
+        if len(raw_members(f'{{"value":{self.text}}}')) != 1:
+            raise ValueError("the text must be one JSON value")
 
 
 def _no_constant(token: str) -> NoReturn:
@@ -87,18 +98,43 @@ def depth(text: str) -> int:
     return max(accumulate(map(_STEPS.__getitem__, brackets)), default=0)
 
 
-def raw_members(text: str) -> dict[str, str]:
+def raw_members(text: str, *, around: int = DEPTH_AROUND_RESULT) -> dict[str, str]:
     """Map each member of a JSON object to the exact text of its value, in the order of the text.
 
     White space around a value is not part of it. Refused with ValueError: what is not one JSON object and nothing
     else, a member that occurs twice, the constants NaN and Infinity, and nesting beyond what a result of
-    `JSON_DEPTH_MAX` levels needs inside a frame.
+    `JSON_DEPTH_MAX` levels needs inside `around` further levels.
     """
-    _check_depth(text, DEPTH_AROUND_RESULT)
+    _check_depth(text, around)
     try:
         return _members(text)
     except RecursionError:
         return _on_a_fresh_stack(lambda: _members(text))
+
+
+def raw_elements(text: str, most: int) -> list[str]:
+    """The exact text of each element of an array that `raw_members` has returned, and so has checked.
+
+    Raises ValueError for another kind of value, or for more than `most` elements.
+    """
+
+    def elements() -> list[str]:
+        found: list[str] = []
+        at = _after(_SPACE, text, 1)
+        while at < len(text) - 1:
+            if len(found) == most:
+                raise ValueError(f"at most {most} elements are expected")
+            end = _end_of_value(text, at)
+            found.append(text[at:end])
+            at = _after(_SPACE, text, _after(_SPACE, text, end) + 1)
+        return found
+
+    if not text.startswith("["):
+        raise ValueError("a JSON array is expected")
+    try:
+        return elements()
+    except RecursionError:
+        return _on_a_fresh_stack(elements)
 
 
 def value_of(text: str) -> Any:  # noqa: ANN401 - whatever the text says
@@ -120,11 +156,19 @@ def text_of(value: object) -> str:
 
     Raises ValueError for NaN and Infinity, TypeError for what JSON does not have.
     """
+    # Escaped where it fits: the text is part of a request's fingerprint, which must not change between versions.
+    text = _text_of(value, ensure_ascii=True)
+    if len(text) > RESULT_BYTES_MAX:
+        return _text_of(value, ensure_ascii=False).encode(errors="backslashreplace").decode()  # for lone surrogates
+    return text
+
+
+def _text_of(value: object, *, ensure_ascii: bool) -> str:
     mark = secrets.token_hex(16)
     numbers: list[str] = []
 
     def keep(other: object) -> str:
-        if isinstance(other, RawNumber):
+        if isinstance(other, RawNumber | RawJson):
             numbers.append(other.text)
             return mark
         if not isinstance(other, Decimal):
@@ -134,7 +178,7 @@ def text_of(value: object) -> str:
         numbers.append(str(other))
         return mark
 
-    text = json.dumps(value, default=keep, allow_nan=False, separators=(",", ":"))
+    text = json.dumps(value, default=keep, ensure_ascii=ensure_ascii, allow_nan=False, separators=(",", ":"))
     parts = text.split(f'"{mark}"')
     return "".join(part + number for part, number in zip(parts, [*numbers, ""], strict=True))
 

@@ -5,7 +5,8 @@ automatically after your handler returns. The SDK depends on httpx, websockets a
 server.
 """
 
-from orbit.model.exact_json import RawNumber
+from orbit.model.exact_json import RawJson, RawNumber
+from orbit.sdk.batches import NewTask, TaskResult
 from orbit.sdk.connection import AsyncEventConnection, EventConnection
 from orbit.sdk.consumer import AsyncEventConsumer, EventConsumer
 from orbit.sdk.errors import (
@@ -22,6 +23,7 @@ from orbit.sdk.errors import (
     ValidationFailed,
 )
 from orbit.sdk.management import AsyncManagementClient, ManagementClient
+from orbit.sdk.runner import TaskFailed, TaskRunner
 from orbit.sdk.values import (
     AckResult,
     Category,
@@ -54,17 +56,22 @@ __all__ = [
     "Forbidden",
     "HistoryExpired",
     "ManagementClient",
+    "NewTask",
     "NotFound",
     "OrbitApiError",
     "OrbitSdkError",
     "Page",
     "Proof",
+    "RawJson",
     "RawNumber",
     "Receipt",
     "ReceivedEvent",
     "Subscription",
     "Task",
     "TaskClaim",
+    "TaskFailed",
+    "TaskResult",
+    "TaskRunner",
     "Unauthenticated",
     "Unreachable",
     "ValidationFailed",

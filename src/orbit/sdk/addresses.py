@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import ipaddress
+import os
 import re
+import ssl
 from dataclasses import dataclass, field
 from typing import Final
 from urllib.parse import SplitResult, quote, urlsplit
 
 CLIENT_NAME: Final = "orbit-sdk"
 _VISIBLE: Final = re.compile(r"[\x21-\x7e]+")
+
+CertificateAuthority = str | os.PathLike[str] | ssl.SSLContext | None
+"""A PEM file with the certificates to trust, a complete TLS context, or None for the default trust store."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,16 +25,18 @@ class Access:
         http_url: base of HTTP requests, without a slash at the end.
         events_url: where the event connection is opened.
         loopback: the server is this machine; plain text is allowed, and no proxy is asked.
+        tls: the context for a private certificate authority, or None.
     """
 
     http_url: str
     events_url: str
     loopback: bool
     _token: str = field(repr=False)
+    tls: ssl.SSLContext | None = None
 
     @classmethod
-    def of(cls, base_url: str, token: str) -> Access:
-        """Check both; ValueError names what is wrong, without the token."""
+    def of(cls, base_url: str, token: str, ca: CertificateAuthority = None) -> Access:
+        """Check the arguments; ValueError names what is wrong, without the token."""
         parts = urlsplit(base_url)
         if parts.scheme not in {"http", "https"} or not parts.hostname:
             raise ValueError("base_url must be http:// or https:// with a host")
@@ -40,8 +47,14 @@ class Access:
             raise ValueError("base_url must use https unless the host is a loopback address")
         if not _VISIBLE.fullmatch(token):
             raise ValueError("the token must be visible ASCII characters without spaces")
+        if ca is not None and parts.scheme != "https":
+            raise ValueError("ca requires an https base_url")
         return cls(
-            _joined(parts, parts.scheme), _joined(parts, _WEBSOCKET[parts.scheme]) + EVENTS_PATH, loopback, token
+            _joined(parts, parts.scheme),
+            _joined(parts, _WEBSOCKET[parts.scheme]) + EVENTS_PATH,
+            loopback,
+            token,
+            _tls_context(ca),
         )
 
     def headers(self) -> dict[str, str]:
@@ -56,6 +69,17 @@ _WEBSOCKET: Final = {"http": "ws", "https": "wss"}
 def segment(name: str) -> str:
     """One segment of a path; an identifier with a slash does not reach another path."""
     return quote(name, safe="") if name not in {"", ".", ".."} else "%00"
+
+
+def _tls_context(ca: CertificateAuthority) -> ssl.SSLContext | None:
+    if ca is None or isinstance(ca, ssl.SSLContext):
+        return ca
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    try:
+        context.load_verify_locations(ca)
+    except (OSError, TypeError) as error:
+        raise ValueError(f"ca must be a readable PEM file of certificates: {error}") from error
+    return context
 
 
 def _joined(parts: SplitResult, scheme: str) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from http import HTTPStatus
-from typing import Any, Final, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from pydantic import BaseModel, ValidationError
 
@@ -16,6 +16,13 @@ ModelT = TypeVar("ModelT", bound=BaseModel)
 
 REQUEST_ID_HEADER: Final = "Orbit-Request-Id"
 _MEMBERS_OF_A_PROBLEM: Final = frozenset({"type", "title", "status", "detail", "instance", "code", "request_id"})
+
+
+class RawAnswer(NamedTuple):
+    """A successful response before it is parsed."""
+
+    text: str
+    headers: Mapping[str, str]
 
 
 def reading(model: type[ModelT]) -> Callable[[Any], ModelT]:
@@ -32,24 +39,17 @@ def reading_page(model: type[ModelT]) -> Callable[[Any], Page[ModelT]]:
     return read
 
 
-def reading_items(model: type[ModelT]) -> Callable[[Any], list[ModelT]]:
-    """A reader of a list that has no further parts."""
-
-    def read(body: Any) -> list[ModelT]:  # noqa: ANN401
-        return [model.model_validate(item) for item in body["items"]]
-
-    return read
-
-
 ValueT = TypeVar("ValueT")
 
 
-def value_in(status: int, headers: Mapping[str, str], body: bytes, read: Callable[[Any], ValueT]) -> ValueT:
+def value_in(
+    status: int, headers: Mapping[str, str], body: bytes, read: Callable[[Any], ValueT], *, raw: bool = False
+) -> ValueT:
     """What a successful answer says; any other raises its error."""
     if not HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES:
         raise error_in(status, headers, body)
     try:
-        return read(value_of(body.decode()))
+        return read(RawAnswer(body.decode(), headers) if raw else value_of(body.decode()))
     except (ValidationError, ValueError, KeyError, TypeError):
         # Their texts may quote the answer.
         raise OrbitApiError(

@@ -43,12 +43,13 @@ def is_pending(name: str, result: object) -> bool:
     return False
 
 
-async def complete(name: str, result: object) -> None:
-    """Wait for what a callback returned, and for what that returns in turn."""
+async def complete(name: str, result: object) -> object:
+    """Wait for what a callback returned, and for what that returns in turn; gives the final value."""
     while is_pending(name, result):
         if isinstance(result, Future):
             result = asyncio.wrap_future(cast("Future[object]", result))
         result = await cast("Awaitable[object]", result)
+    return result
 
 
 class CallbackLoop:

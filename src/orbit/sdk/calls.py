@@ -69,6 +69,11 @@ class Calls:
         request_id, future = self._open()
         return frames.ack(request_id, proof), future
 
+    def nack(self, proof: Proof) -> tuple[str, Future]:
+        """The frame, and the future of its `nack_result`."""
+        request_id, future = self._open()
+        return frames.nack(request_id, proof), future
+
     def ping(self) -> tuple[str, Future]:
         """The frame, and the future of its `pong`."""
         request_id, future = self._open()

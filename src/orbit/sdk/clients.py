@@ -16,7 +16,7 @@ from typing import Any, Concatenate, Final, ParamSpec, Self, TypeVar, cast
 
 import httpx
 
-from orbit.sdk.addresses import Access
+from orbit.sdk.addresses import Access, CertificateAuthority
 from orbit.sdk.requests import RETRIES_MAX, Call, client_options, exchange, request_options
 from orbit.sdk.values import Page
 from orbit.sdk.waiting import Backoff
@@ -35,8 +35,9 @@ class AsyncHttpClient:
         *,
         timeout: float = 10.0,
         max_retries: int = RETRIES_MAX,
+        ca: CertificateAuthority = None,
     ) -> None:
-        self._http = httpx.AsyncClient(**client_options(Access.of(base_url, token), timeout))
+        self._http = httpx.AsyncClient(**client_options(Access.of(base_url, token, ca), timeout))
         self._retries_max = max_retries
         self._pause: Callable[[float], Coroutine[Any, Any, None]] = asyncio.sleep
 
@@ -89,8 +90,16 @@ class AsyncHttpClient:
 class HttpClient:
     """Sends calls with `httpx.Client`."""
 
-    def __init__(self, base_url: str, token: str, *, timeout: float = 10.0, max_retries: int = RETRIES_MAX) -> None:
-        self._http = httpx.Client(**client_options(Access.of(base_url, token), timeout))
+    def __init__(
+        self,
+        base_url: str,
+        token: str,
+        *,
+        timeout: float = 10.0,
+        max_retries: int = RETRIES_MAX,
+        ca: CertificateAuthority = None,
+    ) -> None:
+        self._http = httpx.Client(**client_options(Access.of(base_url, token, ca), timeout))
         self._retries_max = max_retries
         self._pause: Callable[[float], None] = time.sleep
 

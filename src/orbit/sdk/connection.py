@@ -19,13 +19,14 @@ from websockets.exceptions import ConnectionClosed as SocketClosed
 from websockets.sync.client import ClientConnection as Socket
 
 from orbit.model.limits import CAPACITY_MAX, PULL_MAX, PULL_WAIT_MS_MAX
-from orbit.sdk.addresses import Access
+from orbit.sdk.addresses import Access, CertificateAuthority
 from orbit.sdk.calls import Calls, Future
 from orbit.sdk.dialing import BROKEN, broken, closing, dial, dial_async
 from orbit.sdk.errors import Unreachable
 from orbit.sdk.frames import BadFrame
 from orbit.sdk.values import AckResult, Proof, ReceivedEvent
 from orbit.wire.frames import HelloOk
+from orbit.wire.nack import NACK_PROTOCOL
 
 WAIT_SECONDS_MAX: Final = PULL_WAIT_MS_MAX / 1000
 
@@ -80,13 +81,14 @@ class AsyncEventConnection:
         *,
         capacity: int,
         timeout: float = 10.0,  # noqa: ASYNC109 - part of the interface
+        ca: CertificateAuthority = None,
     ) -> AsyncEventConnection:
         """Open a connection. `timeout` is in seconds and applies to the handshake and each response.
 
         Raises OrbitApiError if the handshake is rejected, ConnectionClosed if the subscription is rejected, and
         Unreachable if the server does not respond.
         """
-        access = Access.of(base_url, token)
+        access = Access.of(base_url, token, ca)
         checked_capacity(capacity)
         connection = cls(await dial_async(access, timeout), timeout=timeout)
         try:
@@ -108,6 +110,15 @@ class AsyncEventConnection:
     async def ack(self, event: ReceivedEvent | Proof) -> AckResult:
         """Acknowledge a durably stored event. Raises DeliveryLeaseLost if a newer lease has replaced this one."""
         return await self._ask(*self._calls.ack(_proof(event)))
+
+    async def nack(self, event: ReceivedEvent | Proof) -> bool:
+        """End a lease early, so that the event is redelivered after its backoff.
+
+        Returns False if the proof is no longer current, or if the server is too old and the lease must expire.
+        """
+        if self._socket.subprotocol != NACK_PROTOCOL:
+            return False
+        return (await self._ask(*self._calls.nack(_proof(event)))).code is None
 
     async def ping(self) -> None:
         """Send a ping and wait for the pong."""
@@ -173,10 +184,17 @@ class EventConnection:
 
     @classmethod
     def connect(
-        cls, base_url: str, token: str, subscription_id: str, *, capacity: int, timeout: float = 10.0
+        cls,
+        base_url: str,
+        token: str,
+        subscription_id: str,
+        *,
+        capacity: int,
+        timeout: float = 10.0,
+        ca: CertificateAuthority = None,
     ) -> EventConnection:
         """As `AsyncEventConnection.connect`."""
-        access = Access.of(base_url, token)
+        access = Access.of(base_url, token, ca)
         checked_capacity(capacity)
         connection = cls(dial(access, timeout), timeout=timeout)
         try:
@@ -195,6 +213,12 @@ class EventConnection:
     def ack(self, event: ReceivedEvent | Proof) -> AckResult:
         """As `AsyncEventConnection.ack`."""
         return self._ask(lambda calls: calls.ack(_proof(event)))
+
+    def nack(self, event: ReceivedEvent | Proof) -> bool:
+        """As `AsyncEventConnection.nack`."""
+        if self._socket.subprotocol != NACK_PROTOCOL:
+            return False
+        return self._ask(lambda calls: calls.nack(_proof(event))).code is None
 
     def ping(self) -> None:
         """Send a ping and wait for the pong."""

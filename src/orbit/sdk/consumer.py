@@ -19,6 +19,7 @@ from websockets.asyncio.client import ClientConnection as AsyncSocket
 from websockets.exceptions import ConnectionClosed as SocketClosed
 from websockets.sync.client import ClientConnection as Socket
 
+from orbit.sdk.addresses import CertificateAuthority
 from orbit.sdk.callbacks import CANCEL_SECONDS, CallbackLoop, complete, is_pending
 from orbit.sdk.consumer_base import BaseConsumer
 from orbit.sdk.consuming import GRACE_SECONDS, ErrorReport
@@ -38,11 +39,12 @@ class AsyncEventConsumer(BaseConsumer):
     """Awaits `handler` for each event and acknowledges the event when it returns.
 
     Args:
-        handler: must store the event durably before returning. An exception leaves the event unacknowledged.
+        handler: must store the event durably before returning. After an exception the event is redelivered.
         capacity: maximum concurrent handlers, 1 to 32.
         wait: long-poll timeout in seconds, at most 30.
         on_error: called with the error and the event when a handler fails, or with the error and None when the
             connection is lost. May be a coroutine function. By default, errors are logged to `orbit.sdk.consumer`.
+        ca: PEM file of a private certificate authority, or an `ssl.SSLContext`.
     """
 
     def __init__(
@@ -55,8 +57,11 @@ class AsyncEventConsumer(BaseConsumer):
         capacity: int = 8,
         wait: float = 20.0,
         on_error: ErrorReport | None = None,
+        ca: CertificateAuthority = None,
     ) -> None:
-        super().__init__(base_url, token, subscription_id, handler, capacity=capacity, wait=wait, on_error=on_error)
+        super().__init__(
+            base_url, token, subscription_id, handler, capacity=capacity, wait=wait, on_error=on_error, ca=ca
+        )
         self._events: asyncio.Queue[ReceivedEvent] = asyncio.Queue()
         self._places = asyncio.Event()
         self._nudge = asyncio.Event()
@@ -165,7 +170,7 @@ class AsyncEventConsumer(BaseConsumer):
         puller = asyncio.create_task(self._keep_pulling(socket))
         self._socket = socket
         try:
-            await socket.send(self._core.hello())
+            await socket.send(self._core.hello(socket.subprotocol))
             while self._core.problem is None:
                 event, replies = self._core.received(await socket.recv())
                 if event is not None:
@@ -193,9 +198,8 @@ class AsyncEventConsumer(BaseConsumer):
             while True:
                 await self._places.wait()
                 self._places.clear()
-                pull = self._core.pull()
-                if pull is not None:
-                    await socket.send(pull)
+                for request in self._core.requests():
+                    await socket.send(request)
 
     async def _work(self) -> None:
         """Run one handler after another."""
@@ -245,8 +249,11 @@ class EventConsumer(BaseConsumer):
         capacity: int = 8,
         wait: float = 20.0,
         on_error: ErrorReport | None = None,
+        ca: CertificateAuthority = None,
     ) -> None:
-        super().__init__(base_url, token, subscription_id, handler, capacity=capacity, wait=wait, on_error=on_error)
+        super().__init__(
+            base_url, token, subscription_id, handler, capacity=capacity, wait=wait, on_error=on_error, ca=ca
+        )
         self._events: queue.SimpleQueue[ReceivedEvent | None] = queue.SimpleQueue()
         self._lock = threading.Lock()
         self._ended = threading.Event()
@@ -323,7 +330,7 @@ class EventConsumer(BaseConsumer):
         self._socket = socket
         try:
             with self._lock:
-                hello = self._core.hello()
+                hello = self._core.hello(socket.subprotocol)
             socket.send(hello)
             while self._core.problem is None:
                 if self._core.finished_draining:
@@ -361,9 +368,9 @@ class EventConsumer(BaseConsumer):
         """Pull as soon as there are places; those that come free in one go are filled by one pull."""
         if self._events.empty():
             with self._lock:
-                pull = self._core.pull()
-            if pull is not None:
-                socket.send(pull)
+                requests = self._core.requests()
+            for request in requests:
+                socket.send(request)
 
     def _work(self) -> None:
         """Run one handler after another."""

@@ -10,7 +10,7 @@ from concurrent.futures import CancelledError
 from contextlib import contextmanager
 from typing import Final
 
-from orbit.sdk.addresses import Access
+from orbit.sdk.addresses import Access, CertificateAuthority
 from orbit.sdk.callbacks import check_callback
 from orbit.sdk.connection import WAIT_SECONDS_MAX, checked_capacity
 from orbit.sdk.consuming import Consumption, ErrorReport, log_failure
@@ -36,10 +36,11 @@ class BaseConsumer(ABC):
         capacity: int,
         wait: float,
         on_error: ErrorReport | None,
+        ca: CertificateAuthority = None,
     ) -> None:
         if not 0 < wait <= WAIT_SECONDS_MAX:
             raise ValueError(f"wait must be more than 0 and at most {WAIT_SECONDS_MAX:g} seconds")
-        self._access = Access.of(base_url, token)
+        self._access = Access.of(base_url, token, ca)
         self._capacity = checked_capacity(capacity)
         self._handler = handler
         self._on_error: ErrorReport = log_failure if on_error is None else on_error

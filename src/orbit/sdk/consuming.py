@@ -1,7 +1,7 @@
 """What the automatic consumer knows and decides, without socket, task or thread; both consumers are shells around it.
 
     received(delivery) → started → finished → ack out → ack_result: gone
-                                 ↘ failed: gone; the delivery comes back after its lease
+                                 ↘ failed → nack out, if negotiated: gone; the delivery comes back after its backoff
 
 An event is *running* from its receipt until its handler ends, and takes one place of `capacity` (SDK-13). A redelivery
 of a running event only replaces its proof (SDK-12). An event that is not running starts a handler, whatever was
@@ -29,6 +29,7 @@ from orbit.sdk.errors import DeliveryLeaseLost, HistoryExpired, OrbitSdkError, U
 from orbit.sdk.frames import AckAnswer, ErrorFrame, HelloOk, PullDone
 from orbit.sdk.values import AckResult, ConsumerStats, Proof, ReceivedEvent
 from orbit.sdk.waiting import STABLE_SECONDS, Backoff
+from orbit.wire.nack import NACK_PROTOCOL
 
 PATIENCE_SECONDS: Final = 20.0
 """How long after its `wait` a pull, or an ACK, may stay without a frame before the connection counts as lost (F60)."""
@@ -74,6 +75,8 @@ class Consumption:
         self._on_error = log_failure if on_error is None else on_error
         self._running: dict[str, _Place] = {}
         self._unanswered: dict[str, Proof] = {}
+        self._failed: list[Proof] = []
+        self._allows_nack = False
         self._numbers = 0
         self._pull: str | None = None
         self._connected_at: float | None = None
@@ -91,8 +94,9 @@ class Consumption:
 
     # The connection
 
-    def hello(self) -> str:
+    def hello(self, subprotocol: str | None = None) -> str:
         """The first frame of a new connection."""
+        self._allows_nack = subprotocol == NACK_PROTOCOL
         self.problem = None
         self._pull = None
         self._last_sign = time.monotonic()
@@ -148,6 +152,14 @@ class Consumption:
         elif isinstance(frame, ErrorFrame):
             self._refused(frame)
         return None, []
+
+    def requests(self) -> list[str]:
+        """The NACKs that are due, then the next pull. A NACK is sent once: if it is lost, the lease expires."""
+        if not self.is_connected:
+            return []
+        failed, self._failed = self._failed, []
+        nacks = [frames.nack(self._next_id(), proof) for proof in failed if self._allows_nack]
+        return nacks if (pull := self.pull()) is None else [*nacks, pull]
 
     def pull(self) -> str | None:
         """The next pull, if there are free places and none is open; `max` is the number of free places."""
@@ -210,8 +222,9 @@ class Consumption:
         return self._ack(self._running.pop(event.event_id).newest.proof)
 
     def failed(self, event: ReceivedEvent) -> None:
-        """The handler raised: no ACK."""
-        self._running.pop(event.event_id, None)
+        """The handler raised: no ACK, and a NACK with the newest proof."""
+        if (place := self._running.pop(event.event_id, None)) is not None:
+            self._failed.append(place.newest.proof)
 
     def log_slow_handlers(self) -> None:
         """Warn once of each handler that outlasts its lease: `capacity` hung handlers stop all consumption."""

@@ -23,10 +23,11 @@ from orbit.model.codes import CODES, ErrorCode
 from orbit.model.limits import PING_INTERVAL_SECONDS, PONG_SECONDS, SERVER_FRAME_BYTES_MAX
 from orbit.sdk.addresses import CLIENT_NAME, Access
 from orbit.sdk.answers import error_in
-from orbit.sdk.errors import ConnectionClosed, OrbitApiError, OrbitSdkError, Unreachable
+from orbit.sdk.errors import ConnectionClosed, OrbitApiError, OrbitSdkError, Unreachable, cause_of
 from orbit.sdk.frames import BadFrame
 from orbit.sdk.waiting import retry_after
 from orbit.wire.frames import PROTOCOL
+from orbit.wire.nack import NACK_PROTOCOL
 
 LOST: Final = 1006
 """The code of a connection that ended without one (RFC 6455)."""
@@ -58,7 +59,8 @@ class _Connect(connect_async):
 
 def _options(access: Access, timeout: float) -> dict[str, Any]:
     return {
-        "subprotocols": [Subprotocol(PROTOCOL)],
+        **({} if access.tls is None else {"ssl": access.tls}),
+        "subprotocols": [Subprotocol(PROTOCOL), Subprotocol(NACK_PROTOCOL)],
         "additional_headers": access.headers(),
         "user_agent_header": CLIENT_NAME,
         "compression": None,
@@ -78,7 +80,7 @@ async def dial_async(access: Access, timeout: float) -> AsyncSocket:  # noqa: AS
         socket = await _Connect(access.events_url, **_options(access, timeout))
     except (OSError, InvalidHandshake, InvalidMessage, EOFError) as error:
         raise _refusal(error) from error
-    if socket.subprotocol != PROTOCOL:
+    if socket.subprotocol not in {PROTOCOL, NACK_PROTOCOL}:
         await socket.close()
         raise _wrong_protocol()
     return socket
@@ -91,7 +93,7 @@ def dial(access: Access, timeout: float) -> Socket:
         socket = cast("Callable[..., Socket]", connect)(access.events_url, **_options(access, timeout)).__enter__()
     except (OSError, InvalidHandshake, InvalidMessage, EOFError) as error:
         raise _refusal(error) from error
-    if socket.subprotocol != PROTOCOL:
+    if socket.subprotocol not in {PROTOCOL, NACK_PROTOCOL}:
         socket.close()
         raise _wrong_protocol()
     return socket
@@ -107,7 +109,7 @@ def _refusal(error: Exception) -> OrbitSdkError:
         refused = error_in(response.status_code, response.headers, bytes(response.body or b""))
         refused.__cause__ = error
         return refused
-    return Unreachable(f"the event connection cannot be opened: {type(error).__name__}")
+    return Unreachable(f"the event connection cannot be opened: {cause_of(error)}")
 
 
 def pause_asked_by(error: Exception) -> float:

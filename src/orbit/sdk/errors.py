@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ssl
 from collections.abc import Mapping
 from http import HTTPStatus
 from types import MappingProxyType
@@ -126,6 +127,16 @@ def api_error(
 ) -> OrbitApiError:
     """The error for an answer, of the class that its status has."""
     return _BY_STATUS.get(status, OrbitApiError)(status, code, detail, request_id, extensions)
+
+
+def cause_of(error: BaseException) -> str:
+    """Why a connection failed, without library text that could quote a request."""
+    cause: BaseException | None = error
+    while cause is not None:
+        if isinstance(cause, ssl.SSLCertVerificationError):
+            return f"the server's certificate was rejected ({cause.verify_message}); pass ca= for a private CA"
+        cause = cause.__cause__ or cause.__context__
+    return type(error).__name__
 
 
 def status_of(code: str) -> int:

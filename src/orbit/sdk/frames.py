@@ -20,6 +20,7 @@ from orbit.model.limits import ATTEMPT_BUDGET_MAX, SEQUENCE_MAX
 from orbit.sdk.values import Proof, ReceivedEvent
 from orbit.wire.frames import SERVER_FRAME, Delivery, ErrorFrame, HelloOk, Pong, PullDone
 from orbit.wire.frames import AckResult as AckResultFrame
+from orbit.wire.nack import NackResult
 
 
 class AckAnswer(NamedTuple):
@@ -32,7 +33,7 @@ class AckAnswer(NamedTuple):
     code: str | None
 
 
-Incoming = ReceivedEvent | HelloOk | PullDone | AckAnswer | ErrorFrame | Pong
+Incoming = ReceivedEvent | HelloOk | PullDone | AckAnswer | NackResult | ErrorFrame | Pong
 
 _ID: Final = "[A-Za-z0-9._-]{1,64}"
 _TIME: Final = r"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}\.[0-9]{6}Z"
@@ -69,6 +70,17 @@ def ack(request_id: str, proof: Proof) -> str:
     return (
         f'{{"type":"ack","request_id":"{request_id}","delivery_id":{json.dumps(proof.delivery_id)},'
         f'"lease_epoch":{proof.lease_epoch},"lease_secret":{json.dumps(proof.lease_secret)}}}'
+    )
+
+
+def nack(request_id: str, proof: Proof) -> str:
+    """Text of a `nack`."""
+    return _text(
+        type="nack",
+        request_id=request_id,
+        delivery_id=proof.delivery_id,
+        lease_epoch=proof.lease_epoch,
+        lease_secret=proof.lease_secret,
     )
 
 
@@ -117,6 +129,8 @@ def _by_model(text: str) -> Incoming | None:
     try:
         members = raw_members(text)
         values = {name: _plain(value_of(value)) for name, value in members.items()}
+        if values.get("type") == "nack_result":
+            return NackResult.model_validate(values)
         if values.get("type") not in _KNOWN_TYPES and isinstance(values.get("type"), str):
             return None
         frame = SERVER_FRAME.validate_python(values)

@@ -1,6 +1,6 @@
 """One HTTP call and how often it is tried, without a client: both clients drive the same generator (SDK-03, SDK-04).
 
-A call is repeated after connection errors, timeouts and 503, with the same key and body, and not before what
+A call is repeated after connection errors, timeouts, 502, 503 and 504, with the same key and body, and not before what
 `Retry-After` asks for. A call that may have been carried out although no answer came, and carries no key, is repeated
 only if it was certainly not carried out.
 """
@@ -18,7 +18,7 @@ import httpx
 from orbit.model.exact_json import raw_members, text_of
 from orbit.sdk.addresses import CLIENT_NAME, Access
 from orbit.sdk.answers import value_in
-from orbit.sdk.errors import Unreachable
+from orbit.sdk.errors import Unreachable, cause_of
 from orbit.sdk.waiting import Backoff, retry_after
 
 ValueT = TypeVar("ValueT")
@@ -27,6 +27,8 @@ RETRIES_MAX: Final = 5
 RETRY_AFTER_SECONDS_MAX: Final = 300.0
 """A server that asks for more gets no repetition; the caller is told instead."""
 KEY_BYTES: Final = 16
+_GATEWAY_ERRORS: Final = frozenset({HTTPStatus.BAD_GATEWAY, HTTPStatus.GATEWAY_TIMEOUT})
+"""The proxy got no response, so the server may have carried the request out."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +41,7 @@ class Call(Generic[ValueT]):
         body: JSON text, not shown: it may hold a secret.
         key: value of `Idempotency-Key`, or None.
         repeatable: repeating it does no harm even if the first try was carried out.
+        raw: `read` gets a RawAnswer instead of the parsed body.
     """
 
     method: str
@@ -48,6 +51,7 @@ class Call(Generic[ValueT]):
     body: str | None = field(default=None, repr=False)
     key: str | None = None
     repeatable: bool = True
+    raw: bool = False
 
 
 def get(path: str, read: Callable[[Any], ValueT], **query: object) -> Call[ValueT]:
@@ -85,17 +89,15 @@ def exchange(
         outcome = yield call
         if isinstance(outcome, httpx.Response):
             asked = retry_after(outcome.headers)
-            if (
-                outcome.status_code != HTTPStatus.SERVICE_UNAVAILABLE
-                or not tries_left
-                or asked > RETRY_AFTER_SECONDS_MAX
-            ):
-                return value_in(outcome.status_code, outcome.headers, outcome.content, call.read)
+            status = outcome.status_code
+            may_retry = status == HTTPStatus.SERVICE_UNAVAILABLE or (call.repeatable and status in _GATEWAY_ERRORS)
+            if not may_retry or not tries_left or asked > RETRY_AFTER_SECONDS_MAX:
+                return value_in(status, outcome.headers, outcome.content, call.read, raw=call.raw)
             yield asked + backoff.after_failure()
         elif isinstance(outcome, httpx.TransportError):
             was_sent = not isinstance(outcome, httpx.ConnectError | httpx.ConnectTimeout | httpx.PoolTimeout)
             if not tries_left or (was_sent and not call.repeatable):
-                raise Unreachable(f"no response from {call.method} {call.path}: {type(outcome).__name__}") from outcome
+                raise Unreachable(f"no response from {call.method} {call.path}: {cause_of(outcome)}") from outcome
             yield backoff.after_failure()
         else:
             raise TypeError("a response or an error of httpx is expected")
@@ -109,6 +111,8 @@ def client_options(access: Access, timeout: float) -> dict[str, Any]:
         "headers": access.headers() | {"User-Agent": CLIENT_NAME, "Accept": "application/json"},
         "timeout": timeout,
         "trust_env": not access.loopback,
+        # Only proxies are ignored on loopback; SSL_CERT_FILE still counts.
+        "verify": access.tls or not access.http_url.startswith("https") or httpx.create_ssl_context(),
     }
 
 

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from datetime import datetime
+from email.utils import parsedate_to_datetime
 from typing import Any, Final
 
-from orbit.model.exact_json import text_of
+from orbit.model.exact_json import DEPTH_AROUND_INPUT, raw_elements, raw_members, text_of
+from orbit.model.limits import WORKER_CLAIM_MAX
 from orbit.sdk.addresses import segment
-from orbit.sdk.answers import reading, reading_items
+from orbit.sdk.answers import RawAnswer, reading
 from orbit.sdk.requests import Call, body_of, keyed, with_member
 from orbit.sdk.values import Receipt, Task, TaskClaim
 from orbit.wire.answers import AttemptLease
@@ -30,8 +33,13 @@ def submit(
 
 def claim_tasks(queue: str, worker_id: str, most: int) -> Call[list[TaskClaim]]:
     """Claim ready tasks. Not idempotent: if the response is lost, the leases expire."""
+
+    def read(answer: RawAnswer) -> list[TaskClaim]:
+        items = raw_members(answer.text, around=DEPTH_AROUND_INPUT)["items"]
+        return [TaskClaim.from_text(item) for item in raw_elements(items, WORKER_CLAIM_MAX)]
+
     members = {"queue": queue, "worker_id": worker_id, "max": most}
-    return Call("POST", "/v1/worker/claims", reading_items(TaskClaim), body=body_of(members), repeatable=False)
+    return Call("POST", "/v1/worker/claims", read, body=body_of(members), repeatable=False, raw=True)
 
 
 def heartbeat(claim: TaskClaim) -> Call[None]:
@@ -42,6 +50,18 @@ def heartbeat(claim: TaskClaim) -> Call[None]:
 
     path = f"{ATTEMPTS}/{segment(claim.attempt_id)}/heartbeat"
     return Call("POST", path, read, body=body_of({"lease_secret": claim.lease_secret}))
+
+
+def renew(claim: TaskClaim) -> Call[float]:
+    """A heartbeat that returns the seconds left on the lease, whatever the local clock says; 0 if unknown."""
+
+    def read(answer: RawAnswer) -> float:
+        deadline = datetime.fromisoformat(AttemptLease.model_validate_json(answer.text).lease_expires_at)
+        date = answer.headers.get("Date")
+        return 0.0 if date is None else (deadline - parsedate_to_datetime(date)).total_seconds()
+
+    beat = heartbeat(claim)
+    return Call(beat.method, beat.path, read, body=beat.body, raw=True)
 
 
 def confirm(

@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from orbit.sdk import tasks
+from orbit.sdk.addresses import CertificateAuthority
+from orbit.sdk.batches import NewTask, TaskResult, confirmations, submissions
 from orbit.sdk.clients import AsyncHttpClient, HttpClient, async_operation, operation
-from orbit.sdk.values import TaskClaim
+from orbit.sdk.errors import OrbitApiError
+from orbit.sdk.requests import RETRIES_MAX
+from orbit.sdk.values import Receipt, Task, TaskClaim
 
 
 class AsyncWorker(AsyncHttpClient):
@@ -13,10 +19,20 @@ class AsyncWorker(AsyncHttpClient):
     Args:
         worker_id: worker name recorded on each attempt.
         timeout: timeout in seconds for each network operation of a request.
+        ca: PEM file of a private certificate authority, or an `ssl.SSLContext`.
     """
 
-    def __init__(self, base_url: str, token: str, *, worker_id: str, timeout: float = 10.0) -> None:
-        super().__init__(base_url, token, timeout=timeout)
+    def __init__(
+        self,
+        base_url: str,
+        token: str,
+        *,
+        worker_id: str,
+        timeout: float = 10.0,
+        max_retries: int = RETRIES_MAX,
+        ca: CertificateAuthority = None,
+    ) -> None:
+        super().__init__(base_url, token, timeout=timeout, max_retries=max_retries, ca=ca)
         self._worker_id = worker_id
 
     submit = async_operation(tasks.submit)
@@ -27,12 +43,32 @@ class AsyncWorker(AsyncHttpClient):
         """Claim up to `max` (1 to 16) ready tasks from a queue. Each claim includes the secret needed to confirm it."""
         return await self.send(tasks.claim_tasks(queue, self._worker_id, max))
 
+    async def submit_many(self, items: Iterable[NewTask]) -> list[Task | OrbitApiError]:
+        """Submit tasks in batches. Returns the task or the error for each item, in order.
+
+        If the call raises, earlier batches may have been committed; repeating it with the same items is safe.
+        """
+        return [outcome for call in submissions(items) for outcome in await self.send(call)]
+
+    async def confirm_many(self, items: Iterable[TaskResult]) -> list[Receipt | OrbitApiError]:
+        """Confirm results in batches. Returns the receipt or the error for each item, in order; safe to repeat."""
+        return [outcome for call in confirmations(items) for outcome in await self.send(call)]
+
 
 class Worker(HttpClient):
     """Synchronous version of `AsyncWorker`."""
 
-    def __init__(self, base_url: str, token: str, *, worker_id: str, timeout: float = 10.0) -> None:
-        super().__init__(base_url, token, timeout=timeout)
+    def __init__(
+        self,
+        base_url: str,
+        token: str,
+        *,
+        worker_id: str,
+        timeout: float = 10.0,
+        max_retries: int = RETRIES_MAX,
+        ca: CertificateAuthority = None,
+    ) -> None:
+        super().__init__(base_url, token, timeout=timeout, max_retries=max_retries, ca=ca)
         self._worker_id = worker_id
 
     submit = operation(tasks.submit)
@@ -42,3 +78,11 @@ class Worker(HttpClient):
     def claim(self, queue: str, *, max: int = 1) -> list[TaskClaim]:  # noqa: A002 - part of the interface
         """Claim up to `max` (1 to 16) ready tasks from a queue. Each claim includes the secret needed to confirm it."""
         return self.send(tasks.claim_tasks(queue, self._worker_id, max))
+
+    def submit_many(self, items: Iterable[NewTask]) -> list[Task | OrbitApiError]:
+        """As `AsyncWorker.submit_many`."""
+        return [outcome for call in submissions(items) for outcome in self.send(call)]
+
+    def confirm_many(self, items: Iterable[TaskResult]) -> list[Receipt | OrbitApiError]:
+        """As `AsyncWorker.confirm_many`."""
+        return [outcome for call in confirmations(items) for outcome in self.send(call)]

@@ -164,6 +164,18 @@ async def acknowledge(
     return [AckAnswer(*row) for row in rows]
 
 
+async def release(
+    connection: AsyncConnection[Any], token_sha256: bytes, subscription_id: str, proof: Ack
+) -> str | None:
+    """End a lease early (LSE-31); returns the code of a refusal, or None."""
+    ((code,),) = await call(
+        connection,
+        "select orbit.delivery_release_v1(%s, %s, %s, %s::bigint, %s)",
+        (token_sha256, subscription_id, proof.delivery_id, proof.lease_epoch, proof.secret_sha256),
+    )
+    return code
+
+
 async def waiting(connection: AsyncConnection[Any], subscription_id: str, bounds: ClaimBounds) -> bool:
     """Whether a claim could do anything; takes no lock (WSS-08)."""
     ((answer,),) = await call(

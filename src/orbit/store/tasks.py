@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from typing import TYPE_CHECKING, Any
 
+from orbit.model.codes import CODE_OF_SQLSTATE
+from orbit.model.errors import OrbitError
 from orbit.store.answer import Answer, Settled
 from orbit.store.calls import call
 
@@ -15,6 +17,7 @@ if TYPE_CHECKING:
     from psycopg import AsyncConnection
 
 CONFIRMED_STATUS = 200
+SUBMITTED_STATUS = 201
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,6 +194,45 @@ async def confirm(connection: AsyncConnection[Any], token_sha256: bytes, order: 
         ),
     )
     return Settled(Answer(CONFIRMED_STATUS, body, replayed), wake)
+
+
+async def submit_batch(
+    connection: AsyncConnection[Any], token_sha256: bytes, orders: Sequence[Submission]
+) -> list[Answer | OrbitError]:
+    """Submit several tasks (TSK-30); one outcome each, in their order."""
+    rows = await call(
+        connection,
+        "select response_json, replayed, error_state, error_message from orbit.task_submit_batch_v1("
+        "%s, %b::text[], %b::text[], %s::text[], %s::integer[], %b::text[], %b::text[])",
+        (token_sha256, *_columns(Submission, orders)),
+    )
+    return [
+        Answer(SUBMITTED_STATUS, body, replayed) if state is None else OrbitError(CODE_OF_SQLSTATE[state], message)
+        for body, replayed, state, message in rows
+    ]
+
+
+async def confirm_batch(
+    connection: AsyncConnection[Any], token_sha256: bytes, orders: Sequence[Confirmation]
+) -> list[Settled | OrbitError]:
+    """Confirm several attempts (TSK-30); one outcome each, in their order."""
+    rows = await call(
+        connection,
+        "select response_json, replayed, error_state, wake_queue_id from orbit.attempt_confirm_batch_v1("
+        "%s, %b::text[], %b::bytea[], %b::text[], %b::text[], %b::boolean[], %b::text[])",
+        (token_sha256, *_columns(Confirmation, orders)),
+    )
+    return [
+        Settled(Answer(CONFIRMED_STATUS, body, replayed), wake)
+        if state is None
+        else OrbitError(CODE_OF_SQLSTATE[state])
+        for body, replayed, state, wake in rows
+    ]
+
+
+def _columns(kind: type[Submission | Confirmation], orders: Sequence[object]) -> list[list[object]]:
+    """One array per field; the fields are in the order of the SQL function's parameters."""
+    return [[getattr(order, field.name) for order in orders] for field in fields(kind)]
 
 
 async def heartbeat(

@@ -57,6 +57,12 @@ class Deliveries:
             lambda connection: store.acknowledge(connection, token.sha256, subscription_id, connection_id, acks)
         )
 
+    async def release(self, token: TokenDigest, *, subscription_id: str, proof: Ack) -> str | None:
+        """End a lease early, keeping backoff and budget (LSE-31); returns the code of a refusal, or None."""
+        return await self._database.run(
+            lambda connection: store.release(connection, token.sha256, subscription_id, proof)
+        )
+
     async def waiting(self, *, subscription_id: str, bounds: ClaimBounds = UNBOUNDED) -> bool:
         """Whether a claim could do anything; reads without lock and proves nothing (WSS-08)."""
         return await self._database.run(lambda connection: store.waiting(connection, subscription_id, bounds))

@@ -8,6 +8,7 @@ answer may leave. Nothing here keeps state of a task: a second server on the sam
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from orbit.access.token import new_secret
@@ -117,6 +118,29 @@ class Tasks:
         exact = None if result_json is None else checked_text(result_json, ErrorCode.RESULT_TOO_LARGE)
         order = store.Confirmation(attempt_id, secret_sha256, outcome, effect, retryable, exact)
         return await self._settle(lambda connection: store.confirm(connection, token.sha256, order))
+
+    async def submit_batch(self, token: TokenDigest, orders: Sequence[store.Submission]) -> list[Answer | OrbitError]:
+        """Submit tasks in one transaction; a refused one does not affect the others (TSK-30)."""
+        exact = [replace(one, input_json=checked_text(one.input_json, ErrorCode.REQUEST_TOO_LARGE)) for one in orders]
+        return await self._database.run(lambda connection: store.submit_batch(connection, token.sha256, exact))
+
+    async def confirm_batch(
+        self, token: TokenDigest, orders: Sequence[store.Confirmation]
+    ) -> list[Answer | OrbitError]:
+        """Confirm attempts in one transaction; a refused one does not affect the others (TSK-30)."""
+        exact = [
+            one
+            if one.result_json is None
+            else replace(one, result_json=checked_text(one.result_json, ErrorCode.RESULT_TOO_LARGE))
+            for one in orders
+        ]
+        try:
+            outcomes = await self._database.run(lambda connection: store.confirm_batch(connection, token.sha256, exact))
+            for queue_id in {one.wake_queue_id for one in outcomes if not isinstance(one, OrbitError)}:
+                self._wakes.wake_queue(queue_id)
+            return [one if isinstance(one, OrbitError) else one.answer for one in outcomes]
+        finally:
+            await self._on_disk()
 
     async def cancel(
         self,

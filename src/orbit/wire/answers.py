@@ -10,6 +10,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
+from orbit.model.exact_json import raw_members, text_of, value_of
 from orbit.model.limits import MAX_ATTEMPTS_MAX, MAX_PENDING_MAX, SEQUENCE_MAX, TASK_ATTEMPTS_MAX, WORKER_CLAIM_MAX
 from orbit.wire.frames import EventType, Id, Secret, Time
 
@@ -97,6 +98,26 @@ class TaskClaim(AnswerBody):
     lease_secret: Secret = Field(repr=False)
     lease_expires_at: Time
     input: Any = Field(description="any JSON value", repr=False)
+    _input_text: str | None = None
+
+    @classmethod
+    def from_text(cls, text: str) -> TaskClaim:
+        """Read a claim, keeping the text of its input."""
+        claim = cls.model_validate(value_of(text))
+        claim._input_text = raw_members(text)["input"]  # noqa: SLF001 - its own class
+        return claim
+
+    @property
+    def input_text(self) -> str:
+        """The input as it was submitted, byte for byte."""
+        return self._input_text or text_of(self.input)
+
+    def __eq__(self, other: object) -> bool:
+        """Compare the fields only, so that a claim equals its stored and restored copy."""
+        return isinstance(other, TaskClaim) and vars(self) == vars(other)
+
+    def __hash__(self) -> int:
+        return hash(self.attempt_id)
 
 
 class TaskClaims(AnswerBody):

@@ -17,11 +17,13 @@ from pydantic import BaseModel
 from orbit.model import limits
 from orbit.model.codes import CODES, ErrorCode
 from orbit.wire.frames import CLIENT_FRAMES, PROTOCOL, SERVER_FRAMES
+from orbit.wire.nack import NACK_PROTOCOL, Nack, NackResult
 from orbit.wire.schema import frame_name, frame_schema
 
 PATH: Final = "/v1/events/connect"
 HANDSHAKE_CODES: Final = (
     ErrorCode.SUBPROTOCOL_REQUIRED,
+    ErrorCode.UPGRADE_REQUIRED,
     ErrorCode.UNAUTHENTICATED,
     ErrorCode.ACTION_NOT_ALLOWED,
     ErrorCode.NAMESPACE_DISABLED,
@@ -222,10 +224,6 @@ class _Table:
 def reference_page() -> str:
     """The page `docs/reference/orbit-events-v1.md`."""
     frames = [(frame, "client") for frame in CLIENT_FRAMES] + [(frame, "server") for frame in SERVER_FRAMES]
-    messages = _Table(
-        ("Message", "From", "Fields besides `type`", "Description"),
-        tuple((f"`{frame_name(frame)}`", side, _members(frame), _summary(frame)) for frame, side in frames),
-    )
     refusals = _Table(("Status", "Code"), tuple((str(CODES[code].status), f"`{code}`") for code in HANDSHAKE_CODES))
     bounds = _Table(("Limit", "Value"), tuple((text, f"{int(value):,}") for _, text, value in LIMITS))
     errors = _Table(
@@ -242,12 +240,21 @@ def reference_page() -> str:
     return _PAGE.format(
         path=PATH,
         protocol=PROTOCOL,
-        messages=messages.text(),
+        messages=_frame_table(frames),
+        nack_protocol=NACK_PROTOCOL,
+        nack_messages=_frame_table([(Nack, "client"), (NackResult, "server")]),
         refusals=refusals.text(),
         limits=bounds.text(),
         errors=errors.text(),
         closes=closes.text(),
     )
+
+
+def _frame_table(frames: Iterable[tuple[type[BaseModel], str]]) -> str:
+    return _Table(
+        ("Message", "From", "Fields besides `type`", "Description"),
+        tuple((f"`{frame_name(frame)}`", side, _members(frame), _summary(frame)) for frame, side in frames),
+    ).text()
 
 
 def _members(frame: type[BaseModel]) -> str:
@@ -288,6 +295,17 @@ fields in server frames.
 - The last field of a `delivery` is `snapshot`, the stored text byte for byte. Parse that text for exact numbers.
 - Closing a connection does not release its leases. A proof is valid on any connection with the same credential until
   the delivery is leased again.
+
+## Negative acknowledgement
+
+Offer `{nack_protocol}` in addition to `{protocol}`. If the handshake response selects it, two more
+frames are available; otherwise a `nack` closes the connection with 4400.
+
+{nack_messages}
+
+A `nack` frees the connection's slot at once. The attempt stays counted, and the proof remains valid for an `ack` until
+the next lease. Repeating a `nack` changes nothing. An outdated proof or an acknowledged delivery gets
+`DELIVERY_LEASE_LOST`. `ack` and `nack` frames are processed in the order of arrival.
 
 ## Limits
 

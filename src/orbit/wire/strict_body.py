@@ -18,7 +18,7 @@ from pydantic import ValidationError
 
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
-from orbit.model.exact_json import depth, raw_members
+from orbit.model.exact_json import DEPTH_AROUND_RESULT, depth, raw_members
 from orbit.model.limits import JSON_DEPTH_MAX, RESULT_BYTES_MAX
 from orbit.wire.bodies import RAW_MEMBERS, RequestBody
 from orbit.wire.problems import ERRORS_MAX
@@ -48,14 +48,7 @@ def read_request(model: type[BodyT_co], data: bytes) -> Given[BodyT_co]:
         OrbitError: MALFORMED_REQUEST is no UTF-8, no JSON or nested too deeply; RESULT_TOO_LARGE a result or an input
             beyond 1 MiB; VALIDATION_FAILED everything else, with `errors`.
     """
-    try:
-        text = data.decode("utf-8")
-    except UnicodeDecodeError:
-        raise OrbitError(ErrorCode.MALFORMED_REQUEST, "The body is not valid UTF-8.") from None
-    try:
-        members = raw_members(text)
-    except (ValueError, RecursionError):
-        _refuse(text)
+    members = read_members(data)
     errors = [_unknown(name) for name in members if name not in model.model_fields][:ERRORS_MAX]
     values: dict[str, Any] = {}
     marks: dict[str, Any] = {}
@@ -72,7 +65,20 @@ def read_request(model: type[BodyT_co], data: bytes) -> Given[BodyT_co]:
         raise invalid(errors + _errors(error)) from None
     if errors:
         raise invalid(errors)
+    marks.pop("idempotency_key", None)  # a batch item has the fingerprint of the single request
     return Given(body, _sha256(json.dumps(marks, sort_keys=True, separators=(",", ":")).encode()))
+
+
+def read_members(data: bytes, *, around: int = DEPTH_AROUND_RESULT) -> dict[str, str]:
+    """The exact text of each member of a body. Raises OrbitError unless it is one JSON object."""
+    try:
+        text = data.decode("utf-8")
+    except UnicodeDecodeError:
+        raise OrbitError(ErrorCode.MALFORMED_REQUEST, "The body is not valid UTF-8.") from None
+    try:
+        return raw_members(text, around=around)
+    except (ValueError, RecursionError):
+        _refuse(text)
 
 
 def invalid(errors: list[dict[str, str]], detail: str = "The request does not match its schema.") -> OrbitError:

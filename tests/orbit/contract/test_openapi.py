@@ -62,7 +62,12 @@ def test_every_code_with_a_status_is_a_problem_of_some_operation_or_of_the_route
     """Nothing is answered that no operation announces."""
     announced = {code for operation in OPERATIONS for code in operation.problems}
     over_http = {code for code, facts in CODES.items() if facts.status is not None}
-    assert over_http - announced == {"ROUTE_NOT_FOUND", "METHOD_NOT_ALLOWED", "SUBPROTOCOL_REQUIRED"}
+    assert over_http - announced == {
+        "ROUTE_NOT_FOUND",
+        "METHOD_NOT_ALLOWED",
+        "SUBPROTOCOL_REQUIRED",
+        "UPGRADE_REQUIRED",
+    }
 
 
 @pytest.mark.req("orbit:GEN-10", "orbit:API-04", "orbit:API-05", "orbit:API-08", "orbit:API-12", "orbit:ERR-03")

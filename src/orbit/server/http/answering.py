@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping
-from typing import Final
+from typing import Any, Final
 
 from fastapi import Request, Response
+from starlette.datastructures import Headers
 from starlette.types import Scope
 from uuid_utils import uuid7
 
@@ -21,6 +23,7 @@ ID_LENGTH_MAX: Final = 64
 UNMATCHED: Final = "(unmatched)"
 _SCOPE_ID: Final = "orbit.request_id"
 _SCOPE_ROUTE: Final = "orbit.route"
+_PREFIX: Final = re.compile(r"(?:/[A-Za-z0-9_~-][A-Za-z0-9._~-]{0,127}){1,16}")
 _RETRY_AFTER_SECONDS: Final[Mapping[ErrorCode, int]] = {
     ErrorCode.SERVICE_BUSY: 1,
     ErrorCode.SERVICE_NOT_READY: 2,
@@ -46,6 +49,15 @@ def remember_route(scope: Scope, path: str) -> None:
 def route_of(scope: Scope) -> str:
     """The route that serves a request."""
     return scope.get(_SCOPE_ROUTE, UNMATCHED)
+
+
+def public_prefix(scope: Scope) -> str:
+    """The path prefix that a proxy removed, from `X-Forwarded-Prefix`.
+
+    Only a plain absolute path counts, so the header cannot make a link point to another host.
+    """
+    prefix = Headers(scope=scope).get("x-forwarded-prefix", "").removesuffix("/")
+    return prefix if _PREFIX.fullmatch(prefix) else ""
 
 
 def ok(body: str, status: int = 200, headers: Mapping[str, str] | None = None) -> Response:
@@ -78,9 +90,14 @@ def problem(scope: Scope, error: OrbitError, headers: Mapping[str, str] | None =
         given["Retry-After"] = str(_RETRY_AFTER_SECONDS[error.code])
     if error.code in _UNREAD_BODY:
         given["Connection"] = "close"
-    path = bytes(scope.get("raw_path") or scope["path"].encode()).partition(b"?")[0].decode("ascii", "replace")
-    members = problem_of(error, instance=path, request_id=scope[_SCOPE_ID])
+    members = problem_members(scope, error)
     return Response(json.dumps(members), members["status"], given, MEDIA_TYPE)
+
+
+def problem_members(scope: Scope, error: OrbitError) -> dict[str, Any]:
+    """The problem document for an error of this request."""
+    path = bytes(scope.get("raw_path") or scope["path"].encode()).partition(b"?")[0].decode("ascii", "replace")
+    return problem_of(error, instance=public_prefix(scope) + path, request_id=scope[_SCOPE_ID])
 
 
 def path_id(request: Request, name: str) -> str:

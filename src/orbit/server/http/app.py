@@ -13,7 +13,8 @@ from starlette.routing import Match, Route
 
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
-from orbit.server.http.answering import problem, remember_route
+from orbit.server.http.answering import problem, public_prefix, remember_route
+from orbit.server.http.batches import BatchEndpoints
 from orbit.server.http.body import BodyCutOff
 from orbit.server.http.edge import Edge
 from orbit.server.http.health import HealthEndpoints
@@ -22,6 +23,7 @@ from orbit.server.http.operations import OPERATIONS, Operation
 from orbit.server.http.subscriptions import SubscriptionEndpoints
 from orbit.server.http.tasks import TaskEndpoints
 from orbit.server.services import Services
+from orbit.wire.asyncapi import PATH as EVENTS_PATH
 
 Handler = Callable[[Request], Awaitable[Response]]
 Lifespan = Callable[[FastAPI], AbstractAsyncContextManager[None]]
@@ -50,11 +52,14 @@ def create_app(services: Services, *, access_log: bool = False, lifespan: Lifesp
 
 
 def _handlers(services: Services) -> Mapping[str, Handler]:
+    batches = BatchEndpoints(services.tasks)
     tasks = TaskEndpoints(services.tasks)
     subscriptions = SubscriptionEndpoints(services.subscriptions)
     health = HealthEndpoints(services.readiness)
     return {
         "confirmAttempt": tasks.confirm,
+        "confirmAttempts": batches.confirm,
+        "submitTasks": batches.submit,
         "claimTasks": tasks.claim,
         "submitTask": tasks.submit,
         "heartbeatAttempt": tasks.heartbeat,
@@ -93,12 +98,16 @@ def _answering(operation: Operation, handler: Handler) -> Handler:
 
 async def _openapi(request: Request) -> Response:
     remember_route(request.scope, OPENAPI_PATH)
-    return Response(document_text(), media_type="application/json")
+    return Response(document_text(public_prefix(request.scope)), media_type="application/json")
 
 
 async def _refused(request: Request, error: Exception) -> Response:
     """What the router found wrong, in our own words, with every method of the path in `Allow` (API-12)."""
     status = error.status_code if isinstance(error, HTTPException) else HTTPStatus.INTERNAL_SERVER_ERROR
+    if status == HTTPStatus.NOT_FOUND and request.scope["path"] == EVENTS_PATH:
+        detail = "This is a WebSocket endpoint. A proxy must use HTTP/1.1 and forward Upgrade and Connection."
+        headers = {"Upgrade": "websocket", "Connection": "Upgrade"}
+        return problem(request.scope, OrbitError(ErrorCode.UPGRADE_REQUIRED, detail), headers)
     if status == HTTPStatus.NOT_FOUND:
         return problem(request.scope, OrbitError(ErrorCode.ROUTE_NOT_FOUND))
     if status == HTTPStatus.METHOD_NOT_ALLOWED:

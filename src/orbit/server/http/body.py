@@ -59,8 +59,11 @@ async def read_body(request: Request, *, bytes_max: int) -> bytes:
 
 def _check_type(request: Request) -> None:
     kind, _, parameters = request.headers.get("content-type", "").partition(";")
-    charset = parameters.strip().lower()
-    if kind.strip().lower() != "application/json" or charset not in {"", "charset=utf-8", 'charset="utf-8"'}:
+    if kind.strip().lower() != "application/json":
         raise OrbitError(ErrorCode.UNSUPPORTED_MEDIA_TYPE)
+    for parameter in parameters.lower().split(";"):
+        name, _, value = parameter.partition("=")
+        if name.strip() == "charset" and value.strip(" \t\"'") not in {"utf-8", "utf8", "utf_8"}:
+            raise OrbitError(ErrorCode.UNSUPPORTED_MEDIA_TYPE, "The charset of Content-Type must be utf-8.")
     if request.headers.get("content-encoding", "identity").strip().lower() != "identity":
         raise OrbitError(ErrorCode.UNSUPPORTED_MEDIA_TYPE, "Send the body uncompressed.")

@@ -13,7 +13,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.server.catalog import LogEvent
-from orbit.server.http.answering import REQUEST_ID, UNMATCHED, name_request, problem, route_of
+from orbit.server.http.answering import REQUEST_ID, UNMATCHED, name_request, problem, public_prefix, route_of
 from orbit.server.services import Services
 from seapost.telemetry.logging import get_logger
 
@@ -44,7 +44,11 @@ class Edge:
             if message["type"] == "http.response.start":
                 status = message["status"]
                 own = ((REQUEST_ID.lower().encode(), request_id.encode()), *_EVERY_ANSWER)
-                message = {**message, "headers": [*message["headers"], *own]}
+                headers = [
+                    (name, public_prefix(scope).encode() + value if name == b"location" else value)
+                    for name, value in message["headers"]
+                ]
+                message = {**message, "headers": [*headers, *own]}
             await send(message)
 
         try:

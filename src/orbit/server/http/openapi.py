@@ -40,9 +40,13 @@ Write requests carry an `Idempotency-Key`. A retry with the same key and body, f
 returns the original response and has no further effect."""
 
 
+def document_text(prefix: str = "") -> str:
+    """The document as it is served, below a proxy's path prefix if there is one."""
+    return _compact_text().replace('"servers":[{"url":"/"}]', f'"servers":[{{"url":{json.dumps(prefix or "/")}}}]', 1)
+
+
 @cache
-def document_text() -> str:
-    """The document as it is served."""
+def _compact_text() -> str:
     return json.dumps(document(), ensure_ascii=False, separators=(",", ":"))
 
 

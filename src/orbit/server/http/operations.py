@@ -11,7 +11,7 @@ from orbit.model.codes import CODES, ErrorCode
 from orbit.model.limits import PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX
 from orbit.model.states import Action, DeliveryState, SubscriptionStatus
 from orbit.server.http.query import CURSOR_LENGTH_MAX
-from orbit.wire import answers, bodies
+from orbit.wire import answers, batches, bodies
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,6 +146,26 @@ OPERATIONS: Final = (
         answers.Receipt,
         body=bodies.AttemptConfirm,
         codes=(*_OF_AN_ATTEMPT, ErrorCode.RESULT_CONFLICT),
+    ),
+    Operation(
+        "confirmAttempts",
+        "POST",
+        "/v1/worker/results",
+        "Confirm several attempts in one transaction, with an outcome for each",
+        Action.TASKS_WORK,
+        batches.ConfirmOutcomes,
+        body=batches.ConfirmBatch,
+        codes=(ErrorCode.RESULT_TOO_LARGE,),
+    ),
+    Operation(
+        "submitTasks",
+        "POST",
+        "/v1/task-batches",
+        "Submit several tasks in one transaction, with a key and an outcome for each",
+        Action.TASKS_CREATE,
+        batches.SubmitOutcomes,
+        body=batches.SubmitBatch,
+        codes=(ErrorCode.RESULT_TOO_LARGE,),
     ),
     Operation(
         "claimTasks",

@@ -13,6 +13,7 @@ from typing import Any, Final, Literal
 
 from orbit.server.ws.protocol import BATCH
 from orbit.wire.frames import PROTOCOL
+from orbit.wire.nack import NACK_PROTOCOL
 
 Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
@@ -48,6 +49,7 @@ class Channel:
         self._write_seconds = write_seconds
         self._batches = BATCH in scope.get("extensions", {})
         self._gone = False
+        self.allows_nack = NACK_PROTOCOL in scope.get("subprotocols", ())
 
     async def accept(self) -> None:
         """Answer the handshake."""
@@ -55,7 +57,9 @@ class Channel:
         if message["type"] != "websocket.connect":
             self._gone = True
             raise Gone
-        await self._deliver({"type": "websocket.accept", "subprotocol": PROTOCOL})
+        await self._deliver(
+            {"type": "websocket.accept", "subprotocol": NACK_PROTOCOL if self.allows_nack else PROTOCOL}
+        )
 
     async def receive(self) -> str | Heard:
         """The next text frame, or what came instead."""

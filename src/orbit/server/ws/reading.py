@@ -18,6 +18,7 @@ from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.model.limits import PULL_MAX, PULL_WAIT_MS_MAX, SEQUENCE_MAX
 from orbit.wire.frames import CLIENT_FRAME, Ack, Hello, Ping, Pull
+from orbit.wire.nack import Nack
 
 _is_id: Final = re.compile(r"[A-Za-z0-9._-]{1,64}", re.ASCII).fullmatch
 _is_proof: Final = re.compile(r"[A-Za-z0-9_-]{43}", re.ASCII).fullmatch
@@ -31,7 +32,7 @@ _SHORT_PULL_QUOTES: Final = 10
 AckWords = tuple[str, str, int, str]
 """An `ack` as the hot path carries it: request_id, delivery_id, lease_epoch, lease_secret."""
 
-ClientMessage = AckWords | Hello | Pull | Ping
+ClientMessage = AckWords | Hello | Pull | Ping | Nack
 
 
 class FrameRefused(Exception):
@@ -43,7 +44,7 @@ class FrameRefused(Exception):
         super().__init__(detail)
 
 
-def read_frame(text: str) -> ClientMessage:
+def read_frame(text: str, *, allows_nack: bool = False) -> ClientMessage:
     """One client frame.
 
     Raises:
@@ -80,7 +81,7 @@ def read_frame(text: str) -> ClientMessage:
                 return Pull.model_construct(type="pull", request_id=request_id, max=most, wait_ms=wait_ms)
             case _:
                 pass
-    return _read_slowly(text)
+    return _read_slowly(text, allows_nack=allows_nack)
 
 
 def _wait_ms(rest: dict[str, Any], quotes: int) -> int | None:
@@ -91,7 +92,7 @@ def _wait_ms(rest: dict[str, Any], quotes: int) -> int | None:
             return 0 if not rest and quotes == _SHORT_PULL_QUOTES else None
 
 
-def _read_slowly(text: str) -> ClientMessage:
+def _read_slowly(text: str, *, allows_nack: bool = False) -> ClientMessage:
     try:
         members = json.loads(text, object_pairs_hook=_unique, parse_constant=_no_number)
     except FrameRefused:
@@ -102,6 +103,8 @@ def _read_slowly(text: str) -> ClientMessage:
         raise FrameRefused("the frame must be a JSON object")
     document = cast("dict[str, Any]", members)
     try:
+        if allows_nack and document.get("type") == "nack":
+            return Nack.model_validate(document)
         frame = CLIENT_FRAME.validate_python(document)
     except ValidationError as error:
         raise FrameRefused(_first_reason(error), _request_id(document)) from None

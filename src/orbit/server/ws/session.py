@@ -34,6 +34,7 @@ from orbit.subscriptions.bounds import Bounds
 from orbit.subscriptions.deliveries import Deliveries
 from orbit.subscriptions.service import Subscriptions
 from orbit.wire.frames import Hello, Ping, Pull
+from orbit.wire.nack import Nack
 
 
 class Session:
@@ -111,7 +112,7 @@ class Session:
         if isinstance(heard, Heard):
             raise Ended(_ending_of_heard(heard))
         try:
-            frame = read_frame(heard)
+            frame = read_frame(heard, allows_nack=self._channel.allows_nack)
         except FrameRefused as refused:
             raise Ended(ending_of(refused.error, refused.request_id)) from None
         if not isinstance(frame, Hello):
@@ -142,11 +143,11 @@ class Session:
             if isinstance(heard, Heard):
                 raise Ended(_ending_of_heard(heard))
             try:
-                frame = read_frame(heard)
+                frame = read_frame(heard, allows_nack=self._channel.allows_nack)
             except FrameRefused as refused:
                 raise Ended(ending_of(refused.error, refused.request_id)) from None
             match frame:
-                case tuple():
+                case tuple() | Nack():
                     await settler.add(frame)
                 case Pull():
                     await puller.start(frame)

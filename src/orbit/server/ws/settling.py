@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Sequence
 from typing import Final
 
 from orbit.access.token import secret_digest
@@ -23,6 +22,7 @@ from orbit.server.ws.ending import LEFT, Ended, ending_of
 from orbit.server.ws.reading import AckWords
 from orbit.subscriptions.bounds import ConnectionBounds
 from orbit.subscriptions.deliveries import Ack, AckAnswer, Deliveries
+from orbit.wire.nack import Nack, NackResult
 
 ACKS_WAITING_MAX: Final = 256
 """So many unsettled ACKs stop the reading: the client feels it, the server's memory does not."""
@@ -35,13 +35,13 @@ class Settler:
         self._connection = connection
         self._deliveries = deliveries
         self._bounds = bounds
-        self._waiting: deque[AckWords] = deque()
+        self._waiting: deque[AckWords | Nack] = deque()
         self._room = asyncio.Event()
         self._room.set()
         self.task: asyncio.Task[None] | None = None
 
-    async def add(self, ack: AckWords) -> None:
-        """Take one ACK; waits while too many are unsettled."""
+    async def add(self, ack: AckWords | Nack) -> None:
+        """Take one ACK or NACK; waits while too many are unsettled."""
         self._waiting.append(ack)
         if self.task is None or self.task.done():
             self.task = asyncio.create_task(self._connection.guard(self._settle()))
@@ -53,13 +53,17 @@ class Settler:
         """Settle and answer all that has arrived; the caller holds the turn."""
         connection = self._connection
         while self._waiting:
-            group = [self._waiting.popleft() for _ in range(min(len(self._waiting), ACKS_PER_TRANSACTION_MAX))]
+            first = self._waiting.popleft()
             self._room.set()
-            answers = await self._transaction(group)
             try:
-                await connection.channel.send(
-                    [_answer(ack, answer) for ack, answer in zip(group, answers, strict=True)]
-                )
+                answers = await (self._release(first) if isinstance(first, Nack) else self._acknowledge(first))
+            except OrbitError as error:
+                self._waiting.clear()
+                raise Ended(ending_of(error, first.request_id if isinstance(first, Nack) else first[0])) from None
+            connection.confirmed()
+            connection.freed()
+            try:
+                await connection.channel.send(answers)
             except Gone:
                 connection.end(LEFT)
 
@@ -68,23 +72,30 @@ class Settler:
             async with self._connection.turn:
                 await self.settle_waiting()
 
-    async def _transaction(self, group: Sequence[AckWords]) -> Sequence[AckAnswer]:
-        connection = self._connection
+    async def _acknowledge(self, first: AckWords) -> list[str]:
+        """Settle this ACK and those directly behind it."""
+        connection, group = self._connection, [first]
+        while self._waiting and len(group) < ACKS_PER_TRANSACTION_MAX and isinstance(ack := self._waiting[0], tuple):
+            group.append(ack)
+            self._waiting.popleft()
         acks = [Ack(delivery_id, epoch, secret_digest(proof)) for _, delivery_id, epoch, proof in group]
-        try:
-            answers = await self._deliveries.acknowledge(
-                connection.token,
-                subscription_id=connection.subscription_id,
-                connection_id=connection.connection_id,
-                acks=acks,
-            )
-        except OrbitError as error:
-            self._waiting.clear()
-            raise Ended(ending_of(error, group[0][0])) from None
-        connection.confirmed()
+        answers = await self._deliveries.acknowledge(
+            connection.token,
+            subscription_id=connection.subscription_id,
+            connection_id=connection.connection_id,
+            acks=acks,
+        )
         self._bounds.settled([ack.delivery_id for ack, answer in zip(acks, answers, strict=True) if not answer.code])
-        connection.freed()
-        return answers
+        return [_answer(ack, answer) for ack, answer in zip(group, answers, strict=True)]
+
+    async def _release(self, nack: Nack) -> list[str]:
+        connection = self._connection
+        proof = Ack(nack.delivery_id, nack.lease_epoch, secret_digest(nack.lease_secret))
+        code = await self._deliveries.release(connection.token, subscription_id=connection.subscription_id, proof=proof)
+        if code is None:
+            self._bounds.settled([nack.delivery_id])
+        answer = NackResult(type="nack_result", request_id=nack.request_id, delivery_id=nack.delivery_id, code=code)
+        return [answer.model_dump_json()]
 
 
 def _answer(ack: AckWords, answer: AckAnswer) -> str:

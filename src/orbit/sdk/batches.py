@@ -1,0 +1,118 @@
+"""Batch submission and confirmation: the items, checked when they are made, and the requests that carry them."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, Final, Literal
+
+from orbit.model.exact_json import RawJson, depth, text_of
+from orbit.model.limits import BATCH_ITEMS_MAX, JSON_DEPTH_MAX, RESULT_BYTES_MAX, TASK_ATTEMPTS_DEFAULT
+from orbit.sdk.answers import ModelT
+from orbit.sdk.errors import OrbitApiError, api_error
+from orbit.sdk.requests import KEY_BYTES, Call
+from orbit.sdk.values import Receipt, Task, TaskClaim
+from orbit.wire.batches import ConfirmItem, SubmitItem
+
+BATCH_BYTES_MAX: Final = 1_000_000
+"""Below the 1 MiB that nginx accepts by default. A larger item is sent alone."""
+
+
+class NewTask:
+    """A task for `submit_many`, with the arguments of `submit`. Raises ValueError or TypeError for an invalid one.
+
+    A missing idempotency key is generated here, so submitting the same object again creates no second task.
+    """
+
+    def __init__(
+        self,
+        queue: str,
+        input: object,  # noqa: A002 - as in `submit`
+        *,
+        effect_policy: Literal["safe", "unsafe"] = "unsafe",
+        max_attempts: int = TASK_ATTEMPTS_DEFAULT,
+        idempotency_key: str | None = None,
+    ) -> None:
+        self.item: Final = SubmitItem(
+            queue=queue,
+            input=_checked_text("input", input),
+            effect_policy=effect_policy,
+            max_attempts=max_attempts,
+            idempotency_key=secrets.token_hex(KEY_BYTES) if idempotency_key is None else idempotency_key,
+        )
+
+
+class TaskResult:
+    """A result for `confirm_many`, with the arguments of `confirm`. Raises ValueError or TypeError if it is invalid."""
+
+    def __init__(
+        self,
+        claim: TaskClaim,
+        *,
+        outcome: Literal["succeeded", "failed"],
+        effect: Literal["none", "unknown"] = "none",
+        retryable: bool = False,
+        result: object = None,
+        result_text: str | None = None,
+    ) -> None:
+        if result_text is not None:
+            if result is not None:
+                raise ValueError("pass either result or result_text, not both")
+            result = RawJson(result_text)
+        self.claim: Final = claim
+        self.item: Final = ConfirmItem(
+            attempt_id=claim.attempt_id,
+            lease_secret=claim.lease_secret,
+            outcome=outcome,
+            effect=effect,
+            retryable=retryable,
+            result=None if result is None else _checked_text("result", result),
+        )
+
+
+def submissions(tasks: Iterable[NewTask]) -> Iterator[Call[list[Task | OrbitApiError]]]:
+    """The requests that submit these tasks."""
+    for body in _bodies([_item_text(task.item, "input") for task in tasks]):
+        yield Call("POST", "/v1/task-batches", _reading_outcomes("task", Task), body=body)
+
+
+def confirmations(results: Iterable[TaskResult]) -> Iterator[Call[list[Receipt | OrbitApiError]]]:
+    """The requests that confirm these results."""
+    for body in _bodies([_item_text(result.item, "result") for result in results]):
+        yield Call("POST", "/v1/worker/results", _reading_outcomes("receipt", Receipt), body=body)
+
+
+def _checked_text(name: str, value: object) -> str:
+    text = text_of(value)
+    if len(text.encode()) > RESULT_BYTES_MAX:
+        raise ValueError(f"{name} must be at most {RESULT_BYTES_MAX} bytes")
+    if depth(text) > JSON_DEPTH_MAX:
+        raise ValueError(f"{name} must be nested at most {JSON_DEPTH_MAX} levels deep")
+    return text
+
+
+def _item_text(item: SubmitItem | ConfirmItem, exact: str) -> str:
+    head, text = item.model_dump_json(exclude={exact}), getattr(item, exact)
+    return head if text is None else f'{head[:-1]},"{exact}":{text}}}'
+
+
+def _bodies(items: list[str]) -> Iterator[str]:
+    groups: list[list[str]] = []
+    free = 0
+    for item in items:
+        size = len(item.encode())
+        if size > free or len(groups[-1]) == BATCH_ITEMS_MAX:
+            groups.append([])
+            free = BATCH_BYTES_MAX
+        groups[-1].append(item)
+        free -= size
+    return ('{"items":[' + ",".join(group) + "]}" for group in groups)
+
+
+def _reading_outcomes(member: str, model: type[ModelT]) -> Callable[[Any], list[ModelT | OrbitApiError]]:
+    def outcome(item: dict[str, Any]) -> ModelT | OrbitApiError:
+        if (problem := item["problem"]) is None:
+            return model.model_validate(item[member])
+        return api_error(problem["status"], problem["code"], problem["detail"], problem["request_id"])
+
+    return lambda body: [outcome(item) for item in body["items"]]

@@ -1,0 +1,102 @@
+"""What a task runner tells the server about its attempts: heartbeats, and results in batches."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from http import HTTPStatus
+from typing import Final
+
+from orbit.sdk import tasks
+from orbit.sdk.batches import TaskResult
+from orbit.sdk.dialing import is_terminal
+from orbit.sdk.errors import Conflict, OrbitApiError, OrbitSdkError
+from orbit.sdk.requests import RETRIES_MAX
+from orbit.sdk.values import Receipt, TaskClaim
+from orbit.sdk.waiting import Backoff
+from orbit.sdk.worker import AsyncWorker
+
+HEARTBEAT_SECONDS_MIN: Final = 1.5
+"""Safe for the shortest lease, 5 seconds. Used until a heartbeat has shown the real length, and after a failed one."""
+HEARTBEAT_SECONDS_MAX: Final = 20.0
+RETRY_SECONDS_MAX: Final = 5.0
+
+_log: Final = logging.getLogger("orbit.sdk.runner")
+
+
+def unknown_failure(claim: TaskClaim, error: BaseException) -> TaskResult:
+    """A failure that may have had an effect. Subscribers see only the error's class: its text may hold secrets."""
+    return TaskResult(claim, outcome="failed", effect="unknown", result={"error": type(error).__name__})
+
+
+class Reporter:
+    """Reports through a client that does not retry by itself, and waits through outages."""
+
+    def __init__(self, client: AsyncWorker) -> None:
+        self._client = client
+        self._turn = asyncio.Lock()
+        self._waiting: list[TaskResult] = []
+        self._outcomes: dict[TaskResult, Receipt | OrbitApiError | None] = {}
+
+    async def keep_lease(self, claim: TaskClaim) -> None:
+        """Renew a lease three times per lease period. Returns only when the attempt has ended."""
+        pause = HEARTBEAT_SECONDS_MIN
+        while True:
+            await asyncio.sleep(pause)
+            try:
+                async with asyncio.timeout(max(pause, RETRY_SECONDS_MAX)):
+                    lease_seconds = await self._client.send(tasks.renew(claim))
+            except Conflict:
+                return
+            except (OrbitSdkError, TimeoutError) as error:
+                _log.info("the heartbeat of task %s failed: %s", claim.task_id, error)
+                lease_seconds = 0.0
+            pause = min(max(lease_seconds / 3, HEARTBEAT_SECONDS_MIN), HEARTBEAT_SECONDS_MAX)
+
+    async def confirm(self, result: TaskResult) -> Receipt:
+        """Confirm a result together with all that arrive while a request is in flight. Raises OrbitApiError."""
+        self._waiting.append(result)
+        async with self._turn:
+            if result not in self._outcomes:
+                await self._send_waiting()
+        outcome = self._outcomes.pop(result)
+        if isinstance(outcome, OrbitApiError):
+            raise outcome
+        if outcome is not None:
+            return outcome
+        try:
+            return await self._confirm_alone(result)
+        except OrbitApiError as error:
+            if error.status != HTTPStatus.REQUEST_ENTITY_TOO_LARGE:
+                raise
+            _log.warning("the result of task %s exceeds a proxy's body limit", result.claim.task_id)
+            return await self._confirm_alone(unknown_failure(result.claim, error))
+
+    async def _send_waiting(self) -> None:
+        """After a failed batch each result is sent alone, which isolates a bad one and suits older servers."""
+        await asyncio.sleep(0)  # handlers that finished in the same pass of the loop join in
+        batch, self._waiting = self._waiting, []
+        self._outcomes.update(dict.fromkeys(batch))
+        try:
+            self._outcomes.update(zip(batch, await self._client.confirm_many(batch), strict=True))
+        except OrbitSdkError as error:
+            _log.info("a batch of %d results failed: %s", len(batch), error)
+
+    async def _confirm_alone(self, result: TaskResult) -> Receipt:
+        item, backoff, server_errors = result.item, Backoff(most=RETRY_SECONDS_MAX), 0
+        while True:
+            try:
+                return await self._client.confirm(
+                    result.claim,
+                    outcome=item.outcome,
+                    effect=item.effect or "none",
+                    retryable=bool(item.retryable),
+                    result_text=item.result,
+                )
+            except OrbitSdkError as error:
+                # A result that the server always fails on must not hold its slot for ever.
+                server_errors += isinstance(error, OrbitApiError) and error.status == HTTPStatus.INTERNAL_SERVER_ERROR
+                if is_terminal(error) or server_errors > RETRIES_MAX:
+                    raise
+                _log.warning("cannot confirm task %s, retrying: %s", result.claim.task_id, error)
+            await asyncio.sleep(backoff.after_failure())

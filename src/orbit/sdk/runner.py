@@ -1,0 +1,279 @@
+"""The worker runtime: claims tasks, runs the registered functions and confirms their results (SDK-20)."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import logging
+import math
+import os
+import signal
+import socket
+import threading
+import time
+from collections import deque
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from functools import partial
+from typing import Final, Literal, TypeVar
+
+from orbit.model.codes import ErrorCode
+from orbit.model.limits import WORKER_CLAIM_MAX
+from orbit.sdk.addresses import Access, CertificateAuthority
+from orbit.sdk.batches import TaskResult
+from orbit.sdk.callbacks import CANCEL_SECONDS, check_callback, complete
+from orbit.sdk.consuming import GRACE_SECONDS
+from orbit.sdk.dialing import is_terminal
+from orbit.sdk.errors import OrbitApiError, OrbitSdkError
+from orbit.sdk.reporting import RETRY_SECONDS_MAX, Reporter, unknown_failure
+from orbit.sdk.threads import HandlerThreads
+from orbit.sdk.values import Receipt, TaskClaim
+from orbit.sdk.waiting import Backoff
+from orbit.sdk.worker import AsyncWorker
+from orbit.wire.bodies import WorkerClaim
+
+CONCURRENCY_MAX: Final = 1000
+REQUEST_SECONDS: Final = 30.0
+"""Longer than the server's own timeouts: the tasks of an abandoned claim would wait for their leases to expire."""
+TICK_SECONDS: Final = 0.05
+
+TaskHandler = Callable[[TaskClaim], object]
+HandlerT = TypeVar("HandlerT", bound=TaskHandler)
+
+_log: Final = logging.getLogger("orbit.sdk.runner")
+
+
+class TaskFailed(Exception):
+    """Raised by a handler to fail its attempt deliberately.
+
+    Args:
+        result: any JSON value, delivered to subscribers.
+        retryable: run the task again if it has attempts left.
+        effect: `none` if the handler changed nothing, `unknown` if it may have.
+    """
+
+    def __init__(
+        self, result: object = None, *, retryable: bool = False, effect: Literal["none", "unknown"] = "none"
+    ) -> None:
+        super().__init__()
+        self.result = result
+        self.retryable = retryable
+        self.effect: Literal["none", "unknown"] = effect
+
+
+class TaskRunner:
+    """Runs one function per queue, renews leases while it runs, and waits through server outages.
+
+    A handler's return value is the task's result. An exception other than `TaskFailed` is a failure with an unknown
+    effect: a `safe` task is retried and an `unsafe` one goes to `needs_review`.
+
+    Args:
+        concurrency: maximum tasks claimed and not yet confirmed, across all queues.
+        worker_id: name recorded on each attempt; by default the host name and process ID.
+        poll_seconds: pause after finding every queue empty.
+        grace_seconds: time that running tasks get to finish after `stop()` or a signal.
+        tasks_max: stop after this many attempts.
+        on_receipt: called on the event loop with each receipt; may be a coroutine function.
+        ca: PEM file of a private certificate authority, or an `ssl.SSLContext`.
+    """
+
+    def __init__(
+        self,
+        base_url: str,
+        token: str,
+        *,
+        concurrency: int = 16,
+        worker_id: str | None = None,
+        poll_seconds: float = 0.5,
+        grace_seconds: float = GRACE_SECONDS,
+        tasks_max: int | None = None,
+        on_receipt: Callable[[Receipt], object] | None = None,
+        ca: CertificateAuthority = None,
+    ) -> None:
+        if not isinstance(concurrency, int) or not 1 <= concurrency <= CONCURRENCY_MAX:
+            raise ValueError(f"concurrency must be an integer from 1 to {CONCURRENCY_MAX}")
+        if not poll_seconds > 0:
+            raise ValueError("poll_seconds must be more than 0")
+        for name, value in (("grace_seconds", grace_seconds), ("tasks_max", tasks_max or 0)):
+            if not value >= 0:
+                raise ValueError(f"{name} must be 0 or more")
+        if on_receipt is not None:
+            check_callback("on_receipt", on_receipt)
+        self._connect = partial(AsyncWorker, base_url, token, ca=Access.of(base_url, token, ca).tls)
+        self._worker_id = f"{socket.gethostname()[:100]}-{os.getpid()}" if worker_id is None else worker_id
+        self._concurrency = concurrency
+        self._poll_seconds = poll_seconds
+        self._grace_seconds = grace_seconds
+        self._tasks_left = math.inf if tasks_max is None else tasks_max
+        self._on_receipt = on_receipt
+        self._handlers: dict[str, TaskHandler] = {}
+        self._threads = HandlerThreads()
+        self._attempts: set[asyncio.Task[None]] = set()
+        self._wake = asyncio.Event()
+        self._deadline: float | None = None
+        self._error: BaseException | None = None
+        self._has_run = False
+        self._is_closed = False
+
+    def task(self, queue: str) -> Callable[[HandlerT], HandlerT]:
+        """Register the decorated function for a queue. A synchronous function runs in a thread."""
+        WorkerClaim(queue=queue, worker_id=self._worker_id)  # validates both names
+
+        def register(handler: HandlerT) -> HandlerT:
+            check_callback("handler", handler)
+            if self._has_run:
+                raise RuntimeError("register handlers before run()")
+            if queue in self._handlers:
+                raise ValueError(f"queue {queue} already has a handler")
+            self._handlers[queue] = handler
+            return handler
+
+        return register
+
+    def run(self) -> None:
+        """Work until stopped. In the main thread SIGINT or SIGTERM stops gracefully, and a second signal at once."""
+        with ExitStack() as stack:
+            if threading.current_thread() is threading.main_thread():
+                for number in (signal.SIGINT, signal.SIGTERM):
+                    stack.callback(signal.signal, number, signal.signal(number, self._signalled))
+            asyncio.run(self.run_async())
+
+    async def run_async(self) -> None:
+        """Work on the current event loop until stopped, without handling signals.
+
+        Raises OrbitApiError, after the grace period for running tasks, if the server rejects the token or a queue.
+        """
+        if not self._handlers:
+            raise RuntimeError('register a handler with @runner.task("queue") before run()')
+        if self._has_run:
+            raise RuntimeError("run() can be called only once; create a new runner")
+        self._has_run = True
+        async with self._connect(worker_id=self._worker_id, timeout=REQUEST_SECONDS, max_retries=0) as client:
+            claiming = asyncio.create_task(self._keep_claiming(client))
+            claiming.add_done_callback(self._finished)
+            try:
+                while self._attempts or not claiming.done():
+                    if self._deadline is not None:
+                        self._wake.set()
+                        if time.monotonic() >= self._deadline:
+                            break
+                    await asyncio.sleep(TICK_SECONDS)
+            finally:
+                await self._close(claiming)
+        if self._error is not None:
+            raise self._error
+
+    def stop(self, *, grace: float | None = None) -> None:
+        """Claim no more and give running tasks `grace` seconds. Returns at once; safe in any thread or handler."""
+        deadline = time.monotonic() + (self._grace_seconds if grace is None else grace)
+        self._deadline = deadline if self._deadline is None else min(deadline, self._deadline)
+
+    def _signalled(self, _number: int, _frame: object) -> None:
+        self.stop(grace=None if self._deadline is None else 0)
+
+    def _stop_with(self, error: BaseException) -> None:
+        self._error = self._error or error
+        self.stop()
+
+    def _finished(self, task: asyncio.Task[None]) -> None:
+        self._attempts.discard(task)
+        self._wake.set()
+        if not task.cancelled() and (error := task.exception()) is not None:
+            self._stop_with(error)
+
+    async def _close(self, claiming: asyncio.Task[None]) -> None:
+        self._is_closed = True
+        if self._attempts:
+            _log.warning("stopping with %d unconfirmed tasks; their leases will expire", len(self._attempts))
+        for task in (claiming, *self._attempts):
+            task.cancel()
+        self._threads.close()
+        await asyncio.wait({claiming, *self._attempts}, timeout=CANCEL_SECONDS)
+
+    async def _keep_claiming(self, client: AsyncWorker) -> None:
+        """Claim from the queues in turn. Tasks of a claim that was in flight at `stop()` still run."""
+        reporter, backoff = Reporter(client), Backoff(most=RETRY_SECONDS_MAX)
+        queues, empty = deque(self._handlers), 0
+        while self._deadline is None and self._tasks_left:
+            free = int(min(self._concurrency - len(self._attempts), WORKER_CLAIM_MAX, self._tasks_left))
+            if not free or empty == len(queues):
+                empty = 0
+                await self._pause(self._poll_seconds)
+                continue
+            queues.rotate()
+            try:
+                claims = await _claim(client, queues[0], free)
+            except OrbitSdkError as error:
+                if is_terminal(error):
+                    raise
+                _log.warning("cannot claim from %s, retrying: %s", queues[0], error)
+                await self._pause(backoff.after_failure())
+                continue
+            backoff.reset()
+            empty = 0 if claims else empty + 1
+            self._tasks_left -= len(claims)
+            for claim in claims:
+                attempt = asyncio.create_task(self._attempt(reporter, self._handlers[queues[0]], claim))
+                self._attempts.add(attempt)
+                attempt.add_done_callback(self._finished)
+
+    async def _pause(self, seconds: float) -> None:
+        """Wait until a task finishes or the time is over."""
+        self._wake.clear()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self._wake.wait()
+                await asyncio.sleep(0.001)  # the rest of its batch frees their slots too, so one claim fills them all
+
+    async def _attempt(self, reporter: Reporter, handler: TaskHandler, claim: TaskClaim) -> None:
+        lease = asyncio.create_task(reporter.keep_lease(claim))
+        working = asyncio.create_task(self._result_of(handler, claim, lease))
+        try:
+            result = await working
+            if self._is_closed:  # the handler was cancelled, so its return does not show that the work is done
+                return
+            receipt = await reporter.confirm(result)
+        except OrbitApiError as error:
+            _log.warning("the result of task %s was refused: %s", claim.task_id, error)
+            return
+        finally:
+            lease.cancel()
+        if self._on_receipt is not None:
+            try:
+                await complete("on_receipt", self._on_receipt(receipt))
+            except Exception:  # noqa: BLE001 - the user's code
+                _log.exception("on_receipt failed")
+
+    async def _result_of(self, handler: TaskHandler, claim: TaskClaim, lease: asyncio.Task[None]) -> TaskResult:
+        """Run a handler; whatever it returns or raises affects this task only."""
+        try:
+            try:
+                return TaskResult(claim, outcome="succeeded", result=await self._call(handler, claim, lease))
+            except TaskFailed as failed:
+                return TaskResult(
+                    claim, outcome="failed", effect=failed.effect, retryable=failed.retryable, result=failed.result
+                )
+        except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - the user's code
+            _log.warning("the handler of task %s failed", claim.task_id, exc_info=error)
+            return unknown_failure(claim, error)
+        except (SystemExit, KeyboardInterrupt) as error:
+            self._stop_with(error)
+            return unknown_failure(claim, error)
+
+    async def _call(self, handler: TaskHandler, claim: TaskClaim, lease: asyncio.Task[None]) -> object:
+        """A lost lease cancels a coroutine. A thread cannot be cancelled, so it keeps its slot until it returns."""
+        call = partial(handler, claim)
+        returned = call() if inspect.iscoroutinefunction(handler) else await self._threads.call(call)
+        if (working := asyncio.current_task()) is not None:
+            lease.add_done_callback(lambda _: working.cancel("the attempt has lost its lease"))
+        return await complete("handler", returned)
+
+
+async def _claim(client: AsyncWorker, queue: str, most: int) -> list[TaskClaim]:
+    """A disabled queue counts as empty, so that the runner resumes when an operator enables it."""
+    try:
+        return await client.claim(queue, max=most)
+    except OrbitApiError as error:
+        if error.code != ErrorCode.QUEUE_DISABLED:
+            raise
+        return []

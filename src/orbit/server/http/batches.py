@@ -1,0 +1,67 @@
+"""The endpoints that submit or confirm several tasks in one transaction (TSK-30)."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+
+from fastapi import Request, Response
+
+from orbit.access.token import secret_digest
+from orbit.model.errors import OrbitError
+from orbit.server.http.answering import ok, problem_members
+from orbit.server.http.body import read_body
+from orbit.server.http.calls import read_caller
+from orbit.store.answer import Answer
+from orbit.store.tasks import Confirmation, Submission
+from orbit.tasks.service import Tasks
+from orbit.wire.batches import ConfirmBatch, ConfirmItem, SubmitBatch, SubmitItem, read_batch
+
+
+class BatchEndpoints:
+    """A malformed batch is refused whole; a well-formed one gets an outcome per item."""
+
+    def __init__(self, tasks: Tasks) -> None:
+        self._tasks = tasks
+
+    async def submit(self, request: Request) -> Response:
+        """Submit tasks."""
+        items = read_batch(SubmitItem, await read_body(request, bytes_max=SubmitBatch.bytes_max))
+        orders = [
+            Submission(
+                one.body.queue,
+                one.body.input,
+                one.body.effect_policy,
+                one.body.max_attempts,
+                one.body.idempotency_key,
+                one.fingerprint,
+            )
+            for one in items
+        ]
+        return _outcomes(request, "task", await self._tasks.submit_batch(read_caller(request), orders))
+
+    async def confirm(self, request: Request) -> Response:
+        """Confirm attempts."""
+        items = read_batch(ConfirmItem, await read_body(request, bytes_max=ConfirmBatch.bytes_max))
+        orders = [
+            Confirmation(
+                one.body.attempt_id,
+                secret_digest(one.body.lease_secret),
+                one.body.outcome,
+                one.body.effect or "none",
+                bool(one.body.retryable),
+                one.body.result,
+            )
+            for one in items
+        ]
+        return _outcomes(request, "receipt", await self._tasks.confirm_batch(read_caller(request), orders))
+
+
+def _outcomes(request: Request, member: str, outcomes: Sequence[Answer | OrbitError]) -> Response:
+    items = (
+        f'{{"{member}":{one.body},"replayed":{json.dumps(one.replayed)},"problem":null}}'
+        if isinstance(one, Answer)
+        else json.dumps({member: None, "replayed": False, "problem": problem_members(request.scope, one)})
+        for one in outcomes
+    )
+    return ok('{"items":[' + ",".join(items) + "]}")

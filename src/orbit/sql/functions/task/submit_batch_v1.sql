@@ -1,0 +1,31 @@
+-- Purpose: submits up to 64 tasks in one transaction, with one row per item in their order (TSK-30). Each item runs in a
+--   subtransaction, so a refused one leaves no trace and its key unused; PostgreSQL caches 64 of them per session.
+-- Locks: as task_submit_v1, item by item. Requests that share keys in a different order can deadlock; the server
+--   repeats the aborted one (LCK-11).
+-- Errors: OB001..OB004, OB026 batch size; a refused item is a row with its SQLSTATE and message
+create or replace function orbit.task_submit_batch_v1(
+    p_token_sha256 bytea, p_queues text[], p_inputs_json text[], p_effect_policies text[], p_max_attempts integer[],
+    p_idempotency_keys text[], p_requests_sha256 text[]
+)
+returns table (response_json text, replayed boolean, error_state text, error_message text)
+language plpgsql
+security definer
+set search_path = pg_catalog, pg_temp
+set enable_seqscan = off
+as $$
+begin
+    perform orbit.access_check(p_token_sha256, 'tasks:create');
+    if coalesce(cardinality(p_queues), 0) not between 1 and 64 then
+        raise exception using errcode = 'OB026', message = 'items must have 1 to 64 elements';
+    end if;
+    for v_item in 1 .. cardinality(p_queues) loop
+        begin
+            return query select s.response_json, s.replayed, null::text, null::text
+                from orbit.task_submit_v1(p_token_sha256, p_queues[v_item], p_inputs_json[v_item],
+                    p_effect_policies[v_item], p_max_attempts[v_item], p_idempotency_keys[v_item],
+                    p_requests_sha256[v_item]) as s;
+        exception when sqlstate 'OB000' then  -- the whole class
+            return query select null::text, false, sqlstate, sqlerrm;
+        end;
+    end loop;
+end $$;
