@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from benchmarks.formatting import table
+from benchmarks.orbit.throughput import Throughput
 from orbit.bench import tables
+from orbit.bench.result_stream import StreamFigures, StreamSettings
 from orbit.bench.tables import OrbitFigures
 
+BATCH_SPEEDUP_MIN = 3
 STREAM_TEXT = (
     "Confirmations: one call of the database function and its commit, each writer on a connection of its own; the "
     "attempts were claimed before. Confirmations of one queue are serial at the queue's row, those of one namespace at "
@@ -26,8 +31,30 @@ def chapter(figures: OrbitFigures) -> str:
         [
             STREAM_TEXT,
             table(tables.STREAM_HEADS, tables.stream_rows(figures.streams)),
+            batch_goal(figures.streams),
             DELIVERY_TEXT,
             table(tables.DELIVERY_HEADS, tables.delivery_rows(figures.deliveries)),
             table(tables.LATENCY_HEADS, tables.latency_rows(figures.latencies)),
         ]
     )
+
+
+def batch_goal(streams: Sequence[StreamFigures]) -> str:
+    """The best batched rate against the best single rate of this run, on one queue with default settings."""
+    single = batched = 0.0
+    for one in streams:
+        settings = one.settings
+        if settings.batch > 1:
+            batched = max(batched, one.per_second)
+        elif settings == StreamSettings(writers=settings.writers, seconds=settings.seconds):
+            single = max(single, one.per_second)
+    if not single or not batched:
+        return "Batches were not compared with single confirmations."
+    verdict = "met" if batched >= BATCH_SPEEDUP_MIN * single else "**missed**"
+    return f"Batches reach {batched / single:.1f} × the best single rate. Goal: {BATCH_SPEEDUP_MIN} ×, {verdict}."
+
+
+def comparison(systems: Sequence[Throughput]) -> str:
+    """The table of submit-to-result throughput."""
+    rows = [(one.system, one.settings, "–" if one.per_second is None else f"{one.per_second:,.0f}") for one in systems]
+    return table(("system", "worker", "tasks per second, submission to result"), rows)

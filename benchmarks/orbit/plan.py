@@ -17,6 +17,7 @@ from orbit.tasks.fence import CommitMode
 
 LATENCY_PER_SECOND: Final = 100.0
 COMMIT_DELAY_MICROSECONDS: Final = 2000
+BATCHES: Final = (16, 64)
 LARGE_RESULTS: Final = (102_400, 1_048_576)
 
 
@@ -49,6 +50,8 @@ def streams(sizes: OrbitSizes) -> Iterator[StreamSettings]:
         yield replace(plain, writers=number, commit=CommitMode.FENCED)
         yield replace(plain, writers=number, commit_delay=COMMIT_DELAY_MICROSECONDS)
         yield replace(plain, writers=number, commit=CommitMode.FENCED, commit_delay=COMMIT_DELAY_MICROSECONDS)
+    for batch in BATCHES:
+        yield replace(plain, writers=2, batch=batch)
     several = replace(plain, writers=sizes.writers[-1])
     for commit in CommitMode:
         yield replace(several, commit=commit, queues=8)

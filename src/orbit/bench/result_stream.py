@@ -28,6 +28,7 @@ from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.model.limits import OPEN_TASKS_MAX
 from orbit.store.database import Database
+from orbit.store.tasks import Confirmation
 from orbit.tasks.fence import CommitMode, session_dsn
 from orbit.tasks.service import Tasks
 
@@ -45,6 +46,7 @@ class StreamSettings:
         commit_delay: microseconds that a flush waits for others, with `commit_siblings` 0; None leaves the server's.
         submits: measure submissions under a quota in place of confirmations.
         hold_snapshot: keep a REPEATABLE READ snapshot open meanwhile.
+        batch: confirmations per transaction; 1 uses the single call.
     """
 
     namespaces: int = 1
@@ -56,6 +58,7 @@ class StreamSettings:
     commit_delay: int | None = None
     submits: bool = False
     hold_snapshot: bool = False
+    batch: int = 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,13 +110,14 @@ async def measure(dsn: str, settings: StreamSettings) -> StreamFigures:
         started = monotonic()
         end = started + settings.seconds
         _ = await asyncio.gather(*(_write(work, end, tally) for work in works))
-        per_second = len(tally.times) / max(tally.ended - started, 0.001)
+        transactions_per_second = len(tally.times) / max(tally.ended - started, 0.001)
+    items = 1 if settings.submits else settings.batch
     return StreamFigures(
         settings,
-        len(tally.times),
-        per_second,
+        len(tally.times) * items,
+        transactions_per_second * items,
         Spread.of(tally.times),
-        samples.figures(per_second),
+        samples.figures(transactions_per_second),
         tally.lock_timeouts,
         before,
         await _stream_pages(dsn),
@@ -163,7 +167,21 @@ def _confirmations(dsn: str, tasks: Tasks, tenants: list[Tenant], settings: Stre
             )
             return True
 
-        return confirm
+        async def confirm_batch() -> bool:
+            if len(attempts) < settings.batch:
+                return False
+            orders = [
+                Confirmation(
+                    attempts.popleft(), SECRET_SHA256, "succeeded", "none", retryable=False, result_json=result
+                )
+                for _ in range(settings.batch)
+            ]
+            for outcome in await tasks.confirm_batch(tenant.digest, orders):
+                if isinstance(outcome, OrbitError):
+                    raise outcome
+            return True
+
+        return confirm if settings.batch == 1 else confirm_batch
 
     return [work_of(*places[number % len(places)]) for number in range(settings.writers)]
 

@@ -92,6 +92,8 @@ def latency_rows(figures: Sequence[LatencyFigures]) -> list[Row]:
 def described(settings: StreamSettings) -> str:
     """What a measurement of the stream did, beside the number of its writers."""
     parts = ["submissions under a quota" if settings.submits else f"confirmations, {settings.commit} commit"]
+    if settings.batch > 1:
+        parts.append(f"batches of {settings.batch}")
     if settings.commit_delay is not None:
         parts.append(f"commit_delay {settings.commit_delay}")
     if settings.namespaces > 1:
