@@ -85,6 +85,7 @@ nav:
       - operations/pgbouncer.md
       - operations/monitoring.md
       - operations/quarantine.md
+      - operations/redelivery.md
       - operations/upgrades.md
       - operations/backup.md
       - operations/retention.md

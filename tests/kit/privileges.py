@@ -7,6 +7,11 @@ ROLES = ("producer", "dispatcher", "consumer", "operator", "auditor", "verifier"
 READS_FOR_ALL = {"schema_versions"}
 DEFINITIONS = {"delivery_set_versions", "delivery_set_members"}
 OPERATIONS = {
+    "archive_files",
+    "outbox_quarantine_history",
+    "outbox_redeliveries",
+    "redelivery_authorizations",
+    "redelivery_jobs",
     "archives",
     "outbox_events",
     "outbox_deliveries",
@@ -100,6 +105,15 @@ EXECUTE: dict[str, set[str]] = {
         "projection_wait_v1",
     },
     "operator": {
+        "inbox_compare_v1",
+        "redelivery_candidates_v1",
+        "redelivery_page_v1",
+        "redelivery_authorize_v1",
+        "redelivery_cancel_v1",
+        "redelivery_revoke_v1",
+        "redelivery_room_v1",
+        "redelivery_start_v1",
+        "redelivery_step_v1",
         "backpressure_set_v1",
         "backpressure_show_v1",
         "clock_now",
@@ -132,6 +146,9 @@ EXECUTE: dict[str, set[str]] = {
         "retention_status_v1",
     },
     "auditor": {
+        "inbox_compare_v1",
+        "redelivery_candidates_v1",
+        "redelivery_page_v1",
         "backpressure_show_v1",
         "clock_now",
         "completeness_query_v1",
@@ -179,6 +196,20 @@ EXECUTE: dict[str, set[str]] = {
 
 # Functions that run with the rights of whoever calls them; the calling function has the rights already.
 INVOKER_FUNCTIONS = {
+    "archive_is_finished",
+    "archive_redeliveries",
+    "archive_restore_redeliveries",
+    "guard_until_ended",
+    "retention_keep_redeliveries",
+    "redelivery_acknowledge",
+    "redelivery_check_authorization",
+    "redelivery_check_selection",
+    "redelivery_dequeue",
+    "redelivery_enqueue",
+    "redelivery_open",
+    "redelivery_require_approval_v1",
+    "redelivery_retire",
+    "redelivery_state",
     "archive_border",
     "archive_digest",
     "archive_file_keep",

@@ -31,6 +31,7 @@ COMMANDS: Final = (
     "delivery",
     "receipt",
     "quarantine",
+    "redelivery",
     "backpressure",
     "projection",
     "bootstrap",
