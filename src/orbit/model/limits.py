@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Final
 
-SUBSCRIPTIONS_MAX: Final = 64
 SUBSCRIPTION_NAME_PATTERN: Final = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$"
 MAX_PENDING_DEFAULT: Final = 100
 MAX_PENDING_MAX: Final = 1000
@@ -15,10 +14,8 @@ ADDITIONAL_ATTEMPTS_MAX: Final = 100
 SEQUENCE_MAX: Final = 9_223_372_036_854_775_807
 
 LEASE_SECONDS: Final = 30
-LEASE_SECRET_BYTES: Final = 32
 CAPACITY_MAX: Final = 32
 ACKS_PER_TRANSACTION_MAX: Final = 32
-SCAN_ROWS: Final = 100
 BACKOFF_SECONDS_MAX: Final = 30
 
 PULL_MAX: Final = 32
