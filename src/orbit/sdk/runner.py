@@ -1,4 +1,4 @@
-"""The worker runtime: claims tasks, runs the registered functions and confirms their results (SDK-20)."""
+"""The worker runtime: claims tasks, runs the registered functions and confirms their results (SDK-01)."""
 
 from __future__ import annotations
 

@@ -199,7 +199,7 @@ async def confirm(connection: AsyncConnection[Any], token_sha256: bytes, order: 
 async def submit_batch(
     connection: AsyncConnection[Any], token_sha256: bytes, orders: Sequence[Submission]
 ) -> list[Answer | OrbitError]:
-    """Submit several tasks (TSK-30); one outcome each, in their order."""
+    """Submit several tasks (TSK-11); one outcome each, in their order."""
     rows = await call(
         connection,
         "select response_json, replayed, error_state, error_message from orbit.task_submit_batch_v1("
@@ -215,7 +215,7 @@ async def submit_batch(
 async def confirm_batch(
     connection: AsyncConnection[Any], token_sha256: bytes, orders: Sequence[Confirmation]
 ) -> list[Settled | OrbitError]:
-    """Confirm several attempts (TSK-30); one outcome each, in their order."""
+    """Confirm several attempts (TSK-11); one outcome each, in their order."""
     rows = await call(
         connection,
         "select response_json, replayed, error_state, wake_queue_id from orbit.attempt_confirm_batch_v1("

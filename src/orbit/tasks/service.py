@@ -120,14 +120,14 @@ class Tasks:
         return await self._settle(lambda connection: store.confirm(connection, token.sha256, order))
 
     async def submit_batch(self, token: TokenDigest, orders: Sequence[store.Submission]) -> list[Answer | OrbitError]:
-        """Submit tasks in one transaction; a refused one does not affect the others (TSK-30)."""
+        """Submit tasks in one transaction; a refused one does not affect the others (TSK-11)."""
         exact = [replace(one, input_json=checked_text(one.input_json, ErrorCode.REQUEST_TOO_LARGE)) for one in orders]
         return await self._database.run(lambda connection: store.submit_batch(connection, token.sha256, exact))
 
     async def confirm_batch(
         self, token: TokenDigest, orders: Sequence[store.Confirmation]
     ) -> list[Answer | OrbitError]:
-        """Confirm attempts in one transaction; a refused one does not affect the others (TSK-30)."""
+        """Confirm attempts in one transaction; a refused one does not affect the others (TSK-11)."""
         exact = [
             one
             if one.result_json is None

@@ -1,4 +1,4 @@
-"""Batch submission and confirmation over HTTP (TSK-30): their bodies, their answers, and how a body is read."""
+"""Batch submission and confirmation over HTTP (TSK-11): their bodies, their answers, and how a body is read."""
 
 from __future__ import annotations
 

@@ -99,7 +99,7 @@ def test_no_sequence_and_no_identity_gives_numbers() -> None:
 
 
 @pytest.mark.req("orbit:LSE-06", "orbit:LSE-31", "orbit:LSE-16")
-def test_there_is_no_way_to_refuse_or_extend_a_lease() -> None:
+def test_the_base_protocol_cannot_refuse_or_extend_a_lease() -> None:
     """The lease is a constant, and no frame of a client could say anything but pull, ack and ping after hello."""
     assert limits.LEASE_SECONDS == 30
     sent = {"hello", "pull", "ack", "ping"}

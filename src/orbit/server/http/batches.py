@@ -1,4 +1,4 @@
-"""The endpoints that submit or confirm several tasks in one transaction (TSK-30)."""
+"""The endpoints that submit or confirm several tasks in one transaction (TSK-11)."""
 
 from __future__ import annotations
 

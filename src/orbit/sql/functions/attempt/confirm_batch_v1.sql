@@ -1,5 +1,5 @@
 -- Purpose: confirms up to 64 attempts in one transaction. Each item gets the answer that attempt_confirm_v1 would give
---   if the items came one after the other (TSK-30). `limit 1` keeps every lookup on its key, whatever the statistics
+--   if the items came one after the other (TSK-11). `limit 1` keeps every lookup on its key, whatever the statistics
 --   say (GEN-11).
 -- Locks: all queues, all tasks, all attempts, each in key order (LCK-09); then permits and the stream row (LCK-01)
 -- Errors: OB001..OB004, OB026 a bound, 22P02 result; a refused item is a row with OB009, OB010 or OB011

@@ -1,4 +1,4 @@
--- Purpose: submits up to 64 tasks in one transaction, with one row per item in their order (TSK-30). Each item runs in a
+-- Purpose: submits up to 64 tasks in one transaction, with one row per item in their order (TSK-11). Each item runs in a
 --   subtransaction, so a refused one leaves no trace and its key unused; PostgreSQL caches 64 of them per session.
 -- Locks: as task_submit_v1, item by item. Requests that share keys in a different order can deadlock; the server
 --   repeats the aborted one (LCK-11).
