@@ -69,8 +69,8 @@ class Delivery(AnswerBody):
     updated_at: Time
 
 
-class Task(AnswerBody):
-    """A task; `needs_review` is neither success nor failure, and an authoritative result may follow."""
+class TaskHeader(AnswerBody):
+    """The members that every representation of a task has."""
 
     task_id: Id
     namespace_id: Id
@@ -86,6 +86,11 @@ class Task(AnswerBody):
     current_attempt_id: Id | None
     created_at: Time
     updated_at: Time
+
+
+class Task(TaskHeader):
+    """A task; `needs_review` is neither success nor failure, and an authoritative result may follow."""
+
     result: Any = Field(description="any JSON value; null when there is none")
 
 
