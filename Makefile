@@ -181,7 +181,7 @@ bench-quick: venv rivals ## Run shorter, less precise benchmarks
 bench-handlers: venv rivals ## Benchmark realistic handlers against PgQueuer into build/bench/handlers.md (WORKLOADS="insert no-op")
 	@$(BIN)/python -m benchmarks.handlers $(WORKLOADS)
 
-bench-orbit: venv ## Benchmark Orbit into build/bench/orbit.md; about 8 min (BENCH_DSN=...)
+bench-orbit: venv rivals ## Benchmark Orbit into build/bench/orbit.md; about 9 min (BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.orbit
 
 bench-proof: venv ## Benchmark projection verification on a million events; 3 min (EVENTS=n, BENCH_DSN=...)

@@ -117,10 +117,12 @@ nav:
   - Orbit:
       - orbit/overview.md
       - orbit/operations.md
+      - orbit/proxy.md
       - api/subscriptions.md
       - HTTP endpoints: reference/orbit-http.md
       - WebSocket protocol: reference/orbit-events-v1.md
       - sdk/event-consumer.md
+      - sdk/task-runner.md
       - examples/result-inbox.md
       - CLI: reference/orbit-cli.md
       - reports/phase-3-result-subscription-core.md
