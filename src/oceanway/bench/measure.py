@@ -9,17 +9,19 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+import time
 from collections.abc import Sequence
 from contextlib import ExitStack, closing
 from dataclasses import asdict, dataclass, field
-from statistics import linear_regression, median
+from statistics import linear_regression, median, quantiles
 from typing import TYPE_CHECKING, Any, Final
 
 import psycopg
 from psycopg import conninfo
 
 from oceanway.bench import store_bench as store
-from oceanway.demo import supervise
+from oceanway.bench.single import Calls
+from oceanway.demo import store_platform, supervise
 from oceanway.demo.plan import PlannedRun, plan
 from oceanway.installation.layout import Database
 from seapost.harness.percentiles import percentile
@@ -36,6 +38,7 @@ SEED: Final = 1
 WARM_UP_RUNS: Final = 100
 SLICE_RUNS: Final = 1_000
 STEADY_BATCH: Final = 5
+STALLED_SECONDS_MAX: Final = 120.0
 RUNS_MAX: Final = 100_000
 SLICES_MIN: Final = 6
 """A line through fewer says little."""
@@ -69,6 +72,8 @@ class Figures:
     """What was found; times in seconds, WAL in bytes.
 
     Attributes:
+        single_attempt_per_second: plain model calls, until no delivery or work item is left.
+        admission: p50 and p99 of reserving money for one such call, at the steady rate.
         settled_per_second: end to end, from the first admission to the last settlement, at full speed.
         closure_to_settled: p50 and p99 at the steady rate, of runs whose closure was the last word before the bill.
         transactions, statements, wal: for each run, everything that follows from it included.
@@ -87,6 +92,8 @@ class Figures:
     slice_pages: list[float] = field(default_factory=list[float])
     growth_ratio: float | None = None
     growth_ratio_pages: float | None = None
+    single_attempt_per_second: float = 0.0
+    admission: tuple[float, float] = (0.0, 0.0)
 
     def document(self) -> dict[str, Any]:
         """As JSON has it."""
@@ -109,6 +116,8 @@ def run_bench(settings: BenchSettings, console: Console) -> Figures:
         _ = stack.callback(processes.close)
         supervise.start(platform, processes)
         bench = _Bench(platform, stack)
+        with console.status("single-attempt runs"):
+            _single(platform, settings, figures)
         with console.status("warming up"):
             _ = bench.play(WARM_UP_RUNS, seconds=0.0)
         with console.status(f"settling {settings.runs:,} runs"):
@@ -172,6 +181,34 @@ class _Bench:
         if begun is None or len(settled) != len(names):
             raise DemoFailed(f"{len(names) - len(settled)} runs were not settled")
         return (max(settled.values()) - begun).total_seconds()
+
+
+def _single(platform: Platform, settings: BenchSettings, figures: Figures) -> None:
+    with ExitStack() as stack:
+        sessions = {one: stack.enter_context(psycopg.connect(platform.dsns[one], autocommit=True)) for one in Database}
+        calls = Calls(sessions)
+        calls.burst(WARM_UP_RUNS)
+        _drain(sessions, WARM_UP_RUNS)
+        began = time.monotonic()
+        calls.burst(settings.runs)
+        _drain(sessions, WARM_UP_RUNS + settings.runs)
+        figures.single_attempt_per_second = settings.runs / (time.monotonic() - began)
+        took = calls.steady(max(2, settings.rate * settings.seconds), settings.rate)
+        figures.admission = (median(took), quantiles(took, n=100, method="inclusive")[-1])
+        _drain(sessions, WARM_UP_RUNS + settings.runs + len(took))
+
+
+def _drain(sessions: dict[Database, psycopg.Connection[Any]], runs: int) -> None:
+    """Wait until this many runs are billed and nothing is in flight."""
+    before, since = 0, time.monotonic()
+    while (billed := store_platform.finalized(sessions[Database.BILLING])) < runs or not store_platform.is_quiet(
+        sessions
+    ):
+        if billed != before:
+            before, since = billed, time.monotonic()
+        elif time.monotonic() - since > STALLED_SECONDS_MAX:
+            raise DemoFailed(f"the pipeline stalled with {billed} of {runs} runs billed")
+        time.sleep(0.1)
 
 
 def _throughput(bench: _Bench, settings: BenchSettings, figures: Figures) -> None:

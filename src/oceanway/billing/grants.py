@@ -9,6 +9,7 @@ from __future__ import annotations
 import hmac
 import time
 from collections.abc import Iterable, Mapping
+from hashlib import sha256
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import jwt
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 
     from seapost.contracts.content_addressed import ContentAddressed
+    from seapost.transport.token import TokenSigner, TokenVerifier
 
 G = TypeVar("G", bound="ContentAddressed")
 
@@ -40,6 +42,23 @@ _SIGNATURE_ONLY: Final[Any] = {
 def sign_grant(claims: ContentAddressed, key: Ed25519PrivateKey) -> str:
     """The token of a grant; its claims are the complete document of the contract."""
     return jwt.encode(claims.to_json(), key, algorithm=ALGORITHM, headers={"kid": key_id(key.public_key())})
+
+
+def caller_token(signer: TokenSigner, grant: str) -> str:
+    """The workload token with which a caller presents this grant and no other."""
+    return signer.mint(**_presenting(grant))
+
+
+def authenticate(verifier: TokenVerifier, token: str, grant: str) -> str:
+    """The subject of the caller's token, which the grant must be bound to (SEC-14); raises `InvalidToken`."""
+    claims = verifier.verify(token)
+    claims.require(**_presenting(grant))
+    return claims.workload
+
+
+def _presenting(grant: str) -> dict[str, Any]:
+    bindings = {"grantSha256": sha256(grant.encode(errors="replace")).hexdigest()}
+    return {"audience": "billing", "scope": "oceanway.command", "purpose": "apply_grant", "bindings": bindings}
 
 
 def verify_grant(

@@ -248,12 +248,19 @@ def finish_works(connection: Connection[Any], works: Sequence[Finished]) -> list
 
 
 def retry_works(
-    connection: Connection[Any], works: Iterable[tuple[str, int]], *, base: timedelta, longest: timedelta
+    connection: Connection[Any],
+    works: Iterable[tuple[str, int]],
+    *,
+    base: timedelta,
+    longest: timedelta,
+    reasons: Sequence[str] = (),
 ) -> int:
     """Give works back, each by reference and fencing token; how many were still leased."""
     items = list(works)
-    query = "select billing.finalization_work_retry_v1(%s::text[], %s::bigint[], %s, %s)"
-    return int(_value(connection, query, ([one[0] for one in items], [one[1] for one in items], base, longest)))
+    query = "select billing.finalization_work_retry_v2(%s::text[], %s::bigint[], %s, %s, %s::text[])"
+    return int(
+        _value(connection, query, ([one[0] for one in items], [one[1] for one in items], base, longest, list(reasons)))
+    )
 
 
 def commit_finalizations(connection: Connection[Any], finalizations: Sequence[Finalization]) -> list[bytes]:

@@ -5,11 +5,14 @@ from __future__ import annotations
 import asyncio
 import gc
 import time
-from contextlib import AsyncExitStack
-from typing import TYPE_CHECKING, Any
+from collections.abc import AsyncGenerator, Callable
+from contextlib import AsyncExitStack, asynccontextmanager
+from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from oceanway.cli.composition import receipts
+from oceanway.cli.health import READY_SECONDS_MAX
+from oceanway.cli.monitoring import Backlog, exported
 from oceanway.installation.keys import load_signer
 from oceanway.installation.layout import DESTINATIONS, DISPATCHED, Kind, process_of
 from seapost.database.pool import open_pool
@@ -26,14 +29,14 @@ if TYPE_CHECKING:
     from seapost.transport.token import TokenSigner
 
 
-async def run(settings: Settings, database: Database) -> dict[str, object]:
+async def run(settings: Settings, database: Database, *, metrics_port: int | None = None) -> dict[str, object]:
     """Dispatch until told to stop; the report."""
     process = process_of(Kind.DISPATCH, database.value)
     names = DISPATCHED[database]
     report: dict[str, object] = {"workload": process.workload, "destinations": list(names), "drained": True}
     with stop_orders() as orders:
         try:
-            report["drained"] = await _dispatch(settings, process, names, orders.passed_to)
+            report["drained"] = await _dispatch(settings, process, metrics_port, orders.passed_to)
         except asyncio.CancelledError:
             if not orders.count:
                 raise
@@ -41,7 +44,38 @@ async def run(settings: Settings, database: Database) -> dict[str, object]:
     return report
 
 
-async def _dispatch(settings: Settings, process: Process, names: tuple[str, ...], passed_to: Any) -> bool:  # noqa: ANN401 - a bound method
+async def _dispatch(
+    settings: Settings, process: Process, port: int | None, passed_to: Callable[[Callable[[], None]], None]
+) -> bool:
+    loop = asyncio.get_running_loop()
+    stopped_at: list[float] = []
+    async with dispatcher(settings, process.database) as running:
+
+        def stop() -> None:
+            stopped_at.append(time.monotonic())
+            running.stop()
+
+        async def obstacles() -> list[str]:
+            return running.obstacles()
+
+        def from_thread() -> list[str]:
+            try:
+                return asyncio.run_coroutine_threadsafe(obstacles(), loop).result(READY_SECONDS_MAX)
+            except TimeoutError:
+                return ["the event loop does not answer"]
+
+        with exported(settings, process, port, running.progress, from_thread):
+            gc.freeze()  # what is loaded stays to the end, so that no look through it stops the process
+            passed_to(stop)
+            await running.run()
+    own = DispatcherSettings()
+    return not stopped_at or time.monotonic() - stopped_at[0] <= own.drain_seconds + own.give_back_seconds
+
+
+@asynccontextmanager
+async def dispatcher(settings: Settings, database: Database) -> AsyncGenerator[Dispatcher]:
+    """The dispatcher of a database with its connections open, ready to `run`; it takes no signals and no port."""
+    process, names = process_of(Kind.DISPATCH, database.value), DISPATCHED[database]
     signer = load_signer(settings.trust.folder, process.workload, issuer=settings.trust.issuer)
     known = receipts()
     chosen = [_destination_settings(settings, name) for name in names]
@@ -52,7 +86,7 @@ async def _dispatch(settings: Settings, process: Process, names: tuple[str, ...]
             open_pool(
                 dsn,
                 part=f"dispatch-{process.subject}",
-                size_max=pool_size(chosen),
+                size_max=pool_size(chosen) + 1,
                 role_timeouts=own.role_timeouts,
                 program="oceanway",
                 pin_search_path=True,
@@ -62,18 +96,14 @@ async def _dispatch(settings: Settings, process: Process, names: tuple[str, ...]
             Destination(one, await stack.enter_async_context(_transport(settings, signer, one.name, one.lanes)))
             for one in chosen
         ]
-        dispatcher = Dispatcher(pool, destinations, listen_dsn=dsn, settings=own, receipts=known)
-        gc.freeze()  # what is loaded stays to the end, so that no look through it stops the process
-        stopped_at: list[float] = []
-
-        def stop() -> None:
-            stopped_at.append(time.monotonic())
-            dispatcher.stop()
-
-        passed_to(stop)
-        await dispatcher.run()
-    patience = own.drain_seconds + own.give_back_seconds
-    return not stopped_at or time.monotonic() - stopped_at[0] <= patience
+        backlog = Backlog(pool, database, settings.monitor.interval_seconds)
+        await backlog.sample()
+        sampling = asyncio.create_task(backlog.follow())
+        try:
+            yield Dispatcher(pool, destinations, listen_dsn=dsn, settings=own, receipts=known)
+        finally:
+            _ = sampling.cancel()
+            _ = await asyncio.wait([sampling])
 
 
 def _destination_settings(settings: Settings, name: str) -> DestinationSettings:

@@ -36,14 +36,14 @@ class Health:
         match path:
             case "/livez":
                 return _fine()
-            case "/readyz" if await self._is_ready():
+            case "/readyz" if await self.is_ready():
                 return _fine()
             case "/readyz":
                 return problem(HTTPStatus.SERVICE_UNAVAILABLE, "not-ready")
             case _:
                 return problem(HTTPStatus.NOT_FOUND, "not-found")
 
-    async def _is_ready(self) -> bool:
+    async def is_ready(self) -> bool:
         """Requests share one probe, so a silent server occupies one thread."""
         if self._probe is None or self._probe.done():
             self._probe = asyncio.create_task(asyncio.to_thread(self._reaches_database))

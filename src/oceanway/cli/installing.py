@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import os
+import re
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from psycopg import conninfo
@@ -10,37 +13,44 @@ from psycopg import conninfo
 from oceanway.cli.composition import projections_of, release, trees_of
 from oceanway.contracts.release import check_definition
 from oceanway.installation.databases import ensure_databases, install
+from oceanway.installation.grant_keys import ensure_grant_keys, read_public_key
 from oceanway.installation.keys import ensure_keys
-from oceanway.installation.layout import OWNERS, Database
-from oceanway.installation.logins import ensure_logins
+from oceanway.installation.layout import LOGIN_PREFIX, OWNERS, Database
+from oceanway.installation.logins import ensure_logins, other_installation
 from oceanway.installation.release import VERSION, current_view, version_of
-from oceanway.installation.settings import load_settings
+from oceanway.installation.settings import LOGIN_PREFIX_LENGTH_MAX, load_settings
 from seapost.database.pool import SECRET_PARAMETERS
+from seapost.model.errors import InvalidSetting
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
-    from pathlib import Path
+    from collections.abc import Generator, Mapping, Sequence
 
     from oceanway.installation.databases import Installed
 
 
-def prepare(file: Path, *, server: str | None, prefix: str) -> Generator[tuple[str, str]]:
+def prepare(
+    file: Path, *, server: str | None, prefix: str, grant_keys: Sequence[Path] = ()
+) -> Generator[tuple[str, str]]:
     """Make what is missing of an installation; what each step came to.
 
     Args:
         file: the settings file; written when it is missing and a server is given.
         server: where databases are made, as a superuser; absent, the settings name databases that are there.
         prefix: begins the names of databases made here.
+        grant_keys: public keys to trust for grants, in addition to the generated one.
 
     Raises:
         ContractError: the release sends an event otherwise than to the four consumers (SET-09, SET-10).
+        InvalidSetting: the login roles belong to another installation; nothing was changed.
     """
+    check_definition(release().definition(VERSION))
+    trusted = [read_public_key(path) for path in grant_keys]
+    login_prefix = _login_prefix(file, server, prefix)
     made: dict[Database, str] = {}
     if server is not None:
         made = dict(zip(Database, ensure_databases(server, [f"{prefix}_{one}" for one in Database]), strict=True))
-        yield str(file), _write_settings(file, made)
+        yield str(file), _write_settings(file, made, login_prefix)
     settings = load_settings(file if file.exists() else None)
-    check_definition(release().definition(VERSION))
     view = current_view(made.get(Database.CORE) or settings.dsn(Database.CORE))
     application, version = release(view), version_of(view)
     dsns = {one: made.get(one) or settings.dsn(one) for one in Database}
@@ -54,13 +64,39 @@ def prepare(file: Path, *, server: str | None, prefix: str) -> Generator[tuple[s
     for database, installed in reports.items():
         yield f"database {installed.database}", "installed" if installed.changed else "current"
         if settings.trust.own_logins:
-            logins = ensure_logins(dsns[database], database, settings.trust.folder)
+            logins = ensure_logins(dsns[database], database, settings.trust.folder, login_prefix)
             yield f"logins of {installed.database}", f"{len(logins)} made" if logins else "kept"
-    keys = ensure_keys(settings.trust.folder)
+    keys = ensure_keys(settings.trust.folder) + ensure_grant_keys(settings.trust.folder, trusted)
     yield "keys", f"{len(keys)} made" if keys else "kept"
 
 
-def _write_settings(file: Path, databases: Mapping[Database, str]) -> str:
+def _login_prefix(file: Path, server: str | None, prefix: str) -> str:
+    """A prefix whose login roles no other installation uses: roles and their passwords are cluster-wide."""
+    is_new = server is not None and not file.exists()
+    # A new file must not inherit from the `oceanway.toml` of another installation in the working directory.
+    settings = load_settings(Path(os.devnull) if is_new else file if file.exists() else None)
+    candidates = [settings.trust.login_prefix]
+    if not settings.trust.own_logins:
+        return candidates[0]
+    if is_new and "login_prefix" not in settings.trust.model_fields_set:
+        candidates.append(re.sub(r"[^A-Za-z0-9_-]", "_", prefix)[:LOGIN_PREFIX_LENGTH_MAX])
+    other = None
+    for candidate in candidates:
+        users = (
+            other_installation(settings.dsn(one), one, candidate)
+            if server is None
+            else other_installation(server, one, candidate, f"{prefix}_{one}")
+            for one in Database
+        )
+        if (other := next(filter(None, users), None)) is None:
+            return candidate
+    raise InvalidSetting(
+        f"trust.login_prefix: the login roles {candidates[-1]}_* belong to the installation with database {other}; "
+        "give this installation its own settings file and login prefix."
+    )
+
+
+def _write_settings(file: Path, databases: Mapping[Database, str], login_prefix: str) -> str:
     """Write a first settings file; a password never gets into it."""
     if file.exists():
         return "kept"
@@ -69,7 +105,8 @@ def _write_settings(file: Path, databases: Mapping[Database, str]) -> str:
         "[databases]",
         *(f"{database} = {_quoted(_public(dsn))}" for database, dsn in databases.items()),
         "",
-        "# [addresses], [trust], [dispatch], [serve] and [work] keep their defaults; see the reference.",
+        *(["[trust]", f"login_prefix = {_quoted(login_prefix)}", ""] if login_prefix != LOGIN_PREFIX else []),
+        "# All other settings keep their defaults; see the reference.",
     ]
     file.parent.mkdir(parents=True, exist_ok=True)
     with file.open("x", encoding="utf-8") as stream:

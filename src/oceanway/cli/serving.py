@@ -5,15 +5,17 @@ from __future__ import annotations
 import asyncio
 import gc
 import socket
-from collections.abc import AsyncGenerator, Generator
-from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
+from collections.abc import AsyncGenerator, Awaitable, Callable
+from contextlib import AsyncExitStack, asynccontextmanager
 from threading import Event
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-import uvicorn
+from starlette.responses import Response
 
+from oceanway.cli import relay
 from oceanway.cli.composition import CONSUMERS, events_of, inboxes_of, register_reads, release
+from oceanway.cli.health import Health
 from oceanway.cli.starting import wait_for_release
 from oceanway.installation.keys import load_signer, load_verifier
 from oceanway.installation.layout import Kind, process_of
@@ -24,7 +26,9 @@ from oceanway.reads.server import Serving
 from seapost.database.pool import AsyncPool, SyncPool, open_pool, open_sync_pool
 from seapost.inbox.receive import Receiving, needs_sync_pool
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.http import HttpServer, listen
 from seapost.runtime.signals import StopOrders, stop_orders
+from seapost.telemetry import metrics
 
 if TYPE_CHECKING:
     from starlette.types import ASGIApp, Receive, Scope, Send
@@ -32,30 +36,25 @@ if TYPE_CHECKING:
     from oceanway.installation.layout import Process
     from oceanway.installation.settings import Settings
     from seapost.inbox.inbox import Inbox
-    from seapost.transport.token import TokenSigner
-
-BACKLOG: Final = 2_048
 
 
 class OwnerApplication:
     """Sends each request to the reads or to the receiver of deliveries; health belongs to the latter."""
 
-    def __init__(self, reads: ReadsEndpoint, receiver: ASGIApp) -> None:
+    def __init__(
+        self, reads: ReadsEndpoint, receiver: ASGIApp, scrape: Callable[[], Awaitable[bytes]] | None = None
+    ) -> None:
+        self._scrape = scrape
         self._reads = reads
         self._receiver = receiver
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """One request, as ASGI has it."""
+        if self._scrape is not None and scope["type"] == "http" and scope["path"] == "/metrics":
+            await Response(await self._scrape(), headers={"content-type": metrics.CONTENT_TYPE})(scope, receive, send)
+            return
         is_read = scope["type"] == "http" and self._reads.serves(scope["path"])
         await (self._reads if is_read else self._receiver)(scope, receive, send)
-
-
-class _Server(uvicorn.Server):
-    """Leaves the signals to us."""
-
-    @contextmanager
-    def capture_signals(self) -> Generator[None]:
-        yield
 
 
 async def run(settings: Settings, owner: str, *, wait_seconds: float) -> dict[str, object]:
@@ -73,36 +72,26 @@ async def run(settings: Settings, owner: str, *, wait_seconds: float) -> dict[st
 
 async def _serve(settings: Settings, process: Process, wait_seconds: float, orders: StopOrders) -> None:
     dsn = settings.process_dsn(process)
-    signer = load_signer(settings.trust.folder, process.workload, issuer=settings.trust.issuer)
     written = events_of(process.database)
     waiting = Event()
     try:
         _ = await asyncio.to_thread(wait_for_release, dsn, release(), written, wait_seconds=wait_seconds, stop=waiting)
     finally:
         waiting.set()
-    async with _application(settings, process, dsn, signer) as application:
+    async with application(settings, process.subject) as served:
         with _listening(settings.address(process.subject)) as listening:
-            server = _Server(
-                uvicorn.Config(
-                    application,
-                    access_log=False,
-                    lifespan="off",
-                    log_config=None,
-                    server_header=False,
-                    timeout_graceful_shutdown=max(1, round(settings.serve.drain_seconds)),
-                )
-            )
-            orders.passed_to(lambda: _stop(server))
+            server = HttpServer(served, drain_seconds=settings.serve.drain_seconds)
+            orders.passed_to(server.stop)
             gc.freeze()  # what is loaded stays to the end, so that no look through it stops the process
             await server.serve(sockets=[listening])
 
 
 @asynccontextmanager
-async def _application(
-    settings: Settings, process: Process, dsn: str, signer: TokenSigner
-) -> AsyncGenerator[OwnerApplication]:
-    """The owner's application, with its pools, its reader and its consumers open."""
-    trust, size = settings.trust, settings.serve.pool_size
+async def application(settings: Settings, owner: str) -> AsyncGenerator[OwnerApplication]:
+    """The owner's ASGI application, with its pools, its reader and its consumers open."""
+    trust, size, process = settings.trust, settings.serve.pool_size, process_of(Kind.SERVE, owner)
+    dsn, signer = settings.process_dsn(process), load_signer(trust.folder, process.workload, issuer=trust.issuer)
+    metrics.worker(process.workload, region=settings.monitor.region)
     async with AsyncExitStack() as stack:
         reader = stack.enter_context(HttpReader(settings.owners, signer=signer))
         pool: SyncPool = stack.enter_context(
@@ -116,13 +105,20 @@ async def _application(
         )
         serving = Serving(process.subject, verifier=load_verifier(trust.folder, issuer=trust.issuer))
         register_reads(serving, pool)
+        relayed, health = relay.Relay(), Health(pool)
+        serving.register(relay.operation(process.database), relayed.keep)
+
+        async def scrape() -> bytes:
+            metrics.healthy(process.workload, await health.is_ready())
+            return await asyncio.to_thread(relayed.exposition)
+
         endpoint = ReadsEndpoint(serving, threads=settings.serve.read_threads)
         stack.push_async_callback(asyncio.to_thread, endpoint.close)
         versions = (
             await asyncio.to_thread(projected_versions, dsn, process.subject) if process.subject in CONSUMERS else []
         )
         receivings = await _receivings(stack, dsn, inboxes_of(process.subject, reader, versions), size)
-        yield OwnerApplication(endpoint, _receiver(settings, receivings, pool))
+        yield OwnerApplication(endpoint, _receiver(settings, receivings) if receivings else health, scrape)
 
 
 async def _receivings(stack: AsyncExitStack, dsn: str, inboxes: list[Inbox], size: int) -> list[Receiving]:
@@ -141,37 +137,16 @@ async def _receivings(stack: AsyncExitStack, dsn: str, inboxes: list[Inbox], siz
     return receivings
 
 
-def _receiver(settings: Settings, receivings: list[Receiving], pool: SyncPool) -> ASGIApp:
-    trust = settings.trust
-    if receivings:
-        from seapost.server.receiver import create_app  # noqa: PLC0415 - half of the program's start
+def _receiver(settings: Settings, receivings: list[Receiving]) -> ASGIApp:
+    from seapost.server.receiver import create_app  # noqa: PLC0415 - half of the program's start
 
-        dispatchers = load_verifier(trust.folder, issuer=trust.issuer, kinds=frozenset({Kind.DISPATCH}))
-        return create_app(receivings, verifier=dispatchers)
-    from oceanway.cli.health import Health  # noqa: PLC0415 - for owners without consumers
-
-    return Health(pool)
+    dispatchers = load_verifier(settings.trust.folder, issuer=settings.trust.issuer, kinds=frozenset({Kind.DISPATCH}))
+    return create_app(receivings, verifier=dispatchers)
 
 
-def _stop(server: uvicorn.Server) -> None:
-    """The first order drains, the second ends what runs."""
-    server.force_exit = server.should_exit
-    server.should_exit = True
-
-
-@contextmanager
-def _listening(address: str) -> Generator[socket.socket]:
+def _listening(address: str) -> socket.socket:
     parts = urlsplit(address)
     host, port = parts.hostname, parts.port
     if parts.scheme != "http" or host is None or port is None:
         raise InvalidSetting(f"addresses: {address} must have the form http://host:port.")
-    try:
-        listening = socket.create_server(
-            (host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET, backlog=BACKLOG
-        )
-    except OSError as error:
-        raise InvalidSetting(f"addresses: cannot listen on {address}: {error.strerror}") from None
-    # asyncio does this itself only where a socket names its protocol; else a small answer may wait 40 ms
-    listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    with listening:
-        yield listening
+    return listen(host, port, setting="addresses")

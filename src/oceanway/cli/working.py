@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import gc
 import signal
-from contextlib import ExitStack
+from collections.abc import Generator
+from contextlib import contextmanager
 from datetime import timedelta
 from threading import Event
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from oceanway.cli.composition import events_of, release, steps_of
+from oceanway.cli.monitoring import exported
 from oceanway.cli.starting import wait_for_release
 from oceanway.installation.keys import load_signer
 from oceanway.installation.layout import Kind, process_of
@@ -22,31 +24,59 @@ if TYPE_CHECKING:
 
     from oceanway.installation.settings import Settings, WorkSettings
 
+EXPIRY: Final = "expiry"
+EXPIRY_SECONDS_MAX: Final = 30.0
 
-def run(settings: Settings, loop: str, *, wait_seconds: float) -> dict[str, object]:
+
+def run(settings: Settings, loop: str, *, wait_seconds: float, metrics_port: int | None = None) -> dict[str, object]:
     """Work until told to stop; the report."""
     stop = Event()
     _stop_at_signals(stop)
+    # Expiry acts in place of an application, so it has the applications' identity.
+    process = process_of(Kind.DRIVE, "billing") if loop == EXPIRY else process_of(Kind.WORK, loop)
+    dsn = settings.process_dsn(process)
+    running: list[WorkLoop] = []
+    if wait_for_release(dsn, release(), events_of(process.database), wait_seconds=wait_seconds, stop=stop):
+        with (
+            loops(settings, loop) as running,
+            exported(
+                settings,
+                process,
+                metrics_port,
+                lambda: [one.pulse.turn() for one in running],
+                lambda: [f"{one.name}: the last batch failed" for one in running if one.is_failing],
+            ),
+        ):
+            gc.freeze()  # what is loaded stays to the end, so that no look through it stops the process
+            run_loops(running, stop)
+    return {
+        "workload": process.workload,
+        "done": sum(one.done for one in running),
+        "failures": sum(one.failures for one in running),
+        "stopped": True,
+    }
+
+
+@contextmanager
+def loops(settings: Settings, loop: str) -> Generator[list[WorkLoop]]:
+    """The loops of a name in `WORKS`, or of `EXPIRY`, ready to run; they take no signals and no port."""
+    work, policy = settings.work, settings.policy
+    if loop == EXPIRY:
+        from oceanway.upkeep.expiry import Expiry  # noqa: PLC0415 - loads three services
+
+        pause = min(EXPIRY_SECONDS_MAX, max(work.idle_seconds_max, policy.abandon_after_seconds / 10))
+        yield [WorkLoop(loop, Expiry(settings).step, Pace(work.batch, idle_seconds_min=pause, idle_seconds_max=pause))]
+        return
     process = process_of(Kind.WORK, loop)
     dsn = settings.process_dsn(process)
     signer = load_signer(settings.trust.folder, process.workload, issuer=settings.trust.issuer)
-    loops: list[WorkLoop] = []
-    if wait_for_release(dsn, release(), events_of(process.database), wait_seconds=wait_seconds, stop=stop):
-        with ExitStack() as stack:
-            reader = stack.enter_context(HttpReader(settings.owners, signer=signer))
-            pool = stack.enter_context(
-                open_sync_pool(dsn, part=f"work-{loop}", size_max=settings.work.pool_size, pin_search_path=True)
-            )
-            pace, lease = _pace(settings.work), timedelta(seconds=settings.work.lease_seconds)
-            loops = [WorkLoop(name, step, pace) for name, step in steps_of(loop, pool, reader, lease=lease)]
-            gc.freeze()  # what is loaded stays to the end, so that no look through it stops the process
-            run_loops(loops, stop)
-    return {
-        "workload": process.workload,
-        "done": sum(one.done for one in loops),
-        "failures": sum(one.failures for one in loops),
-        "stopped": True,
-    }
+    with (
+        HttpReader(settings.owners, signer=signer) as reader,
+        open_sync_pool(dsn, part=f"work-{loop}", size_max=work.pool_size, pin_search_path=True) as pool,
+    ):
+        lease = timedelta(seconds=work.lease_seconds)
+        steps = steps_of(loop, pool, reader, lease=lease, charge_failed_attempts=policy.charge_failed_attempts)
+        yield [WorkLoop(name, step, _pace(work)) for name, step in steps]
 
 
 def _pace(work: WorkSettings) -> Pace:

@@ -45,7 +45,7 @@ class Charge:
 
 CHARGES: Final = (
     Charge("seconds", "usage.seconds", "second", Decimal("0.0375")),
-    Charge("tokens", "usage.tokens", "token", Decimal("0.0021")),
+    Charge("tokens", "usage.tokens", "token", Decimal("0.0000025")),
 )
 
 

@@ -74,7 +74,8 @@ class Renewal:
 
     def __init__(self, platform: Platform, processes: Supervisor, *, runs: int) -> None:
         self._dsns = platform.dsns
-        self._login_dsn = load_settings(platform.config).process_dsn(SERVER)
+        settings = load_settings(platform.config)
+        self._login, self._login_dsn = SERVER.login_under(settings.trust.login_prefix), settings.process_dsn(SERVER)
         self._former, self._new = (rebuilt(one, lambda: self._login_dsn) for one in (PROJECTION[1], NEXT))
         self._processes = processes
         self._runs = runs
@@ -144,7 +145,7 @@ class Renewal:
         routes, version = application((PROJECTION[0], NEXT)), version_of(NEXT)
         settings = CutoverSettings(
             producers=FOLLOWERS,
-            consumer_role=SERVER.login,
+            consumer_role=self._login,
             operator_role="seapost_operator",
             verifier_role="seapost_verifier",
         )

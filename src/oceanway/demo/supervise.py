@@ -123,10 +123,11 @@ def _prepare(folder: Path, server_dsn: str, prefix: str, linger: Linger | None) 
     config = folder / "oceanway.toml"
     lingering = ("", "") if linger is None else (f"linger_seconds = {seconds}\n" for seconds in linger)
     settings = _SETTINGS.format(*lingering)
+    trust = f"[trust]\nlogin_prefix = {_quoted(prefix)}\n"
     databases = "".join(f"{name} = {_quoted(dsn)}\n" for name, dsn in dsns.items())
     owners = "".join(f"{owner} = {_quoted(address)}\n" for owner, address in addresses.items())
     with os.fdopen(os.open(config, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as file:
-        _ = file.write(f"[databases]\n{databases}\n[addresses]\n{owners}\n{settings}")
+        _ = file.write(f"[databases]\n{databases}\n[addresses]\n{owners}\n{trust}\n{settings}")
     command = [sys.executable, *OCEANWAY, "init", "--server", server_dsn, "--prefix", prefix, "--config", str(config)]
     done = subprocess.run(  # noqa: S603 - our own program
         command, env=inherited_environment(), capture_output=True, text=True, timeout=INIT_SECONDS_MAX, check=False
@@ -192,6 +193,10 @@ def _drop_databases(server_dsn: str, prefix: str) -> None:
         for database in Database:
             statement = sql.SQL("drop database if exists {} with (force)")
             _ = connection.execute(statement.format(sql.Identifier(f"{prefix}_{database}")))
+        for process in PROCESSES:
+            _ = connection.execute(
+                sql.SQL("drop role if exists {}").format(sql.Identifier(process.login_under(prefix)))
+            )
 
 
 def _quoted(text: str) -> str:

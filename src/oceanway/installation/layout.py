@@ -14,6 +14,10 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+LOGIN_PREFIX: Final = "oceanway"
+COMMAND_GATEWAY: Final = "drive.operations"
+"""The workload that presents operators' grants to billing (SEC-14)."""
+
 
 class Database(StrEnum):
     """A database of one fact boundary (GEN-07)."""
@@ -101,8 +105,12 @@ class Process:
 
     @property
     def login(self) -> str:
-        """Its login role in its database."""
-        return f"oceanway_{self.kind}_{self.subject}".replace("-", "_")
+        """Its login role under the default prefix."""
+        return self.login_under(LOGIN_PREFIX)
+
+    def login_under(self, prefix: str) -> str:
+        """Its login role in an installation with this `trust.login_prefix`."""
+        return f"{prefix}_{self.kind}_{self.subject.replace('-', '_')}"
 
 
 def _serving(owner: str) -> Process:

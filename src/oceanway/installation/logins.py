@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 from psycopg import conninfo
 
 from oceanway.installation import store
-from oceanway.installation.layout import PROCESSES, Database, Kind, Process
+from oceanway.installation.layout import LOGIN_PREFIX, PROCESSES, Database, Kind, Process
 from oceanway.installation.settings import password_file
 from seapost.database.pool import check_dsn
 from seapost.database.sessions import connect
@@ -31,7 +31,21 @@ def processes_of(database: Database) -> tuple[Process, ...]:
     return tuple(process for process in PROCESSES if process.database is database)
 
 
-def ensure_logins(dsn: str, database: Database, folder: Path) -> list[str]:
+def other_installation(dsn: str, database: Database, prefix: str, name: str | None = None) -> str | None:
+    """A database of another installation that uses the login roles which this one would get.
+
+    Args:
+        name: of this installation's database, which need not exist yet; by default the one in `dsn`.
+    """
+    with connect(check_dsn(dsn), autocommit=True) as connection:
+        for process in processes_of(database):
+            used = store.databases_of(connection, process.login_under(prefix))
+            if used and (name or connection.info.dbname) not in used:
+                return min(used)
+    return None
+
+
+def ensure_logins(dsn: str, database: Database, folder: Path, prefix: str = LOGIN_PREFIX) -> list[str]:
     """Make the login roles of one database and let nobody else in; the roles that were made or got a new password.
 
     Args:
@@ -43,28 +57,29 @@ def ensure_logins(dsn: str, database: Database, folder: Path) -> list[str]:
     changed: list[str] = []
     with connect(dsn, autocommit=True) as connection, connection.transaction():
         for process in processes_of(database):
-            if _ensure_login(connection, process, name, passwords):
-                changed.append(process.login)
+            login = process.login_under(prefix)
+            if _ensure_login(connection, login, name, passwords):
+                changed.append(login)
             for role in process.roles:
-                store.grant_role(connection, role, process.login)
+                store.grant_role(connection, role, login)
             if process.kind in {Kind.WORK, Kind.DRIVE}:
-                store.grant_registry(connection, process.login)
-        store.confine(connection, name, [process.login for process in processes_of(database)])
+                store.grant_registry(connection, login)
+        store.confine(connection, name, [process.login_under(prefix) for process in processes_of(database)])
         passwords.save()
     return changed
 
 
-def _ensure_login(connection: Connection[Any], process: Process, database: str, passwords: _Passwords) -> bool:
-    exists = store.login_role_exists(connection, process.login)
-    if exists and passwords.knows(database, process.login):
+def _ensure_login(connection: Connection[Any], login: str, database: str, passwords: _Passwords) -> bool:
+    exists = store.login_role_exists(connection, login)
+    if exists and passwords.knows(database, login):
         return False
     verifier = connection.pgconn.encrypt_password(
-        passwords.make(database, process.login), process.login.encode(), b"scram-sha-256"
+        passwords.make(database, login), login.encode(), b"scram-sha-256"
     ).decode()
     if exists:
-        store.set_password(connection, process.login, verifier)
+        store.set_password(connection, login, verifier)
     else:
-        store.create_login_role(connection, process.login, verifier)
+        store.create_login_role(connection, login, verifier)
     return True
 
 

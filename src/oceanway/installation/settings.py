@@ -15,7 +15,7 @@ from typing import Annotated, Any, ClassVar, Final
 from psycopg import conninfo
 from pydantic import BaseModel, ConfigDict, Field, SecretStr, ValidationError
 
-from oceanway.installation.layout import SERVED, Database, Process
+from oceanway.installation.layout import LOGIN_PREFIX, SERVED, Database, Process
 from seapost.database.pool import check_dsn
 from seapost.model.errors import InvalidSetting
 
@@ -23,6 +23,7 @@ DEFAULT_FILE: Final = Path("oceanway.toml")
 FILE_VARIABLE: Final = "OCEANWAY_CONFIG"
 PREFIX: Final = "OCEANWAY_"
 NOT_SETTINGS: Final = frozenset({FILE_VARIABLE, "OCEANWAY_DEBUG", "OCEANWAY_API_URL", "OCEANWAY_API_KEY"})
+LOGIN_PREFIX_LENGTH_MAX: Final = 44  # the longest role name then has PostgreSQL's 63 bytes
 FIRST_PORT: Final = 8_701
 
 Seconds = Annotated[float, Field(gt=0, le=3_600)]
@@ -62,6 +63,12 @@ class TrustSettings(_Section):
         default=Path(".oceanway"), description="Directory for keys and passwords, relative to the settings file."
     )
     own_logins: bool = Field(default=True, description="Use a separate login role for each process.")
+    login_prefix: str = Field(
+        default=LOGIN_PREFIX,
+        pattern=r"^[A-Za-z0-9_-]+$",
+        max_length=LOGIN_PREFIX_LENGTH_MAX,
+        description="Name prefix of the login roles; each installation on a server needs its own.",
+    )
 
 
 class DispatchSettings(_Section):
@@ -116,6 +123,14 @@ class WorkSettings(_Section):
     pool_size: int = Field(default=2, ge=1, le=64, description="Maximum database connections per process.")
 
 
+class MonitorSettings(_Section):
+    """Metrics and health checks."""
+
+    host: str = Field(default="127.0.0.1", description="Listen address for `--metrics-port`.")
+    region: str = Field(default="", max_length=64, description="Region label of `seapost_worker_info`.")
+    interval_seconds: Seconds = Field(default=5.0, description="Interval for sampling backlogs and relaying metrics.")
+
+
 class PolicySettings(_Section):
     """What is charged, and how long a run may hold money."""
 
@@ -137,6 +152,7 @@ class Settings(_Section):
     dispatch: DispatchSettings = DispatchSettings()
     serve: ServeSettings = ServeSettings()
     work: WorkSettings = WorkSettings()
+    monitor: MonitorSettings = MonitorSettings()
     policy: PolicySettings = PolicySettings()
 
     def dsn(self, database: Database) -> str:
@@ -153,7 +169,10 @@ class Settings(_Section):
             return dsn
         parameters: dict[str, Any] = dict(conninfo.conninfo_to_dict(dsn))
         _ = parameters.pop("password", None)
-        parameters |= {"user": process.login, "passfile": str(password_file(self.trust.folder))}
+        parameters |= {
+            "user": process.login_under(self.trust.login_prefix),
+            "passfile": str(password_file(self.trust.folder)),
+        }
         return conninfo.make_conninfo("", **parameters)
 
     def address(self, owner: str) -> str:

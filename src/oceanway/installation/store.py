@@ -42,6 +42,14 @@ def login_role_exists(connection: Connection[Any], role: str) -> bool:
     return connection.execute("select 1 from pg_catalog.pg_roles where rolname = %s", (role,)).fetchone() is not None
 
 
+def databases_of(connection: Connection[Any], role: str) -> set[str]:
+    """The databases on which a role was granted a privilege by name."""
+    query = """
+        select d.datname from pg_catalog.pg_database as d, pg_catalog.aclexplode(d.datacl) as a
+        join pg_catalog.pg_roles as r on r.oid = a.grantee where r.rolname = %s"""
+    return {row[0] for row in connection.execute(query, (role,))}
+
+
 def create_login_role(connection: Connection[Any], role: str, verifier: str) -> None:
     """Make a role that may log in and nothing else; `verifier` is the SCRAM verifier, never the password."""
     statement = sql.SQL("create role {} login nosuperuser nocreatedb nocreaterole password {}")

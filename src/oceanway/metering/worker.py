@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import psycopg
 
-from oceanway.contracts.errors import OceanWayError, OwnerConflict, Stale
+from oceanway.contracts.errors import OwnerConflict, Stale
 from oceanway.metering import eligibility, provider_cost, settlement, store
 from oceanway.metering.committing import commit
 from oceanway.metering.documents import Sealed, read
@@ -34,6 +34,7 @@ from oceanway.metering.outcomes import (
 from oceanway.metering.owners import Owners, Refused
 from oceanway.metering.store import Backoff
 from oceanway.reads.errors import OwnerUnreadable
+from oceanway.works.isolation import is_connection_lost, isolated
 from seapost.contracts.identifiers import write_timestamp
 from seapost.telemetry.logging import get_logger
 
@@ -112,7 +113,7 @@ class Runner:
 
     def judge(self, tasks: Sequence[Task]) -> list[Outcome]:
         """What each task comes to; nothing is written."""
-        return self._judge(tasks, _now())
+        return isolated(tasks, lambda part: self._judge(part, _now()), lambda _, reason: Later(reason))
 
     def settle(self, tasks: Sequence[Task], outcomes: Sequence[Outcome]) -> None:
         """Write all outcomes in one transaction, or each in one of its own where that is refused."""
@@ -124,9 +125,14 @@ class Runner:
         try:
             with self._pool.connection() as connection, connection.pipeline(), connection.transaction():
                 commit(connection, pairs, moment=moment, backoff=self._settings.backoff)
-        except (OceanWayError, psycopg.Error):
+        except Exception:  # noqa: BLE001 - each outcome is tried alone, and its own error is logged
             for task, outcome in pairs:
-                self._settle_one(task, outcome, moment)
+                try:
+                    self._settle_one(task, outcome, moment)
+                except Exception as error:
+                    if is_connection_lost(error):
+                        raise
+                    _log.error("work_not_written", work=task.ref, exc_info=error)  # retried when its lease expires
 
     def _settle_one(self, task: Task, outcome: Outcome, moment: str) -> None:
         try:
@@ -255,6 +261,8 @@ def _ask(question: Callable[[], Sequence[ValueT]], count: int) -> Sequence[Value
     try:
         return question()
     except OwnerUnreadable as error:
+        if not error.is_outage:
+            raise
         return [Later(str(error))] * count
 
 

@@ -6,10 +6,12 @@ from collections.abc import Iterable, Sequence
 from itertools import islice
 from typing import Protocol, TypeVar
 
+import psycopg
+
 from oceanway.contracts.base import Contract
 from oceanway.contracts.reads import ReadOperation
 from oceanway.reads.call import ITEMS_MAX, decode_response, encode_request
-from oceanway.reads.errors import CallRefused, OwnerUnreadable, ReadRefused
+from oceanway.reads.errors import ITEM_STATUSES, CallRefused, OwnerUnreadable, ReadRefused
 from oceanway.reads.server import Serving
 from seapost.model.errors import ContractError, InvalidSetting
 from seapost.telemetry.logging import get_logger
@@ -62,10 +64,12 @@ def _ask(serving: Serving, operation: ReadOperation[A, R], arguments: Sequence[A
     try:
         answer = serving.answer(name, body)
     except CallRefused as refused:
-        raise ReadRefused(owner, name, refused.reason) from None
+        raise ReadRefused(owner, name, refused.reason, is_outage=refused.status not in ITEM_STATUSES) from None
     except Exception as error:
         _log.warning("read_failed", owner=owner, operation=name, exc_info=error)
-        raise OwnerUnreadable(owner, name, "the service failed") from error
+        raise OwnerUnreadable(
+            owner, name, "the service failed", is_outage=isinstance(error, psycopg.OperationalError)
+        ) from error
     return answers_of(operation, answer, len(arguments))
 
 
@@ -75,7 +79,7 @@ def answers_of(operation: ReadOperation[A, R], body: bytes, count: int) -> list[
         return decode_response(operation, body, count)
     except ContractError as error:
         reason = f"its response violates the contract: {error}"
-        raise OwnerUnreadable(operation.audience, operation.name, reason) from None
+        raise OwnerUnreadable(operation.audience, operation.name, reason, is_outage=False) from None
 
 
 def parts_of(arguments: Sequence[A], size: int = ITEMS_MAX) -> Iterable[list[A]]:

@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from seapost.model.errors import Retry
 from seapost.model.outcome import ErrorCode
+
+ITEM_STATUSES: Final = frozenset({400, 413, 500})
+"""HTTP statuses that one item of a call can cause."""
 
 
 class OwnerUnreadable(Retry):
@@ -15,9 +20,11 @@ class OwnerUnreadable(Retry):
     Attributes:
         owner: whom the read asked.
         operation: wire name of the read.
+        is_outage: no item of the call is to blame, so a smaller call would fail too.
     """
 
-    def __init__(self, owner: str, operation: str, reason: str) -> None:
+    def __init__(self, owner: str, operation: str, reason: str, *, is_outage: bool = True) -> None:
+        self.is_outage = is_outage
         self.owner = owner
         self.operation = operation
         super().__init__(f"{owner} could not be read by {operation}: {reason}", code=ErrorCode.OWNER_UNREADABLE)

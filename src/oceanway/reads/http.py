@@ -16,7 +16,7 @@ from oceanway.contracts.base import Contract
 from oceanway.contracts.reads import ReadOperation
 from oceanway.reads.call import ITEMS_MAX, MEDIA_TYPE, PATH, RESPONSE_BYTES_MAX, encode_request
 from oceanway.reads.client import answers_of, parts_of
-from oceanway.reads.errors import OwnerUnreadable, ReadRefused
+from oceanway.reads.errors import ITEM_STATUSES, OwnerUnreadable, ReadRefused
 from seapost.model.errors import InvalidSetting
 from seapost.transport.causes import network_cause
 from seapost.transport.token import TokenSigner
@@ -112,16 +112,15 @@ class HttpReader:
                 for piece in response.iter_raw():
                     content += piece
                     if len(content) > bytes_max:
-                        raise OwnerUnreadable(owner, name, "its response is too large")
+                        raise OwnerUnreadable(owner, name, "its response is too large", is_outage=False)
         except (httpx.HTTPError, httpx.StreamError, OSError) as error:
             cause = network_cause(error)
             raise OwnerUnreadable(owner, name, f"{type(error).__name__}{f', {cause}' if cause else ''}") from None
         if status == HTTPStatus.OK:
             return bytes(content)
         reason = f"status {status}{_reason(bytes(content))}"
-        if status in _REFUSALS and status not in _PASSING:
-            raise ReadRefused(owner, name, reason)
-        raise OwnerUnreadable(owner, name, reason)
+        failure = ReadRefused if status in _REFUSALS and status not in _PASSING else OwnerUnreadable
+        raise failure(owner, name, reason, is_outage=status not in ITEM_STATUSES)
 
 
 def _reason(content: bytes) -> str:

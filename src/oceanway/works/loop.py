@@ -9,15 +9,19 @@ first. What a step holds is leased, so a process that dies instead of stopping l
 from __future__ import annotations
 
 import random
+import time
 from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass
 from threading import Event, Thread
 from typing import Final
 
+from seapost.dispatcher.pulse import Pulse
 from seapost.model.errors import InvalidSetting, Retry
 from seapost.telemetry.logging import get_logger
 
 JITTER: Final = 0.25
+STEP_SECONDS_MAX: Final = 120.0
+"""A step that takes longer counts as hanging."""
 
 _log = get_logger("oceanway.works.loop")
 
@@ -71,13 +75,17 @@ class WorkLoop:
         self._pace = pace or Pace()
         self.done = 0
         self.failures = 0
+        self.is_failing = False
+        self.pulse = Pulse(name, time.monotonic)
 
     def run(self, stop: Event) -> None:
         """Work until `stop` is set."""
         pace = self._pace
         idle, failing = pace.idle_seconds_min, pace.failure_seconds_min
         while not stop.is_set():
+            self.pulse.expect(STEP_SECONDS_MAX + (1 + JITTER) * max(idle, failing))
             count = self._stepped()
+            self.is_failing = count is None
             if count is None:
                 _ = stop.wait(_jittered(failing))
                 failing = min(pace.failure_seconds_max, failing * 2)

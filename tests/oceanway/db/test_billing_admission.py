@@ -7,7 +7,6 @@ from dataclasses import replace
 from decimal import Decimal
 from typing import Any
 
-import psycopg
 import pytest
 from psycopg import Connection
 
@@ -118,8 +117,8 @@ def test_accounts_deposits_and_prices_are_entered_once(billing: Billing) -> None
         (OwnerConflict, lambda c: admission.deposit(c, f"d-{account}", account, Decimal(6))),
         (OwnerConflict, lambda c: admission.enter_price(c, key, Decimal("0.2"))),
         (NotFound, lambda c: admission.deposit(c, "d", "nobody", Decimal(1))),
-        (psycopg.errors.CheckViolation, lambda c: admission.deposit(c, "d", account, Decimal(-1))),
-        (psycopg.errors.CheckViolation, lambda c: admission.open_account(c, "new", "euro")),
+        (InvalidArgument, lambda c: admission.deposit(c, "d", account, Decimal(-1))),
+        (InvalidArgument, lambda c: admission.open_account(c, "new", "euro")),
     ]
     for error, attempt in attempts:
         with pytest.raises(error), billing.pool.connection() as connection:

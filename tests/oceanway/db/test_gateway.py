@@ -85,8 +85,8 @@ def test_a_chain_advances_by_one_statement_with_one_event_each(gateway: TestData
         differing,
         AvailabilityNotReported(),
         AvailabilityUnavailable(state_reason_code="provider_unreachable"),
-        used(binding, "2.5"),
-        used(binding, "3"),
+        used(binding, "2.6"),
+        used(binding, "3.1"),
     ]
     snapshots = advance_availability(service, [stating(manifest, binding, one) for one in reports[:3]], recorded_at=NOW)
     service.commit()

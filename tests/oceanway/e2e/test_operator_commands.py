@@ -14,6 +14,8 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.main import run
 from oceanway.execution import documents, transactions
+from oceanway.installation.grant_keys import ensure_grant_keys
+from oceanway.installation.keys import ensure_keys
 from oceanway.installation.layout import Database
 from seapost.testing.databases import DatabaseServer
 from tests.oceanway.kit.lives import MOMENT, Life
@@ -57,6 +59,8 @@ def keys(tmp_path: Path) -> tuple[str, str]:
     public.write_bytes(
         key.public_key().public_bytes(serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo)
     )
+    ensure_keys(tmp_path / ".oceanway")
+    ensure_grant_keys(tmp_path / ".oceanway", [key.public_key()])
     return str(private), str(public)
 
 
@@ -88,7 +92,6 @@ def test_a_conflict_waits_for_the_gate_becomes_a_case_and_is_ended_by_commands(
     assert oceanway("gate", "open", "--actor", "ana") == {"enabled": True}
     with pipeline.connect(Database.BILLING) as connection:
         connection.execute("update billing.finalization_fence set available_at = now() where state = 'pending'")
-    pipeline.start_works()
     pipeline.settle()
     case = _one(pipeline, Database.CORE, find_case, life.run_id)
     seen = oceanway("case", "preview", case)
@@ -139,7 +142,17 @@ def test_an_exposure_is_waived_by_commands(
     oceanway("late", "request", case, "waive", "--actor", "ana")
     oceanway("late", "approve", case, "--actor", "ben")
     oceanway("late", "grant", case, "--key", keys[0], "--workload", WORKLOAD, "--out", str(grant))
-    result = oceanway("apply", str(grant), "--public-key", keys[1], "--workload", WORKLOAD)
+    folder = tmp_path / ".oceanway"
+    assert "different sub" in oceanway("apply", str(grant), "--workload", "drive.core", code=ExitCode.FAILED)
+    assert "unknown key" in oceanway("apply", str(grant), "--workload", "work.catch-up", code=ExitCode.FAILED)
+    (folder / "keys/drive.core.pem").write_bytes((folder / "keys/drive.billing.pem").read_bytes())
+    assert "another workload" in oceanway("apply", str(grant), "--workload", "drive.core", code=ExitCode.FAILED)
+    [registered] = [one for one in (folder / "public/grants").iterdir() if one.stem != "grants"]
+    withdrawn = registered.rename(tmp_path / "withdrawn.pem")
+    assert "unknown key" in oceanway("apply", str(grant), code=ExitCode.FAILED)
+    assert "must be registered" in oceanway("apply", str(grant), "--public-key", keys[1], code=ExitCode.SETTING)
+    withdrawn.rename(registered)
+    result = oceanway("apply", str(grant))
     pipeline.settle()
 
     assert (result["action"], result["ledgerDelta"]) == ("waive", "0")

@@ -4,20 +4,27 @@ from __future__ import annotations
 
 import json
 from collections.abc import Generator, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
+import httpx
 import psycopg
 import pytest
+from prometheus_client.parser import text_string_to_metric_families
 from psycopg import conninfo
 
+from oceanway.bench.single import Calls
 from oceanway.cli.exit_codes import ExitCode
+from oceanway.cli.installing import prepare
 from oceanway.cli.main import run
 from oceanway.demo import supervise
+from oceanway.demo.store_platform import finalized
 from oceanway.demo.supervise import Platform
 from oceanway.installation.layout import DISPATCHED, OWNERS, PROCESSES, Database, Kind, Process
 from oceanway.installation.logins import processes_of
 from oceanway.installation.settings import load_settings
+from seapost.harness.scratch import free_port
 from seapost.harness.supervisor import CRASHES_MAX, DemoFailed, Supervisor
+from seapost.model.errors import InvalidSetting
 from seapost.testing.databases import DatabaseServer
 from tests.kit.eventually import eventually
 from tests.kit.forked import PRELOAD
@@ -39,6 +46,8 @@ each_process = pytest.mark.parametrize("process", PROCESSES, ids=lambda one: one
 def platform(database_server: DatabaseServer) -> Iterator[Platform]:
     """Give an installation on the tests' server."""
     with supervise.open_folder() as folder, supervise.open_platform(folder, database_server.dsn()) as made:
+        with made.config.open("a") as file:
+            file.write("[monitor]\ninterval_seconds = 1\n")
         yield made
 
 
@@ -61,17 +70,26 @@ def logged_in(platform: Platform, process: Process) -> Generator[psycopg.Connect
         yield connection
 
 
+def login(platform, process):
+    """The login role of a process in this installation."""
+    return process.login_under(load_settings(platform.config, {}).trust.login_prefix)
+
+
 def functions_of(platform: Platform, process: Process, *schemas: str) -> set[str]:
     """What a process may execute in these schemas."""
     with psycopg.connect(platform.dsns[process.database]) as connection:
-        parameters = {"schemas": list(schemas), "login": process.login}
+        parameters = {"schemas": list(schemas), "login": login(platform, process)}
         return {row[0] for row in connection.execute(FUNCTIONS, parameters)}
 
 
 def platform_sessions(platform: Platform) -> set[tuple[str, int]]:
     """The sessions of the three processes that are killed here: of their pools, not of their start."""
     with psycopg.connect(platform.dsns[Database.CORE]) as connection:
-        names = ["oceanway_serve_metering", "oceanway_dispatch_billing", "oceanway_work_finalization"]
+        names = [
+            login(platform, one)
+            for one in PROCESSES
+            if one.workload in {"serve.metering", "dispatch.billing", "work.finalization"}
+        ]
         rows = connection.execute(
             "select distinct on (usename) usename::text, pid from pg_stat_activity"
             " where usename = any(%s) and application_name <> 'oceanway-start' order by usename, backend_start desc",
@@ -96,10 +114,10 @@ def test_a_process_writes_no_table_and_reads_none_unless_it_audits(platform: Pla
     schemas = ["seapost", *OWNERS[process.database]]
     with psycopg.connect(platform.dsns[process.database]) as connection:
         writable = connection.execute(
-            OWNER_TABLES, {"schemas": schemas, "login": process.login, "rights": WRITES}
+            OWNER_TABLES, {"schemas": schemas, "login": login(platform, process), "rights": WRITES}
         ).fetchall()
         readable = connection.execute(
-            OWNER_TABLES, {"schemas": schemas, "login": process.login, "rights": "select"}
+            OWNER_TABLES, {"schemas": schemas, "login": login(platform, process), "rights": "select"}
         ).fetchall()
     assert writable == []
     assert bool(readable) == (process.kind is Kind.AUDIT)
@@ -138,9 +156,9 @@ def test_a_process_reaches_its_own_database_and_no_other_one(platform: Platform)
             name = conninfo.conninfo_to_dict(dsn)["dbname"]
             for process in PROCESSES:
                 row = connection.execute(
-                    "select has_database_privilege(%s, %s, 'connect')", (process.login, name)
+                    "select has_database_privilege(%s, %s, 'connect')", (login(platform, process), name)
                 ).fetchone()
-                assert row == (process in processes_of(database),), (process.login, name)
+                assert row == (process in processes_of(database),), (login(platform, process), name)
 
 
 @pytest.mark.req("SET-37")
@@ -148,7 +166,10 @@ def test_a_process_reaches_its_own_database_and_no_other_one(platform: Platform)
 def test_a_process_logs_in_as_itself(platform: Platform, process: Process) -> None:
     """Its settings lead it into its database under its own name."""
     with logged_in(platform, process) as connection:
-        assert connection.execute("select session_user, current_user").fetchone() == (process.login, process.login)
+        assert connection.execute("select session_user, current_user").fetchone() == (
+            login(platform, process),
+            login(platform, process),
+        )
 
 
 def test_no_password_is_in_the_settings_or_readable_by_others(platform: Platform) -> None:
@@ -176,6 +197,62 @@ def test_an_identifier_that_nobody_knows_has_no_timeline(
     arguments = ["timeline", "run", "no-such-run", "--config", str(platform.config), "--json"]
     assert run(arguments) == ExitCode.NOT_FOUND
     assert json.loads(capsys.readouterr().out) == {"operations": [], "truncated": False}
+
+
+def test_a_second_installation_leaves_the_logins_of_the_first_alone(platform, database_server, tmp_path, monkeypatch):
+    """With the same login prefix it is refused before anything is created."""
+    monkeypatch.setenv("OCEANWAY_TRUST_LOGIN_PREFIX", load_settings(platform.config, {}).trust.login_prefix)
+    with pytest.raises(InvalidSetting, match=r"login_prefix: .* belong to the installation"):
+        list(prepare(tmp_path / "oceanway.toml", server=database_server.dsn(), prefix="second"))
+    assert list(tmp_path.iterdir()) == []
+    with psycopg.connect(database_server.dsn()) as connection:
+        assert connection.execute("select from pg_database where datname = 'second_core'").rowcount == 0
+
+
+def _scrape(addresses):
+    texts = [httpx.get(f"{address}/metrics", trust_env=False).text for address in addresses]
+    return [one for text in texts for family in text_string_to_metric_families(text) for one in family.samples]
+
+
+@pytest.mark.req("MET-01", "MET-02", "MET-04", "MET-05", "RCP-08")
+def test_every_process_exports_metrics(platform, processes, capsys):
+    """Five servers show all thirteen processes; the expiry worker has a port, and closes a run that `status` lists."""
+    config, port = ["--config", str(platform.config)], free_port()
+    with ExitStack() as stack:
+        sessions = {
+            name: stack.enter_context(psycopg.connect(dsn, autocommit=True)) for name, dsn in platform.dsns.items()
+        }
+        calls = Calls(sessions)
+        calls.burst(1)
+        eventually(lambda: finalized(sessions[Database.BILLING]) == 1)
+
+        def acknowledged():
+            samples = [
+                one for one in _scrape(platform.addresses.values()) if one.name == "seapost_deliveries_settled_total"
+            ]
+            return sum(one.value for one in samples if one.labels["outcome"] == "acknowledged")
+
+        eventually(lambda: acknowledged() == 9, what="the nine deliveries of one run")
+        samples = _scrape(platform.addresses.values())
+        for name in ("seapost_worker_info", "seapost_worker_healthy"):
+            assert {one.labels["part"] for one in samples if one.name == name and one.value} >= set(processes.members)
+        names = {one.name.removeprefix("seapost_") for one in samples}
+        assert names >= {"deliveries_pending", "consumer_receipts_missing", "consumer_apply_seconds_count"}
+        eventually(lambda: run(["prove", "--receipts", *config]) == ExitCode.DONE)
+
+        calls.admit(1)
+        with platform.config.open("a") as file:
+            file.write("[policy]\nstuck_after_seconds = 0\nabandon_after_seconds = 0.01\n")
+        capsys.readouterr()
+        assert run(["status", *config, "--json"]) == ExitCode.CHECK_FAILED
+        [stuck] = json.loads(capsys.readouterr().out)["stuckRuns"]
+        assert (stuck["runId"], stuck["held"], stuck["cause"]) == ("call-1", "1", "not_started")
+        processes.start("expiry", *supervise.OCEANWAY, "work", "expiry", "--metrics-port", str(port), *config)
+        eventually(lambda: finalized(sessions[Database.BILLING]) == 2)
+        assert "seapost_worker_healthy" in {one.name for one in _scrape([f"http://127.0.0.1:{port}"])}
+        assert processes.end(["expiry"]) == {"expiry": 0}
+        del processes.members["expiry"]
+        assert run(["status", *config]) == ExitCode.DONE
 
 
 @pytest.mark.req("GEN-14")

@@ -55,6 +55,7 @@ class Life:
     name: str = field(default_factory=lambda: uuid4().hex[:12])
     reserved: Decimal = Decimal(10)
     deposit: Decimal = Decimal(100)
+    book: str = field(default="standard", kw_only=True)
     manifest: RunAdmissionManifest = field(init=False)
     attempts: list[Attempt] = field(default_factory=list[Attempt])
 
@@ -116,7 +117,7 @@ class Life:
                     usage_dimension_key=USAGE,
                     quantity_unit="token",
                     currency="EUR",
-                    price_book_ref="standard",
+                    price_book_ref=self.book,
                     price_book_version="1",
                 )
             ],

@@ -57,13 +57,12 @@ def test_days_that_follow_each_other_share_neither_runs_nor_accounts() -> None:
     assert one.deposits.keys().isdisjoint(other.deposits)
 
 
-def test_a_charge_is_rounded_half_to_even_and_nothing_used_costs_nothing() -> None:
+def test_a_charge_is_exact_and_nothing_used_costs_nothing() -> None:
     """The day's own arithmetic, apart from billing's."""
     seconds, tokens = CHARGES
 
-    assert seconds.amount("0.2") == Decimal("0.01")  # 0.0075
-    assert tokens.amount("50") == Decimal("0.10")  # 0.105: to the even cent
-    assert tokens.amount("150") == Decimal("0.32")  # 0.315: to the even cent
+    assert seconds.amount("0.2") == Decimal("0.0075")
+    assert tokens.amount("51") == Decimal("0.0001275")
     assert tokens.amount(None) == 0
     assert [text(Decimal(number)) for number in ("10", "1.50", "0.0", "600000")] == ["10", "1.5", "0", "600000"]
 

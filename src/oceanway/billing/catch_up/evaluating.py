@@ -48,7 +48,8 @@ from oceanway.contracts.works.catch_up import (
     BillingSettlementCatchUpWorkAttemptBlocked,
     CauseSettlementInputOwnerConflict,
 )
-from oceanway.reads.errors import OwnerUnreadable, ReadRefused
+from oceanway.reads.errors import OwnerUnreadable
+from oceanway.works.isolation import isolated
 
 if TYPE_CHECKING:
     from oceanway.billing.transitions.documents import Validation
@@ -159,6 +160,9 @@ class Evaluator:
 
     def end(self, works: Sequence[LeasedWork], now: str) -> list[Ending]:
         """What becomes of each work; the order is not kept. `now` is the moment of the documents."""
+        return isolated(works, lambda part: self._end(part, now), Later)
+
+    def _end(self, works: Sequence[LeasedWork], now: str) -> list[Ending]:
         evaluated = [work for work in works if work.is_evaluated]
         others = [work for work in works if not work.is_evaluated]
         return [*self._verify(evaluated, now), *self._evaluate(others, now)]
@@ -205,7 +209,9 @@ class Evaluator:
             return []
         try:
             answers: list[Any] = self._reader.call(operation, questions)
-        except (OwnerUnreadable, ReadRefused):
+        except OwnerUnreadable as error:
+            if not error.is_outage:
+                raise
             answers = [Later(work, "owner_unreadable") for work in works]
         return list(zip(works, answers, strict=True))
 

@@ -15,9 +15,12 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Final
 
+import psycopg
+
 from oceanway.billing import store_settlement as store
 from oceanway.billing.catch_up.evaluating import Blocked, CaughtUp, Evaluator, Later, LeasedWork, Rebased
 from oceanway.contracts.errors import NotCovered, OceanWayError, Stale
+from oceanway.works.isolation import is_connection_lost
 from seapost.contracts.identifiers import write_timestamp
 from seapost.telemetry.logging import get_logger
 
@@ -81,7 +84,9 @@ class CatchUpRunner:
         try:
             with self._pool.connection() as connection:
                 _ = store.finish_works(connection, ended)
-        except OceanWayError as error:
+        except (OceanWayError, psycopg.Error) as error:
+            if is_connection_lost(error):
+                raise
             if len(ended) > 1:
                 return [later for one in ended for later in self._finish([one])]
             _log.error("catch_up_not_finished", work=ended[0].work.work_ref, exc_info=error)
@@ -109,7 +114,9 @@ class CatchUpRunner:
                         self.waiting["input_conflicting"] += 1
         except (Stale, NotCovered) as error:
             return [Later(work, type(error).__name__)]
-        except OceanWayError as error:
+        except (OceanWayError, psycopg.Error) as error:
+            if is_connection_lost(error):
+                raise
             _log.error("catch_up_not_written", work=work.work_ref, exc_info=error)
             return [Later(work, type(error).__name__)]
         return []
@@ -125,6 +132,7 @@ class CatchUpRunner:
             _ = store.retry_works(
                 connection,
                 [(one.work.work_ref, one.work.attempt.fencing_token) for one in endings],
+                reasons=[one.reason for one in endings],
                 base=self._pace.retry_base,
                 longest=self._pace.retry_longest,
             )

@@ -55,6 +55,7 @@ from oceanway.contracts.works.finalization import (
     OutcomeSettlementInputNotApplied,
 )
 from oceanway.reads.errors import OwnerUnreadable
+from oceanway.works.isolation import isolated
 
 if TYPE_CHECKING:
     from oceanway.billing.finalization.claimed import ClaimedWork
@@ -117,16 +118,19 @@ class Decider:
 
     Args:
         prices: gives the unit prices that exist for some keys, from billing's own price books.
-        gate: whether a conflict may become a case (REF-43).
+        gate: whether a conflict may become a case (REF-43), or a function that reads this at each conflict.
     """
 
-    def __init__(self, reader: Reader, prices: PricesOf, *, gate: bool) -> None:
+    def __init__(self, reader: Reader, prices: PricesOf, *, gate: bool | Callable[[], bool]) -> None:
         self._reader = reader
         self._prices = prices
         self._gate = gate
 
     def decide(self, works: Sequence[ClaimedWork], now: str) -> list[Ending]:
         """What becomes of each work; the order is not kept."""
+        return isolated(works, lambda part: self._decide(part, now), Later)
+
+    def _decide(self, works: Sequence[ClaimedWork], now: str) -> list[Ending]:
         endings: list[Ending] = []
         closed: list[ClaimedWork] = []
         for work in works:
@@ -136,7 +140,9 @@ class Decider:
                 closed.append(work)
         try:
             return [*endings, *self._decide_closed(closed, now)]
-        except OwnerUnreadable:
+        except OwnerUnreadable as error:
+            if not error.is_outage:
+                raise
             return [*endings, *(Later(work, "owner_unreadable") for work in closed)]
 
     def _decide_closed(self, works: Sequence[ClaimedWork], now: str) -> list[Ending]:
@@ -182,10 +188,10 @@ class Decider:
 
     def _reconcile(self, conflicts: Sequence[tuple[ClaimedWork, Conflict]], now: str) -> list[Ending]:
         """Reserve the identities of the cases, then ask for them; with a closed gate nothing happens (AMB-51)."""
-        if not self._gate:
-            return [Later(work, CONFLICT_GATE_CLOSED) for work, _ in conflicts]
         if not conflicts:
             return []
+        if not (self._gate() if callable(self._gate) else self._gate):
+            return [Later(work, CONFLICT_GATE_CLOSED) for work, _ in conflicts]
         candidates = [case_identity(work, now) for work, _ in conflicts]
         questions = [CaseIdentityReservationQuestion(candidate=one) for one in candidates]
         answers = self._reader.call(RESERVE_FINALIZATION_RECONCILIATION_CASE_IDENTITY, questions)

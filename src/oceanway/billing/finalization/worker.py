@@ -17,7 +17,7 @@ from __future__ import annotations
 import os
 import socket
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
@@ -31,6 +31,7 @@ from oceanway.billing.finalization.deciding import Closing, Decider, Ending, Fin
 from oceanway.billing.finalization.gate import CommandChain, starting_gate
 from oceanway.billing.store_finalization import PriceKey
 from oceanway.contracts.errors import OceanWayError, OwnerConflict, Stale
+from oceanway.works.isolation import is_connection_lost
 from seapost.contracts.identifiers import write_timestamp
 from seapost.telemetry.logging import get_logger
 
@@ -66,15 +67,19 @@ def build_runner(
     """Make a runner of finalization works.
 
     Args:
-        gate: whether it may enter reconciliation cases; None takes what the database says, off by default (REF-43).
+        gate: whether it may enter reconciliation cases; None follows the database while running (REF-43).
         chain: what is registered of the command chain; None takes the parts with which the gate was opened.
 
     Raises:
         GateClosed: the gate is wanted or open without the whole command chain (CASE-25).
     """
-    with pool.connection() as connection:
-        is_open = starting_gate(connection, wanted=gate, chain=chain)
-    return FinalizationRunner(pool, reader, gate=is_open, pace=pace)
+
+    def is_open() -> bool:
+        with pool.connection() as connection:
+            return starting_gate(connection, wanted=gate, chain=chain)
+
+    at_start = is_open()
+    return FinalizationRunner(pool, reader, gate=is_open if gate is None else at_start, pace=pace)
 
 
 class FinalizationRunner:
@@ -84,7 +89,9 @@ class FinalizationRunner:
         waiting: how often a work could not end, by reason; `conflict_gate_closed` asks for an operator (AMB-51).
     """
 
-    def __init__(self, pool: SyncPool, reader: Reader, *, gate: bool, pace: Pace = DEFAULT_PACE) -> None:
+    def __init__(
+        self, pool: SyncPool, reader: Reader, *, gate: bool | Callable[[], bool], pace: Pace = DEFAULT_PACE
+    ) -> None:
         self._pool = pool
         self._pace = pace
         self._owner = f"{socket.gethostname()}:{os.getpid()}"[:64]
@@ -137,7 +144,9 @@ class FinalizationRunner:
         except OwnerConflict as error:
             _log.error("finalization_conflict", work=ending.work.quad.ref, exc_info=error)
             self._give_back([Later(ending.work, "identity_conflict")])
-        except OceanWayError as error:
+        except (OceanWayError, psycopg.Error) as error:
+            if is_connection_lost(error):
+                raise
             _log.warning("finalization_not_written", work=ending.work.quad.ref, exc_info=error)
             self._give_back([Later(ending.work, type(error).__name__)])
 
@@ -151,6 +160,7 @@ class FinalizationRunner:
             _ = store.retry_works(
                 connection,
                 [(one.work.quad.ref, one.work.fencing_token) for one in endings],
+                reasons=[one.reason for one in endings],
                 base=self._pace.retry_base,
                 longest=self._pace.retry_longest,
             )

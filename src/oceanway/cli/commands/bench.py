@@ -37,6 +37,8 @@ def bench(
     figures = run_bench(BenchSettings(runs, rate, seconds, growth), Console(stderr=True))
     p50, p99 = figures.closure_to_settled
     told = {
+        "single-attempt runs per second": f"{figures.single_attempt_per_second:.1f}",
+        "admission": "p50 {:.1f} ms, p99 {:.1f} ms".format(*(1_000 * one for one in figures.admission)),
         "settled per second": f"{figures.settled_per_second:.1f}",
         "closure to settled": f"p50 {p50:.2f} s, p99 {p99:.2f} s",
         "round trips per run": "not counted" if figures.statements is None else f"{figures.statements:.0f}",

@@ -17,7 +17,7 @@ import typer
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
-from oceanway.installation.layout import Database, Kind, process_of
+from oceanway.installation.layout import COMMAND_GATEWAY, Database, Kind, process_of
 from oceanway.installation.settings import load_settings
 from seapost.runtime.cli.output import Fields, Output
 
@@ -29,7 +29,10 @@ if TYPE_CHECKING:
     from oceanway.contracts.facts.resolution import InvestigationEvidenceReference
 
 CaseArgument = Annotated[str, typer.Argument(metavar="CASE", help="Full case reference.")]
-KeyOption = Annotated[Path, typer.Option("--key", metavar="FILE", help="Private key of the operations service (PEM).")]
+KeyOption = Annotated[
+    Path | None,
+    typer.Option("--key", metavar="FILE", help="Private key for grants (PEM); by default the generated one."),
+]
 WorkloadOption = Annotated[
     str, typer.Option("--workload", help="Service identity (token subject) that will apply the grant.")
 ]
@@ -106,9 +109,9 @@ def case_approve(
 @case_app.command("resolve")
 def case_resolve(
     case_ref: CaseArgument,
-    key: KeyOption,
-    workload: WorkloadOption,
     out: OutOption,
+    key: KeyOption = None,
+    workload: WorkloadOption = COMMAND_GATEWAY,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
@@ -121,7 +124,7 @@ def case_resolve(
     with _session(config) as connection:
         _ = commands.prepare_candidate(connection, case_ref)
         _ = commands.decide(connection, case_ref, verdict="granted")
-        granted = commands.mint_grant(connection, case_ref, key=_key(key), bound_workload=workload)
+        granted = commands.mint_grant(connection, case_ref, key=_key(key, config), bound_workload=workload)
     documents = {
         "request": granted.request.to_json(),
         "candidate": granted.candidate.to_json(),
@@ -167,9 +170,9 @@ def late_approve(
 @late_app.command("grant")
 def late_grant(
     case_ref: CaseArgument,
-    key: KeyOption,
-    workload: WorkloadOption,
     out: OutOption,
+    key: KeyOption = None,
+    workload: WorkloadOption = COMMAND_GATEWAY,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
@@ -180,7 +183,7 @@ def late_grant(
     from oceanway.operations import commands_late  # noqa: PLC0415 - for this command alone
 
     with _session(config) as connection:
-        granted = commands_late.mint_grant(connection, case_ref, key=_key(key), bound_workload=workload)
+        granted = commands_late.mint_grant(connection, case_ref, key=_key(key, config), bound_workload=workload)
     _write(out, {"command": granted.command.to_json(), "grant": granted.token})
     return _done(granted.grant.quad().ref, as_json=as_json)
 
@@ -207,10 +210,11 @@ def _references(stated: list[str]) -> list[InvestigationEvidenceReference]:
     ]
 
 
-def _key(path: Path) -> Any:  # noqa: ANN401 - a private key
+def _key(path: Path | None, config: Path | None) -> Any:  # noqa: ANN401 - a private key
+    from oceanway.installation.grant_keys import signing_key_file  # noqa: PLC0415 - for grants alone
     from seapost.transport.token import load_private_key  # noqa: PLC0415 - for grants alone
 
-    return load_private_key(path.read_bytes())
+    return load_private_key((path or signing_key_file(load_settings(config).trust.folder)).read_bytes())
 
 
 def _write(path: Path, documents: dict[str, Any]) -> None:

@@ -11,7 +11,7 @@ import typer
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
-from oceanway.installation.layout import Database, Kind, process_of
+from oceanway.installation.layout import COMMAND_GATEWAY, Database, Kind, process_of
 from oceanway.installation.settings import load_settings
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.cli.output import Fields, Output
@@ -49,7 +49,7 @@ def gate_show(config: ConfigOption = None, as_json: JsonOption = False) -> ExitC
 def gate_open(actor: ActorOption, config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
     """Enable case creation for billing conflicts.
 
-    Takes effect when the finalization workers next start. Resolve cases with `oceanway case`.
+    Running workers follow it without a restart. Resolve cases with `oceanway case`.
     """
     from oceanway.billing.finalization.gate import ROUTES, CommandChain, open_gate  # noqa: PLC0415 - as above
 
@@ -77,24 +77,38 @@ def gate_close(actor: ActorOption, config: ConfigOption = None, as_json: JsonOpt
 def apply(
     file: Annotated[Path, typer.Argument(metavar="FILE", help="Grant file written by `case resolve` or `late grant`.")],
     key: Annotated[
-        Path, typer.Option("--public-key", metavar="FILE", help="Public key of the operations service (PEM).")
-    ],
-    workload: Annotated[str, typer.Option("--workload", help="Service identity that the grant was issued to.")],
+        Path | None,
+        typer.Option("--public-key", metavar="FILE", help="Accept only this one of the registered keys (PEM)."),
+    ] = None,
+    workload: Annotated[
+        str, typer.Option("--workload", help="Service identity to authenticate as; needs its private key.")
+    ] = COMMAND_GATEWAY,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
     """Apply a signed case resolution, charge or waiver in billing.
 
+    The grant must be signed with a key that `oceanway init` registered, and issued to the calling workload.
     A grant is applied once. Repeating the command returns the original result.
     """
-    from seapost.transport.token import load_public_key  # noqa: PLC0415 - for this command alone
+    from oceanway.billing.grants import authenticate, caller_token  # noqa: PLC0415 - for this command alone
+    from oceanway.installation import grant_keys  # noqa: PLC0415 - as above
+    from oceanway.installation.keys import load_signer  # noqa: PLC0415 - as above
 
-    documents, keys = _documents(file), [load_public_key(key.read_bytes())]
+    documents, trust = _documents(file), load_settings(config).trust
+    keys = grant_keys.load_grant_keys(trust.folder)
+    if key is not None:
+        chosen = grant_keys.read_public_key(key)
+        if chosen not in keys:
+            raise InvalidSetting("--public-key: must be registered for grants; see `oceanway init --grant-key`.")
+        keys = [chosen]
+    token = caller_token(load_signer(trust.folder, workload, issuer=trust.issuer), documents["grant"])
+    caller = authenticate(grant_keys.load_presenters(trust.folder, issuer=trust.issuer), token, documents["grant"])
     with _billing(config) as connection:
         fact = (
-            _apply_late(connection, documents, workload, keys)
+            _apply_late(connection, documents, caller, keys)
             if "command" in documents
-            else _apply_resolution(connection, documents, workload, keys)
+            else _apply_resolution(connection, documents, caller, keys)
         )
     Output(as_json=as_json).emit(fact.to_json(), Fields({"applied": fact.quad().ref}))
     return ExitCode.DONE
@@ -129,7 +143,8 @@ def _documents(file: Path) -> dict[str, Any]:
     except (OSError, ValueError):
         read = None
     documents = cast("dict[str, Any]", read) if isinstance(read, dict) else {}
-    if set(documents) not in ({"request", "candidate", "decision", "grant"}, {"command", "grant"}):
+    is_complete = set(documents) in ({"request", "candidate", "decision", "grant"}, {"command", "grant"})
+    if not is_complete or not isinstance(documents["grant"], str):
         raise InvalidSetting(
             f"{file.name} must be a grant file written by `oceanway case resolve` or `oceanway late grant`."
         )

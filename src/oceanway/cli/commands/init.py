@@ -38,6 +38,10 @@ def init(
     ] = "oceanway",
     config: ConfigOption = None,
     as_json: JsonOption = False,
+    grant_keys: Annotated[
+        list[Path] | None,
+        typer.Option("--grant-key", metavar="FILE", help="Another public key (PEM) to trust for grants; repeatable."),
+    ] = None,
 ) -> ExitCode:
     """Set up the five databases, login roles and signing keys.
 
@@ -50,7 +54,10 @@ def init(
     file = (config or Path(DEFAULT_FILE)).absolute()
     output = Output(as_json=as_json)
     with output.progress("preparing the databases"):
-        steps = [Step(what, result) for what, result in installing.prepare(file, server=server, prefix=prefix)]
+        steps = [
+            Step(what, result)
+            for what, result in installing.prepare(file, server=server, prefix=prefix, grant_keys=grant_keys or ())
+        ]
     document = {"config": str(file), "steps": [{"what": one.what, "result": one.result} for one in steps]}
     output.emit(document, Table(("object", "result"), [(one.what, one.result) for one in steps]))
     return ExitCode.DONE

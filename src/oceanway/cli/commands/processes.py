@@ -38,6 +38,7 @@ class Loop(StrEnum):
     METERING = "metering"
     FINALIZATION = "finalization"
     CATCH_UP = "catch-up"
+    EXPIRY = "expiry"
 
 
 OwnerArgument = Annotated[Owner, typer.Argument(metavar="SERVICE", help=f"Service to run: {', '.join(Owner)}.")]
@@ -45,6 +46,15 @@ ProducerArgument = Annotated[
     Database, typer.Argument(metavar="PRODUCER", help=f"Source database: {', '.join(Database)}.")
 ]
 LoopArgument = Annotated[Loop, typer.Argument(metavar="WORKER", help=f"Worker to run: {', '.join(Loop)}.")]
+MetricsPortOption = Annotated[
+    int | None,
+    typer.Option(
+        "--metrics-port",
+        min=1,
+        max=65_535,
+        help="Port for /metrics, /livez and /readyz. Without it, the database's server exports these metrics.",
+    ),
+]
 
 
 def serve(
@@ -69,13 +79,14 @@ def dispatch(
     config: ConfigOption = None,
     as_json: JsonOption = False,
     log_level: LogLevelOption = None,
+    metrics_port: MetricsPortOption = None,
 ) -> ExitCode:
     """Deliver events from one database's outbox to their consumers."""
     settings = load_settings(config)
     _log(log_level)
     from oceanway.cli import dispatching  # noqa: PLC0415 - most of the program's start, for this command alone
 
-    report = asyncio.run(dispatching.run(settings, producer))
+    report = asyncio.run(dispatching.run(settings, producer, metrics_port=metrics_port))
     Output(as_json=as_json).emit(report, "stopped")
     return ExitCode.DONE if report["drained"] else ExitCode.NOT_DRAINED
 
@@ -86,16 +97,18 @@ def work(
     config: ConfigOption = None,
     as_json: JsonOption = False,
     log_level: LogLevelOption = None,
+    metrics_port: MetricsPortOption = None,
 ) -> ExitCode:
     """Run a background worker for metering or billing.
 
-    `metering` computes billable usage, `finalization` bills closed runs, and `catch-up` posts late corrections.
+    `metering` computes billable usage, `finalization` bills closed runs, `catch-up` posts late corrections, and
+    `expiry` closes abandoned runs.
     """
     settings = load_settings(config)
     _log(log_level)
     from oceanway.cli import working  # noqa: PLC0415 - most of the program's start, for this command alone
 
-    report = working.run(settings, loop.value, wait_seconds=wait)
+    report = working.run(settings, loop.value, wait_seconds=wait, metrics_port=metrics_port)
     Output(as_json=as_json).emit(report, "stopped")
     return ExitCode.DONE
 

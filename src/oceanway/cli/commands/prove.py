@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Annotated, Any, Final
+
+import typer
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
@@ -15,12 +18,19 @@ from seapost.runtime.cli.output import Output, Table
 if TYPE_CHECKING:
     from oceanway.billing.store_chain import BillingChain
     from oceanway.metering.store_chain import MeteringChain
+    from oceanway.upkeep.receipts import ReceiptCheck
 
 PROVING: Final = RoleTimeouts(60.0, 5.0, 60.0)
 """A proof reads every delivery and receipt once."""
 
 
-def prove(config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
+def prove(
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+    receipts: Annotated[
+        bool, typer.Option("--receipts", help="Also read back every receipt of the read model from `serve operations`.")
+    ] = False,
+) -> ExitCode:
     """Verify that billing has received and processed all metered usage.
 
     Checks deliveries in metering, and receipts, settlement state and work items in billing. The two databases are
@@ -34,10 +44,32 @@ def prove(config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
         "metering": _looked(settings, "metering", of_metering),
         "billing": _looked(settings, "billing", of_billing),
     }
-    document = {owner: {**proof._asdict(), "complete": proof.is_complete} for owner, proof in found.items()}
+    document: dict[str, dict[str, Any]] = {
+        owner: {**proof._asdict(), "complete": proof.is_complete} for owner, proof in found.items()
+    }
     rows = [(owner, name, count) for owner, proof in found.items() for name, count in _counts(proof)]
+    checks = _receipts(settings) if receipts else {}
+    for producer, check in checks.items():
+        document.setdefault("receipts", {})[producer] = asdict(check)
+        rows += [(producer, "receipts read back", check.checked), (producer, "receipts failed", check.failed)]
+        rows += [(producer, f"receipt of {event}", problem) for event, problem in check.examples.items()]
     Output(as_json=as_json).emit(document, Table(("service", "check", "count"), rows))
-    return ExitCode.DONE if all(proof.is_complete for proof in found.values()) else ExitCode.CHECK_FAILED
+    is_proven = all(proof.is_complete for proof in found.values()) and not any(one.failed for one in checks.values())
+    return ExitCode.DONE if is_proven else ExitCode.CHECK_FAILED
+
+
+def _receipts(settings: Settings) -> dict[str, ReceiptCheck]:
+    from oceanway.installation.keys import load_signer  # noqa: PLC0415 - for this option alone
+    from oceanway.reads.http import HttpReader  # noqa: PLC0415 - as above
+    from oceanway.upkeep.receipts import PRODUCERS, check_receipts  # noqa: PLC0415 - as above
+
+    checks: dict[str, ReceiptCheck] = {}
+    for producer in PRODUCERS:
+        workload = process_of(Kind.DISPATCH, producer.value).workload
+        signer = load_signer(settings.trust.folder, workload, issuer=settings.trust.issuer)
+        with HttpReader(settings.owners, signer=signer) as reader:
+            checks[producer.value] = check_receipts(settings, producer, reader)
+    return checks
 
 
 def _looked(settings: Settings, owner: str, look: Any) -> Any:  # noqa: ANN401 - the caller knows both types

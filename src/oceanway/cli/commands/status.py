@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Any
+from dataclasses import astuple
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import DISPATCHED, Database, Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
+from oceanway.upkeep.stuck import stuck_runs
 from seapost.database.pool import RoleTimeouts, part_dsn
 from seapost.database.sessions import SessionOptions, connect_async
 from seapost.runtime.cli.output import Output, Table
@@ -19,27 +23,38 @@ if TYPE_CHECKING:
 LOOKING = RoleTimeouts(10.0, 5.0, 10.0)
 """A command that only looks gives up sooner than any work does (F83)."""
 COLUMNS = ("database", "destination", "pending", "leased", "quarantined", "oldest seconds")
+STUCK_COLUMNS = ("stuck run", "account", "held", "currency", "age seconds", "cause")
+STUCK_KEYS = ("runId", "accountId", "held", "currency", "ageSeconds", "cause")
 
 
-def status(config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
-    """Show pending, leased and quarantined deliveries per database and destination.
+def status(
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+    limit: Annotated[int, typer.Option("--limit", min=1, max=100_000, help="Maximum stuck runs to list.")] = 100,
+) -> ExitCode:
+    """Show pending, leased and quarantined deliveries per database and destination, and stuck runs.
 
-    Exits with 7 if there is a quarantined delivery that no operator has acknowledged.
+    Exits with 7 if there is a stuck run, or a quarantined delivery that no operator has acknowledged.
     """
     settings = load_settings(config)
     output = Output(as_json=as_json)
     records = asyncio.run(_look(settings))
     rows = [_row(database, record) for database, found in records.items() for record in found]
+    stuck = stuck_runs(settings, limit)
+    runs = [astuple(one) for one in stuck.runs]
     document = {
         "destinations": [
             dict(
                 zip(("database", "destination", "pending", "leased", "quarantined", "oldestSeconds"), row, strict=True)
             )
             for row in rows
-        ]
+        ],
+        "stuckRuns": [dict(zip(STUCK_KEYS, run, strict=True)) for run in runs],
+        "stuckRunCount": stuck.total,
     }
-    output.emit(document, Table(COLUMNS, rows))
-    return ExitCode.CHECK_FAILED if any(row[4] for row in rows) else ExitCode.DONE
+    listed = [Table(STUCK_COLUMNS, runs), f"{len(runs)} of {stuck.total} stuck runs, oldest first"] if runs else []
+    output.emit(document, Table(COLUMNS, rows), *listed)
+    return ExitCode.CHECK_FAILED if runs or any(row[4] for row in rows) else ExitCode.DONE
 
 
 async def _look(settings: Settings) -> dict[Database, list[DestinationRecord]]:

@@ -2,7 +2,7 @@
 -- take everything back first.
 grant execute on function
     billing.catch_up_claim_v1, billing.catch_up_finish_v1, billing.catch_up_block_v1, billing.catch_up_retry_v1,
-    billing.transition_commit_v1
+    billing.catch_up_retry_v2, billing.transition_commit_v1
     to oceanway_billing_service;
 
 grant execute on function

@@ -1,5 +1,5 @@
 -- Purpose: the cluster-wide roles of core, and what its owner needs from the kernel of this database: to append events
--- and to refer to them by a foreign key (AMB-41). Idempotent; a DBA may run it where the installer may not create roles.
+-- and to check that they exist (AMB-41). Idempotent; a DBA may run it where the installer may not create roles.
 -- None can log in: grant them to your own login roles.
 do $$
 declare
@@ -22,6 +22,6 @@ begin
     end if;
     if to_regclass('seapost.event') is not null then
         grant usage on schema seapost to oceanway_core_owner;
-        grant references on seapost.event to oceanway_core_owner;
+        grant references, select (event_id) on seapost.event to oceanway_core_owner;
     end if;
 end $$;

@@ -12,7 +12,8 @@ grant select on gateway.schema_versions to oceanway_gateway_service, oceanway_ga
 grant execute on function
     gateway.route_bind_v1, gateway.availability_record_pre_binding_v1, gateway.availability_advance_v1,
     gateway.availability_current_v1, gateway.evidence_declare_conflict_v1, gateway.evidence_repair_v1,
-    gateway.binding_declare_conflict_v1, gateway.binding_repair_v1, gateway.evidence_repeated_v1
+    gateway.binding_declare_conflict_v1, gateway.binding_repair_v1, gateway.evidence_repeated_v1,
+    gateway.availability_usage_v1
     to oceanway_gateway_service;
 
 grant execute on function

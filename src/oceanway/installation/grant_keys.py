@@ -1,0 +1,67 @@
+"""The keys that may sign a grant, and the workloads that may present one (SEC-14)."""
+
+from __future__ import annotations
+
+from hashlib import sha256
+from typing import TYPE_CHECKING, Final
+
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+
+from oceanway.installation.keys import PRIVATE, PUBLIC, WorkloadVerifier
+from oceanway.installation.layout import COMMAND_GATEWAY, Kind
+from seapost.model.errors import InvalidSetting
+from seapost.runtime.keys import ensure_pair
+from seapost.transport.token import load_public_key
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+    from pathlib import Path
+
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
+
+GRANTS: Final = "grants"
+
+
+def signing_key_file(folder: Path) -> Path:
+    """The private key that `oceanway init` generates for grants."""
+    return folder / PRIVATE / f"{GRANTS}.pem"
+
+
+def ensure_grant_keys(folder: Path, trusted: Iterable[Ed25519PublicKey] = ()) -> list[str]:
+    """Generate the missing keys and register further ones; the names of those that are new."""
+    registry = folder / PUBLIC / GRANTS
+    registry.mkdir(mode=0o755, parents=True, exist_ok=True)
+    new = [
+        name
+        for name, public in ((GRANTS, registry), (COMMAND_GATEWAY, folder / PUBLIC))
+        if ensure_pair(folder / PRIVATE / f"{name}.pem", public / f"{name}.pem")
+    ]
+    for key in trusted:
+        pem = key.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
+        file = registry / f"{sha256(pem).hexdigest()[:16]}.pem"
+        if not file.exists():
+            _ = file.write_bytes(pem)
+            new.append(file.stem)
+    return new
+
+
+def load_grant_keys(folder: Path) -> list[Ed25519PublicKey]:
+    """The registered keys; raises `InvalidSetting` if there is none."""
+    keys = [read_public_key(file) for file in sorted((folder / PUBLIC / GRANTS).glob("*.pem"))]
+    if not keys:
+        raise InvalidSetting("trust.folder: no key is registered for grants; run `oceanway init`.")
+    return keys
+
+
+def load_presenters(folder: Path, *, issuer: str) -> WorkloadVerifier:
+    """Authenticates the `drive.*` workloads; a server, dispatcher or worker cannot present a grant."""
+    files = (folder / PUBLIC).glob(f"{Kind.DRIVE}.*.pem")
+    return WorkloadVerifier({file.stem: read_public_key(file) for file in files}, issuer=issuer)
+
+
+def read_public_key(file: Path) -> Ed25519PublicKey:
+    """The key in a PEM file; raises `InvalidSetting`."""
+    try:
+        return load_public_key(file.read_bytes())
+    except OSError as error:
+        raise InvalidSetting(f"{file.name}: cannot be read: {error.strerror}.") from None

@@ -1,0 +1,1 @@
+"""Checks and repairs that span services: stuck runs, abandoned runs and receipts."""

@@ -1,0 +1,164 @@
+"""The queries of upkeep; each reads one database."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from psycopg.rows import dict_row
+
+from oceanway.installation.layout import Database, Kind, process_of
+from seapost.database.pool import RoleTimeouts, part_dsn
+from seapost.database.sessions import SessionOptions, connect
+
+if TYPE_CHECKING:
+    from datetime import datetime, timedelta
+    from decimal import Decimal
+
+    from psycopg import Connection
+
+    from oceanway.installation.settings import Settings
+
+_TIMEOUTS: Final = RoleTimeouts(60.0, 5.0, 60.0)
+_RETRIES_MIN: Final = 3
+"""Work that was postponed less often may only have lost a race."""
+
+_BLOCKED: Final = """
+select convert_from(f.manifest, 'UTF8')::jsonb ->> 'runId',
+    coalesce(convert_from(e.document, 'UTF8')::jsonb ->> 'reasonCode', b.cause_kind)
+from metering.lane as l
+join metering.attempt_input_fence as f using (execution_attempt_id)
+cross join lateral (
+    select * from metering.work_blocked as b where b.metering_input_work_ref = l.active_work_ref
+    order by b.attempt_number desc limit 1) as b
+left join metering.eligibility_conflict_evidence as e using (eligibility_processing_conflict_evidence_ref)
+where l.lane_kind = 'eligibility_and_settlement_input' and l.active_work_ref is not null limit 100000"""
+_HELD: Final = """
+with found (reservation, reason) as (
+    select r.billing_reservation_id, case when f.state = 'reconciliation_required' then 'open_case'
+        when f.state = 'pending' and f.retry_count > 0 then f.retry_reason end
+    from billing.reservation as r join billing.finalization_fence as f using (billing_reservation_id)
+    where r.state = 'open' and (r.admitted_at <= now() - %(age)s or f.state = 'reconciliation_required'
+        or (f.state = 'pending' and f.retry_count >= %(retries)s))
+    union all
+    select billing_reservation_id,
+        case when state = 'blocked_on_owner_conflict' then 'settlement_conflict' else retry_reason end
+    from billing.catch_up_fence where active_work_ref is not null and retry_count >= %(retries)s
+    union all
+    select billing_reservation_id, null from billing.reservation where run_id = any(%(runs)s))
+select r.run_id, r.billing_account_id, case when r.state = 'open' then r.reserved_amount else 0 end, r.currency,
+    now() - r.admitted_at, min(f.reason), count(*) over ()
+from found as f join billing.reservation as r on r.billing_reservation_id = f.reservation
+group by r.billing_reservation_id order by r.admitted_at limit %(limit)s"""
+_EXECUTED: Final = """
+select r.run_id, r.closed_at is not null, count(a.run_id) = count(f.digest),
+    array_remove(array_agg(a.execution_attempt_id), null)
+from execution.run_execution as r
+left join execution.attempt as a using (run_id)
+left join execution.eligibility_fact as f using (execution_attempt_id)
+where r.run_id = any(%s) group by r.run_id"""
+_WITHOUT_USAGE: Final = """
+select execution_attempt_id from metering.lane
+where execution_attempt_id = any(%s) and state = 'waiting_for_gateway_usage'"""
+_ACKNOWLEDGED: Final = """
+select d.event_id::text, e.event_type, e.schema_version as event_schema_version,
+    e.event_envelope_digest_algorithm_version, e.event_envelope_sha256, e.delivery_set_version,
+    e.delivery_set_definition_schema_version, e.delivery_set_definition_digest_algorithm_version,
+    e.delivery_set_definition_digest, d.destination, d.consumer_name,
+    d.required_projection_name as projection_name, d.required_projection_version as projection_version,
+    d.ack_receipt_key as operations_projection_applied_receipt_ref,
+    d.ack_receipt_schema_version as operations_projection_applied_receipt_schema_version,
+    d.ack_receipt_digest_algorithm_version as operations_projection_applied_receipt_digest_algorithm_version,
+    d.ack_receipt_digest as operations_projection_applied_receipt_digest
+from seapost.outbox_deliveries as d join seapost.outbox_events as e using (event_id)
+where d.destination = 'core_operations' and d.delivered_at is not null and d.event_id > %s::uuid
+order by d.event_id limit %s"""
+
+
+class Overdue(NamedTuple):
+    """An open reservation past its time."""
+
+    admitted_at: datetime
+    run_id: str
+    manifest: bytes
+    amount: str
+    currency: str
+
+
+class Usage(NamedTuple):
+    """The current state of one usage dimension."""
+
+    binding: bytes
+    dimension: str
+    state: str
+    version: int
+
+
+class Held(NamedTuple):
+    """A stuck run as billing sees it; `total` counts those beyond the limit too."""
+
+    run_id: str
+    account_id: str
+    amount: Decimal
+    currency: str
+    age: timedelta
+    reason: str | None
+    total: int
+
+
+class Executed(NamedTuple):
+    """How far execution has come with a run."""
+
+    is_closed: bool
+    has_outcomes: bool
+    attempts: list[str]
+
+
+def session(settings: Settings, kind: Kind, database: Database) -> Connection[Any]:
+    """An autocommit connection with the login role of this kind."""
+    dsn = part_dsn(settings.process_dsn(process_of(kind, database.value)), "upkeep", program="oceanway")
+    return connect(dsn, SessionOptions(_TIMEOUTS), autocommit=True)
+
+
+def overdue(billing: Connection[Any], age: timedelta, after: Overdue | None, limit: int) -> list[Overdue]:
+    """The next page of open reservations of at least this age."""
+    position = (after.admitted_at, after.run_id) if after else (None, None)
+    rows = billing.execute("select * from billing.admission_overdue_v1(%s, %s, %s, %s)", (age, *position, limit))
+    return [Overdue(*row) for row in rows]
+
+
+def attempts(execution: Connection[Any], run_id: str) -> list[tuple[bytes, bool, str | None]]:
+    """Of each attempt the manifest, whether it started, and its outcome."""
+    return execution.execute("select * from execution.run_progress_v1(%s)", (run_id,)).fetchall()
+
+
+def usage(gateway: Connection[Any], attempt: str, deployment: str, dimensions: list[str]) -> list[Usage]:
+    """The state of these dimensions; empty if the attempt is not bound."""
+    rows = gateway.execute("select * from gateway.availability_usage_v1(%s, %s, %s)", (attempt, deployment, dimensions))
+    return [Usage(*row) for row in rows]
+
+
+def blocked(metering: Connection[Any]) -> dict[str, str]:
+    """Why metering is blocked, by run."""
+    return dict(metering.execute(_BLOCKED).fetchall())
+
+
+def held(billing: Connection[Any], age: timedelta, runs: list[str], limit: int) -> list[Held]:
+    """Runs that are unbilled at this age, blocked in billing, or among `runs`; oldest first."""
+    rows = billing.execute(_HELD, {"age": age, "runs": runs, "limit": limit, "retries": _RETRIES_MIN})
+    return [Held(*row) for row in rows]
+
+
+def executed(execution: Connection[Any], runs: list[str]) -> dict[str, Executed]:
+    """The progress of those runs that execution knows."""
+    return {run: Executed(*rest) for run, *rest in execution.execute(_EXECUTED, (runs,))}
+
+
+def without_usage(metering: Connection[Any], attempt_ids: list[str]) -> set[str]:
+    """Those attempts for whose usage metering waits."""
+    return {row[0] for row in metering.execute(_WITHOUT_USAGE, (attempt_ids,))}
+
+
+def acknowledged(producer: Connection[Any], after: str, limit: int) -> list[dict[str, Any]]:
+    """The next page of acknowledged deliveries to operations, with the route that each event froze."""
+    with producer.cursor(row_factory=dict_row) as cursor:
+        return cursor.execute(_ACKNOWLEDGED, (after, limit)).fetchall()
