@@ -75,6 +75,7 @@ nav:
   - Guides:
       - guides/append.md
       - guides/routing.md
+      - guides/schema-evolution.md
       - guides/consumers.md
       - guides/runtime.md
       - guides/projections.md

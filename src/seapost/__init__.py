@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from seapost.contracts.envelope import Aggregate, Correlation, PreparedEvent, Tenant, new_event_id
 from seapost.contracts.events import Event, EventPart
+from seapost.contracts.fields import Id64
 from seapost.contracts.receipt_registry import ReceiptRegistry
 from seapost.inbox.deciding import Arrived, Conflicting, Deciding, DecidingInbox, read_decided
 from seapost.inbox.inbox import Inbox
@@ -38,6 +39,7 @@ __all__ = [
     "EventConflict",
     "EventNotRoutable",
     "EventPart",
+    "Id64",
     "Inbox",
     "NoActiveDeliverySet",
     "PreparedEvent",

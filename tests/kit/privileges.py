@@ -5,7 +5,7 @@ from __future__ import annotations
 ROLES = ("producer", "dispatcher", "consumer", "operator", "auditor", "verifier", "keeper")
 
 READS_FOR_ALL = {"schema_versions"}
-DEFINITIONS = {"delivery_set_versions", "delivery_set_members"}
+DEFINITIONS = {"delivery_set_versions", "delivery_set_members", "delivery_set_copies", "route_declarations"}
 OPERATIONS = {
     "archive_files",
     "outbox_quarantine_history",
@@ -121,6 +121,8 @@ EXECUTE: dict[str, set[str]] = {
         "completeness_watch_v1",
         "completeness_watched",
         "delivery_set_activate_v1",
+        "delivery_set_copy_v1",
+        "delivery_set_declare_v1",
         "delivery_set_register_v1",
         "destination_set_fair_lanes_v1",
         "destination_waiting",

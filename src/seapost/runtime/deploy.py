@@ -13,7 +13,11 @@ from seapost.outbox.routes import RoutePlan
 from seapost.runtime.databases import acting, direct_dsn_of
 from seapost.runtime.identity import actor_name
 from seapost.runtime.settings import Settings, resolve_settings
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
 from seapost.telemetry.metrics import release
+
+_log = get_logger(__name__)
 
 
 def migrate(
@@ -45,14 +49,23 @@ async def apply_routes_async(
 ) -> RoutePlan:
     """Like `apply_routes`, for async code."""
     settings = resolve_settings(dsn, settings)
-    entry = {"source_release": f"{application.name}, seapost {release()}", "actor": actor_name(actor)}
-    async with acting(settings.database) as connection:
-        plan = await routes.plan(connection, application)
+    source, actor = f"{application.name}, seapost {release()}", actor_name(actor)
+
+    async def register(plan: RoutePlan) -> None:
         if not settings.is_one_database:
             async with acting(settings.consumer, "consumer") as consumer:
-                await routes.register(consumer, plan.definition, **entry)
-        if plan.changes:
-            await routes.apply(connection, plan.definition, **entry, fair_lanes=application.fair_lanes)
+                await routes.register_at_consumer(consumer, plan.definition, source_release=source, actor=actor)
+
+    async with acting(settings.database) as connection:
+        expected = await routes.plan(connection, application)
+        await register(expected)
+        plan = await routes.deploy(connection, application, source_release=source, actor=actor)
+    if plan.definition != expected.definition:  # another application was applied in between
+        await register(plan)
+    for route in plan.removed:
+        _log.warning(LogEvent.ROUTE_REMOVED, event_type=route.event_type, destination=route.destination)
+    for change in plan.breaking:
+        _log.warning(LogEvent.BREAKING_CHANGE, event_type=change.event_type, pointer=change.pointer)
     return plan
 
 
