@@ -13,7 +13,7 @@ import time
 from collections.abc import Sequence
 from contextlib import ExitStack, closing
 from dataclasses import asdict, dataclass, field
-from statistics import linear_regression, median, quantiles
+from statistics import linear_regression, median
 from typing import TYPE_CHECKING, Any, Final
 
 import psycopg
@@ -193,8 +193,8 @@ def _single(platform: Platform, settings: BenchSettings, figures: Figures) -> No
         calls.burst(settings.runs)
         _drain(sessions, WARM_UP_RUNS + settings.runs)
         figures.single_attempt_per_second = settings.runs / (time.monotonic() - began)
-        took = calls.steady(max(2, settings.rate * settings.seconds), settings.rate)
-        figures.admission = (median(took), quantiles(took, n=100, method="inclusive")[-1])
+        took = calls.steady(settings.rate * settings.seconds, settings.rate)
+        figures.admission = (median(took), percentile(took, 99))
         _drain(sessions, WARM_UP_RUNS + settings.runs + len(took))
 
 

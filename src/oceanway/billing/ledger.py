@@ -1,19 +1,17 @@
-"""Money: what a dimension costs, and whether a reservation's bookings add up (REF-37, REF-50)."""
+"""Money: what a dimension costs, and how a statement rounds it (REF-37)."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass
 from decimal import ROUND_HALF_EVEN, Context, Decimal
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Final, Literal
+from typing import TYPE_CHECKING, Final
 
-from oceanway.contracts.money import exact, text, total
+from oceanway.contracts.money import exact, text
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-__all__ = ["MINOR_UNITS", "MINOR_UNITS_USUAL", "Entry", "Kind", "imbalance", "price_of", "rounded", "text"]
+__all__ = ["MINOR_UNITS", "MINOR_UNITS_USUAL", "price_of", "rounded", "text"]
 
 MINOR_UNITS: Final[Mapping[str, int]] = MappingProxyType(
     {
@@ -28,16 +26,6 @@ MINOR_UNITS_USUAL: Final = 2
 
 _ROUNDING: Final = Context(prec=80, rounding=ROUND_HALF_EVEN)
 
-Kind = Literal["reserve", "settle", "release", "exposure"]
-
-
-@dataclass(frozen=True, slots=True)
-class Entry:
-    """One booking; the amount has a sign."""
-
-    kind: Kind
-    amount: Decimal
-
 
 def rounded(value: Decimal, currency: str) -> Decimal:
     """Money in whole minor units of its currency, half to even; only statements round (REF-37)."""
@@ -50,9 +38,3 @@ def price_of(quantity: Decimal, unit_price: Decimal, currency: str | None = None
     _ = currency
     with exact():
         return quantity * unit_price
-
-
-def imbalance(entries: Iterable[Entry]) -> Decimal:
-    """What a finalized reservation's bookings leave unaccounted for; zero when they add up."""
-    signs = {"reserve": 1, "settle": -1, "release": -1, "exposure": -1}
-    return total(signs[entry.kind] * entry.amount for entry in entries)

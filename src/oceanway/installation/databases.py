@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from psycopg import conninfo
 
 from oceanway.installation import store
+from oceanway.installation.layout import DESTINATIONS
 from oceanway.installation.release import VERSION, activate_release, register_projections
 from seapost.database.installer import GuardLevel, SqlTree, migrate
 from seapost.database.pool import check_dsn
@@ -54,6 +55,9 @@ def install(
         SeapostError: as `seapost.database.installer.migrate` and `activate_release`.
     """
     reports = [migrate(dsn, guards=GuardLevel.STRICT), *(migrate(dsn, tree=tree) for tree in trees)]
+    for consumer in {tree.schema for tree in trees}.intersection(DESTINATIONS.values()):
+        with connect(dsn) as connection:  # every time: an upgrade of the kernel recreates its views
+            store.grant_receipt_reads(connection, f"oceanway_{consumer}_reader")
     if application is not None:
         register_projections(dsn, application, projections)
     activated = application is not None and activate_release(dsn, application, version=version)

@@ -74,6 +74,14 @@ def grant_registry(connection: Connection[Any], member: str) -> None:
     _ = connection.execute(sql.SQL("grant select on seapost.delivery_set_versions to {}").format(name))
 
 
+def grant_receipt_reads(connection: Connection[Any], role: str) -> None:
+    """Let a service's reader look up one receipt, and the route that it must match (RCP-04, RCP-05)."""
+    name = sql.Identifier(role)
+    _ = connection.execute(sql.SQL("grant usage on schema seapost to {}").format(name))
+    _ = connection.execute(sql.SQL("grant execute on function seapost.inbox_read_v1 to {}").format(name))
+    _ = connection.execute(sql.SQL("grant select on seapost.delivery_set_members to {}").format(name))
+
+
 def confine(connection: Connection[Any], database: str, members: list[str]) -> None:
     """Let only these login roles, and the database's owner, connect to the database."""
     name = sql.Identifier(database)

@@ -18,6 +18,7 @@ from oceanway.metering import lanes
 from oceanway.metering.lane_round import LaneRound, refusing
 from oceanway.metering.manifests import KnownManifest, Manifests
 from oceanway.metering.receipts import frozen_lane, receipt_of
+from oceanway.works.isolation import isolating
 from seapost.inbox.deciding import Arrived, DecidingInbox
 
 if TYPE_CHECKING:
@@ -68,8 +69,8 @@ def build_inbox(reader: Reader) -> DecidingInbox:
     """The consumer that asks execution through this reader."""
     inbox = new_inbox()
     manifests = Manifests(reader)
-    _ = inbox.consumer(AttemptEligibilityFinalized, prepare=manifests.for_eligibility)(accept)
-    _ = inbox.consumer(GatewayEvidenceAvailabilityCurrentChanged, prepare=manifests.for_availability)(accept)
+    _ = inbox.consumer(AttemptEligibilityFinalized, prepare=isolating(manifests.for_eligibility))(accept)
+    _ = inbox.consumer(GatewayEvidenceAvailabilityCurrentChanged, prepare=isolating(manifests.for_availability))(accept)
     return inbox
 
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 import psycopg
 
-from seapost.model.errors import Retry
+from oceanway.reads.errors import OwnerUnreadable
 from seapost.telemetry.logging import get_logger
 
 if TYPE_CHECKING:
@@ -36,9 +36,26 @@ def isolated(
             raise
         if len(items) == 1:
             _log.error("work_item_failed", exc_info=error)
-            return [postpone(items[0], "owner_unreadable" if isinstance(error, Retry) else "processing_failed")]
+            return [
+                postpone(items[0], "owner_unreadable" if isinstance(error, OwnerUnreadable) else "processing_failed")
+            ]
     half = len(items) // 2
     return isolated(items[:half], process, postpone) + isolated(items[half:], process, postpone)
+
+
+def isolating(prepare: Callable[[Sequence[ItemT]], Sequence[object]]) -> Callable[[Sequence[ItemT]], list[object]]:
+    """Wrap a consumer's `prepare`, so that a read which fails for one event retries only that event."""
+
+    def split(items: Sequence[ItemT]) -> list[object]:
+        try:
+            return list(prepare(items))
+        except OwnerUnreadable as error:
+            if error.is_outage or len(items) == 1:
+                return [error] * len(items)
+        half = len(items) // 2
+        return split(items[:half]) + split(items[half:])
+
+    return split
 
 
 def is_connection_lost(error: Exception) -> bool:

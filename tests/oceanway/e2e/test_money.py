@@ -120,7 +120,9 @@ def test_bad_runs_are_listed_and_delay_no_other_bill(pipeline):
     assert _causes(*bad, stuck_after_seconds=0) == [None] * 3
 
 
-@pytest.mark.parametrize("read", ["readExecutionEligibilityFact", "readRunExecutionFinalizationForBilling"])
+@pytest.mark.parametrize(
+    "read", ["readAttemptExecutionManifest", "readExecutionEligibilityFact", "readRunExecutionFinalizationForBilling"]
+)
 def test_a_read_that_fails_for_one_run_delays_no_other(pipeline, read):
     """The service fails every call that mentions the run."""
     bad, good, answer = _call(pipeline, "50"), _call(pipeline, "50"), Serving.answer

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from pydantic import TypeAdapter
 
-from oceanway.billing.ledger import Entry, imbalance, price_of, rounded, text
+from oceanway.billing.ledger import price_of, rounded, text
 from oceanway.contracts.fields import Amount
 
 
@@ -47,14 +47,3 @@ def test_every_amount_has_the_one_spelling_that_contracts_accept(value: Decimal)
     assert TypeAdapter(Amount).validate_python(spelled) == spelled
     assert Decimal(spelled) == value
     assert abs(rounded(value, "EUR") - value) <= Decimal("0.005")
-
-
-def test_bookings_that_leave_something_over_are_seen() -> None:
-    """What was reserved is settled, released or held open, and nothing else."""
-    entries = [
-        Entry("reserve", Decimal(10)),
-        Entry("settle", Decimal(12)),
-        Entry("release", Decimal(-2)),
-    ]
-    assert imbalance(entries) == 0
-    assert imbalance([*entries, Entry("exposure", Decimal(1))]) == -1

@@ -37,6 +37,7 @@ from oceanway.contracts.receipts.coordinator import (
 )
 from oceanway.contracts.receipts.registry import RECEIPTS
 from oceanway.contracts.works.finalization import ClosureWatermarkApplied, ResolutionWatermarkApplied
+from oceanway.works.isolation import isolating
 from seapost.contracts.digest import ALGORITHM
 from seapost.inbox.deciding import Arrived, Deciding, DecidingInbox
 from seapost.model.errors import Reject, Retry
@@ -84,7 +85,7 @@ def build_coordinator_inbox(reader: Reader) -> DecidingInbox:
     def verify(items: Sequence[Arrived]) -> Sequence[object]:
         return closures_verified(reader, [item.event for item in items])  # pyright: ignore[reportArgumentType]
 
-    _ = inbox.consumer(RunFinalizationClosed, prepare=verify)(apply_closure)
+    _ = inbox.consumer(RunFinalizationClosed, prepare=isolating(verify))(apply_closure)
     _ = inbox.consumer(FinalizationReconciliationResolutionAppliedEvent)(apply_resolution)
     return inbox
 
