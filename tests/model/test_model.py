@@ -57,7 +57,7 @@ def test_a_broken_twin_is_caught(twin: Twin) -> None:
     violation = twin.explore().violation
     assert violation is not None
     assert violation.rule == twin.rule
-    assert 1 < len(violation.steps) <= STEPS_MAX
+    assert 1 <= len(violation.steps) <= STEPS_MAX
     assert str(violation).startswith(f"broken: {twin.rule}\n")
 
 

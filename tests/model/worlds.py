@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from tests.kit.transitions import TABLE, Guard, Verb
-from tests.model import activation, wake
+from tests.model import activation, generations, wake
 from tests.model.delivery import DeliveryWorld
 from tests.model.delivery_state import Rules, Size
 from tests.model.explore import Exploration, World, explore
@@ -43,6 +43,7 @@ def sound(*, small: bool) -> list[World[Any]]:
         *(DeliveryWorld(Rules(), size) for size in sizes),
         wake.WakeWorld(events=2 if small else 3),
         activation.ActivationWorld(),
+        generations.GenerationWorld(),
     ]
 
 
@@ -144,6 +145,10 @@ def twins() -> list[Twin]:
         ),
         *_receipts_and_effects(),
         *_recoveries(),
+        *(
+            Twin(name, without, rule, lambda flaw=name: explore(generations.GenerationWorld(flaw)))
+            for name, (without, rule) in generations.FLAWS.items()
+        ),
         _deliveries("no-publication-lock", "acknowledge takes no lock", published, Rules(publication_lock=False), TWO),
         _deliveries(
             "hasty-publication",
