@@ -137,9 +137,7 @@ def _work(targets: Sequence[str], dsn: str | None, config: Path | None, say: _Sa
         raise InvalidSetting(f"APP: {', '.join(targets)} must define a seapost.Application or a seapost.Inbox.")
     settings = _settings(dsn, config, tuple(inbox.destination for inbox in inboxes))
     for application in applications:
-        plan = apply_routes(application, settings=settings)
-        for route in plan.removed:
-            say(f"Removed route: {route.event_type} -> {route.destination}")
+        apply_routes(application, settings=settings)  # logs removed routes and breaking changes
         for route in application:
             note = "" if route.destination in settings.destinations else " (no inbox or URL, so its events will wait)"
             say(f"Route: {route.event_type} -> {route.destination}{note}")

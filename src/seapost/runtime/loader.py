@@ -78,18 +78,15 @@ def merged(*layers: Layer) -> Layer:
 def file_layer(path: Path, known: Sequence[SettingField]) -> Layer:
     """The settings of a TOML file. Relative paths start at its directory."""
     try:
-        document = _File(BaseSettings).read(path)
+        if path.is_file():
+            document = TomlConfigSettingsSource(BaseSettings, path)()
+        else:  # the library would silently skip a missing file or a pipe
+            document = tomllib.loads(path.read_text(encoding="utf-8"))
     except OSError as error:
         raise InvalidSetting(f"{path} cannot be read: {error.strerror}.") from None
     except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
         raise InvalidSetting(f"{path} is not valid TOML: {error}.") from None
     return _document_layer(document, known, str(path), path.absolute().parent)
-
-
-class _File(TomlConfigSettingsSource):
-    def read(self, path: Path) -> dict[str, Any]:
-        """Unlike `toml_file`, this reports a missing file and accepts a pipe."""
-        return self._read_file(path)
 
 
 def _document_layer(document: Mapping[str, object], known: Sequence[SettingField], source: str, folder: Path) -> Layer:
