@@ -14,8 +14,8 @@ class HandlerThreads:
 
     def __init__(self) -> None:
         self._jobs: queue.SimpleQueue[tuple[Callable[[], object], Future[object]] | None] = queue.SimpleQueue()
-        self._started = 0
-        self._busy = 0
+        self._started: int = 0
+        self._busy: int = 0
 
     async def call(self, function: Callable[[], object]) -> object:
         """Run a function in a free thread, starting one if necessary. The caller limits concurrency."""

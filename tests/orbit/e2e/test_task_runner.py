@@ -1,0 +1,176 @@
+"""The worker runtime against a real server: outcomes, concurrency, heartbeats and every way of stopping."""
+
+import asyncio
+import signal
+import subprocess
+import sys
+import threading
+from contextlib import ExitStack, asynccontextmanager
+
+import pytest
+
+from orbit.sdk import AsyncWorker, NewTask, NotFound, TaskFailed, TaskRunner, Worker, reporting
+from tests.kit.eventually import eventually, eventually_async
+from tests.orbit.kit.scene import QUEUE
+
+pytestmark = pytest.mark.req("orbit:SDK-01")
+
+
+@pytest.fixture
+def runner_for(orbit_server, orbit_scene):
+    """Submit one task per input and make a runner for them."""
+
+    def make(handler, inputs, **options):
+        with Worker(orbit_server.base_url, orbit_scene.owner.token, worker_id="w") as client:
+            client.submit_many(NewTask(QUEUE, value) for value in inputs)
+        runner = TaskRunner(orbit_server.base_url, orbit_scene.owner.token, poll_seconds=0.02, **options)
+        runner.task(QUEUE)(handler)
+        return runner
+
+    return make
+
+
+@asynccontextmanager
+async def running(runner):
+    """Run until the block ends."""
+    task = asyncio.create_task(runner.run_async())
+    try:
+        yield task
+    finally:
+        runner.stop(grace=0)
+        await task
+
+
+def states(scene):
+    """The state of each task, oldest first."""
+    return [state for (state,) in scene.rows("select state from orbit.tasks order by created_at")]
+
+
+def throw(error):
+    """Raise from a lambda."""
+    raise error
+
+
+@pytest.mark.parametrize("server_has_batches", [True, False])
+async def test_an_odd_handler_affects_only_its_own_task(runner_for, orbit_scene, monkeypatch, server_has_batches):
+    """All tasks share one claim. Results go in batches, or one by one to a server without that route."""
+    cases = [
+        (lambda: {"price": 19.9}, "succeeded", '{"price":19.9}'),
+        (lambda: None, "succeeded", None),
+        (lambda: asyncio.sleep(0, 7), "succeeded", "7"),
+        (lambda: throw(TaskFailed("declined")), "failed", '"declined"'),
+        (lambda: throw(TaskFailed(retryable=True)), "queued", None),
+        (lambda: throw(TaskFailed(object())), "needs_review", '{"error":"TypeError"}'),
+        (lambda: throw(KeyError("secret")), "needs_review", '{"error":"KeyError"}'),
+        (lambda: throw(asyncio.CancelledError()), "needs_review", '{"error":"CancelledError"}'),
+        (lambda: next(iter(())), "needs_review", '{"error":"RuntimeError"}'),
+        (lambda: (yield), "needs_review", '{"error":"TypeError"}'),
+        (lambda: float("nan"), "needs_review", '{"error":"ValueError"}'),
+        (lambda: "x" * 2**20, "needs_review", '{"error":"ValueError"}'),
+    ]
+    missing = "confirm" if server_has_batches else "confirm_many"
+    monkeypatch.setattr(AsyncWorker, missing, lambda *_, **__: throw(NotFound(404, "ROUTE_NOT_FOUND", "")))
+    await runner_for(lambda task: cases[task.input][0](), range(len(cases)), tasks_max=len(cases)).run_async()
+    found = orbit_scene.rows("select state, result_json from orbit.tasks order by created_at")
+    assert found == [case[1:] for case in cases]
+
+
+async def test_stop_finishes_running_tasks_and_claims_no_more(runner_for, orbit_scene):
+    """Exactly `concurrency` threads run side by side."""
+    barrier = threading.Barrier(4, timeout=30)
+    runner = runner_for(lambda _: barrier.wait(), range(5), concurrency=3)
+    async with running(runner) as run:
+        await eventually_async(lambda: barrier.n_waiting == 3)
+        runner.stop()
+        barrier.wait()
+        await run
+    assert states(orbit_scene) == ["succeeded"] * 3 + ["queued"] * 2
+
+
+async def test_heartbeats_renew_the_lease_and_a_lost_lease_cancels(runner_for, orbit_scene, monkeypatch):
+    """A handler that swallows its cancellation, after a lost lease or the grace period, confirms nothing."""
+    monkeypatch.setattr(reporting, "HEARTBEAT_SECONDS_MIN", 0.02)
+    monkeypatch.setattr(reporting, "HEARTBEAT_SECONDS_MAX", 0.02)
+    started, cancelled = [], []
+
+    async def handler(task):
+        started.append(task)
+        try:
+            await asyncio.Future()
+        except asyncio.CancelledError:
+            cancelled.append(task.input)
+
+    async with running(runner_for(handler, [0, 1], concurrency=1)):
+        renewed = "select 1 from orbit.task_attempts where lease_expires_at > started_at + interval '60.1 s'"
+        await eventually_async(lambda: orbit_scene.rows(renewed))
+        cancel = "select orbit.task_cancel_v1(%s, %s, 2, null, 'k', repeat('0', 64))"
+        orbit_scene.run(cancel, orbit_scene.owner.sha256, started[0].task_id)
+        await eventually_async(lambda: len(started) == 2)
+    assert (cancelled, states(orbit_scene)) == ([0, 1], ["needs_review", "running"])
+
+
+async def test_a_disabled_queue_is_skipped_and_a_missing_one_is_an_error(runner_for, orbit_scene):
+    """Only an error that waiting cannot fix ends the run."""
+    orbit_scene.run("update orbit.queues set enabled = false where queue_id = %s", orbit_scene.add_queue("off"))
+    runner = runner_for(lambda _: 1, [0, 1], concurrency=1, tasks_max=2)
+    runner.task("off")(print)
+    await runner.run_async()
+    assert states(orbit_scene) == ["succeeded"] * 2
+    runner = runner_for(print, [])
+    runner.task("missing")(print)
+    with pytest.raises(NotFound, match="QUEUE_NOT_FOUND"):
+        await runner.run_async()
+
+
+PROGRAM = """
+import os, signal, sys, threading
+from orbit.sdk import EventConsumer, TaskRunner
+signal.signal(signal.SIGINT, signal.default_int_handler)
+url, token, name = sys.argv[1:]
+def handler(item):
+    os.write(1, b"started\\n")
+    os.read(0, 1) if getattr(item, "input", None) else threading.Event().wait()
+if name.startswith("sub_"):
+    EventConsumer(url, token, name, handler).run()
+runner = TaskRunner(url, token, concurrency=2, grace_seconds=600)
+runner.task(name)(handler)
+runner.run()
+"""
+
+
+@pytest.fixture
+def start(orbit_server, orbit_scene):
+    """Start a worker for a queue, or a consumer for a subscription, and wait for its first handler."""
+    with ExitStack() as stack:
+
+        def started(name):
+            command = [sys.executable, "-c", PROGRAM, orbit_server.base_url, orbit_scene.owner.token, name]
+            process = stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+            stack.callback(process.kill)
+            assert process.stdout.readline() == b"started\n"
+            return process
+
+        yield started
+
+
+def test_ctrl_c_stops_a_worker_gracefully_and_a_second_signal_at_once(start, runner_for, orbit_scene):
+    """The hung thread does not keep the process alive."""
+    runner_for(print, [1, 0, 1])
+    process = start(QUEUE)
+    process.send_signal(signal.SIGINT)
+    process.stdin.close()
+    eventually(lambda: states(orbit_scene)[0] == "succeeded")
+    process.terminate()
+    assert process.wait(30) == 0
+    assert states(orbit_scene) == ["succeeded", "running", "queued"]
+
+
+@pytest.mark.req("orbit:SDK-09")
+def test_ctrl_c_ends_a_consumer_without_acknowledging(start, orbit_scene):
+    """The event of the interrupted handler stays leased, and so is redelivered."""
+    subscription = orbit_scene.subscribe()
+    orbit_scene.result()
+    process = start(subscription)
+    process.send_signal(signal.SIGINT)
+    assert process.wait(30) == -signal.SIGINT
+    assert orbit_scene.value("select state from orbit.event_deliveries") == "LEASED"
