@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from oceanway.api.schema import api_tree
 from oceanway.billing.schema import billing_tree
 from oceanway.core.schema import core_tree
 from oceanway.execution.schema import execution_tree
@@ -50,8 +51,9 @@ def owner_tree(owner: str) -> SqlTree:
 
 
 def trees_of(database: Database) -> list[SqlTree]:
-    """The schemas of the owners in one database, in the order in which they are made."""
-    return [owner_tree(owner) for owner in OWNERS[database]]
+    """The schemas of one database, in order of installation."""
+    trees = [owner_tree(owner) for owner in OWNERS[database]]
+    return [*trees, api_tree()] if database is Database.BILLING else trees
 
 
 def release(view: str | None = None) -> Application:

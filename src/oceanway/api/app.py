@@ -1,0 +1,53 @@
+"""The ASGI application of the API."""
+
+from __future__ import annotations
+
+import psycopg
+from fastapi import FastAPI, Request, Response
+from fastapi.exceptions import RequestValidationError
+from starlette.exceptions import HTTPException
+
+from oceanway.api.keys import find_key
+from oceanway.api.problems import MEDIA_TYPE, REJECTIONS, problem, problem_of
+from oceanway.api.routes import router
+from seapost.database.pool import SyncPool
+from seapost.server.problems import TITLES, Refusal
+
+
+def create_app(pool: SyncPool) -> FastAPI:
+    """The API on a pool of connections to billing's database. A `Forwarder` must run for runs to be billed."""
+    app = FastAPI(title="OceanWay", version="1", docs_url=None, redoc_url=None, redirect_slashes=False)
+    app.state.pool = pool
+    app.include_router(router)
+    for kind in (*REJECTIONS, HTTPException, RequestValidationError, Refusal, psycopg.OperationalError, Exception):
+        app.add_exception_handler(kind, _respond)
+
+    @app.get("/livez", include_in_schema=False)
+    async def live() -> dict[str, str]:
+        return {"status": "ok"}
+
+    @app.get("/readyz", include_in_schema=False)
+    def ready() -> dict[str, str]:
+        with pool.connection() as connection:
+            find_key(connection, "")
+        return {"status": "ok"}
+
+    return app
+
+
+async def _respond(_request: Request, error: Exception) -> Response:
+    headers = None
+    match error:
+        case HTTPException():
+            found, headers = problem(error.status_code, error.detail), error.headers
+        case Refusal():
+            found, headers = problem(error.status, error.detail or TITLES[error.name]), error.headers
+        case RequestValidationError():
+            first = error.errors()[0]
+            field = ".".join(str(part) for part in first["loc"][1:]) or "body"
+            found = problem(422, f"{field}: {first['msg'].removeprefix('Value error, ')}")
+        case psycopg.OperationalError():  # includes deadlocks, timeouts and an exhausted pool
+            found, headers = problem(503, "The database is busy or unreachable."), {"retry-after": "1"}
+        case _:
+            found = problem_of(error) if isinstance(error, REJECTIONS) else problem(500)
+    return Response(found.model_dump_json(exclude_none=True), found.status, headers, MEDIA_TYPE)

@@ -1,0 +1,196 @@
+"""Passes accepted runs to core, gateway and execution, in batches.
+
+Each step is idempotent and follows from the stored run alone. After a crash the lease expires, and any forwarder
+repeats the steps from the start.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from functools import cached_property
+from typing import Any, Final
+
+import psycopg
+
+from oceanway.api.runs import STEP, fingerprint
+from oceanway.api.store import call
+from oceanway.contracts import money
+from oceanway.contracts.errors import Stale
+from oceanway.contracts.facts.admission import RunAdmissionManifest
+from oceanway.contracts.facts.execution import (
+    AttemptExecutionManifest,
+    ChargeDimension,
+    ExecutionEligibilityFact,
+    FailureFact,
+    ResultFailed,
+    ResultSucceeded,
+)
+from oceanway.contracts.facts.gateway import AttemptRouteBinding, GatewayRouteSnapshot
+from oceanway.core import transactions as core
+from oceanway.execution import documents as attempts
+from oceanway.execution import transactions as execution
+from oceanway.gateway import documents as evidence
+from oceanway.gateway import transactions as gateway
+from oceanway.installation.layout import Database
+from seapost.contracts.identifiers import write_timestamp
+from seapost.database.pool import SyncPool
+from seapost.telemetry.logging import get_logger
+
+DATABASES: Final = (Database.BILLING, Database.CORE, Database.GATEWAY, Database.EXECUTION)
+DEPLOYMENT: Final = "api"
+
+_log = get_logger(__name__)
+
+
+@dataclass(frozen=True)
+class _Run:
+    """A leased run and its documents. Its single attempt has the run's ID."""
+
+    route: GatewayRouteSnapshot
+    now: str
+    id: str
+    revision: int
+    manifest: bytes
+    reserved: Decimal
+    currency: str
+    price_book: str
+    version: str
+    units: list[str]
+    reports: list[dict[str, str]]
+    outcome: str | None
+    closed_at: datetime | None
+
+    @cached_property
+    def admission(self) -> RunAdmissionManifest:
+        return RunAdmissionManifest.decode(self.manifest)
+
+    @cached_property
+    def binding(self) -> AttemptRouteBinding:
+        return evidence.route_binding(
+            self.route, execution_attempt_id=self.id, gateway_deployment_id=DEPLOYMENT, bound_at=self.now
+        )
+
+    @cached_property
+    def attempt(self) -> AttemptExecutionManifest:
+        charges = [
+            ChargeDimension(
+                charge_dimension_key=unit,
+                usage_dimension_key=unit,
+                quantity_unit=unit,
+                currency=self.currency,
+                price_book_ref=self.price_book,
+                price_book_version=self.version,
+            )
+            for unit in self.units
+        ]
+        return attempts.attempt_manifest(
+            self.admission,
+            run_step_id=STEP,
+            execution_attempt_id=self.id,
+            binding=self.binding,
+            charge_dimensions=charges,
+            created_at=self.now,
+        )
+
+    def statements(self, unit: str, *, after: int) -> list[tuple[int, evidence.Statement]]:
+        """The reports that follow a version of the unit's chain. A run that closed without any used nothing."""
+        reports: list[dict[str, str]] = self.reports or ([{}] if self.outcome else [])
+        found: list[tuple[int, evidence.Statement]] = []
+        for version, report in enumerate(reports[after:], start=after + 1):
+            value = evidence.evidence(
+                self.binding,
+                "provider_usage",
+                unit,
+                value=report.get(unit, "0"),
+                measure=unit,
+                provider_record_digest=fingerprint(version, report).hex(),
+                observed_at=self.now,
+            )
+            found.append((version, evidence.Statement(self.attempt, self.binding, "provider_usage", unit, value)))
+        return found
+
+    def result(self, closed_at: datetime) -> ExecutionEligibilityFact:
+        outcome: ResultSucceeded | ResultFailed = ResultSucceeded()
+        if self.outcome != "succeeded":
+            reason = "timed_out" if self.outcome == "expired" else "provider_failed"
+            outcome = ResultFailed(failure_fact=FailureFact(reason_code=reason, failed_at=write_timestamp(closed_at)))
+        return attempts.eligibility_fact(self.attempt, outcome, finalized_at=self.now)
+
+
+class Forwarder:
+    """The API's background work. Any number of forwarders can run at once."""
+
+    def __init__(self, pools: Mapping[Database, SyncPool], *, lease: timedelta) -> None:
+        self._pools = pools
+        self._lease = lease
+
+    def step(self, limit: int) -> int:
+        """Forward up to `limit` runs, and return how many there were."""
+        with self._transaction(Database.BILLING) as connection:
+            rows = call(connection, "forward_claim_v1", limit, self._lease)
+        if rows:
+            now = write_timestamp(datetime.now(UTC))
+            route = evidence.route_snapshot(DEPLOYMENT, DEPLOYMENT, [], captured_at=now)
+            self._forward_or_split([_Run(route, now, **row) for row in rows])
+        return len(rows)
+
+    def purge(self, limit: int) -> int:
+        """Delete up to `limit` expired idempotency keys."""
+        with self._transaction(Database.BILLING) as connection:
+            return call(connection, "request_purge_v1", limit)[0]["value"]
+
+    def _forward_or_split(self, runs: Sequence[_Run]) -> None:
+        failure = None
+        try:
+            self._forward(runs)
+        except psycopg.OperationalError:
+            raise
+        except Exception as error:  # noqa: BLE001 - one bad run must not hold up the others
+            if len(runs) > 1:
+                for run in runs:
+                    self._forward_or_split([run])
+                return
+            failure = type(error).__name__
+            _log.error("forward_failed", run_id=runs[0].id, exc_info=error)
+        with self._transaction(Database.BILLING) as connection:
+            call(connection, "forward_finish_v1", [run.id for run in runs], [run.revision for run in runs], failure)
+
+    def _forward(self, runs: Sequence[_Run]) -> None:
+        admissions = [core.RunAdmission(run.admission, money.text(run.reserved), run.currency) for run in runs]
+        with self._transaction(Database.CORE) as connection:
+            core.admit_many(connection, admissions)
+        with self._transaction(Database.EXECUTION) as connection:
+            execution.open_runs(connection, [run.admission for run in runs])
+            execution.register_attempts(connection, [run.attempt for run in runs])
+            execution.start_attempts(connection, [run.id for run in runs])
+        with self._transaction(Database.GATEWAY) as connection:
+            gateway.bind_routes(connection, [(run.route, run.binding) for run in runs])
+            _report(connection, runs)
+        if results := [run.result(run.closed_at) for run in runs if run.closed_at is not None]:
+            with self._transaction(Database.EXECUTION) as connection:
+                execution.finalize_eligibility(connection, results)
+                execution.close_runs(connection, [result.run_id for result in results], closed_at=runs[0].now)
+
+    @contextmanager
+    def _transaction(self, database: Database) -> Generator[psycopg.Connection[Any]]:
+        with self._pools[database].connection() as connection, connection.transaction():
+            yield connection
+
+
+def _report(connection: psycopg.Connection[Any], runs: Sequence[_Run]) -> None:
+    """Report n becomes version n of each chain, so a forwarder that lost its lease cannot undo a correction."""
+    chains = [(run, unit) for run in runs for unit in run.units]
+    heads = gateway.current_availability(connection, [(run.id, DEPLOYMENT, "provider_usage", u) for run, u in chains])
+    due = [
+        statement
+        for (run, unit), head in zip(chains, heads, strict=True)
+        for statement in run.statements(unit, after=0 if head is None else head.state_version)
+    ]
+    if due:
+        written = gateway.advance_availability(connection, [one for _, one in due], recorded_at=runs[0].now)
+        if [gateway.quint(snapshot).state_version for snapshot in written] != [version for version, _ in due]:
+            raise Stale

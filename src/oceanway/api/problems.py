@@ -1,0 +1,47 @@
+"""Maps errors to problem details (RFC 9457)."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from oceanway.client.models import Problem
+from oceanway.contracts.errors import InvalidArgument, NotCovered, NotFound, OwnerConflict
+
+MEDIA_TYPE: Final = "application/problem+json"
+DETAIL_LENGTH_MAX: Final = 500
+TITLES: Final = {
+    400: "Malformed request",
+    401: "Unauthenticated",
+    402: "Insufficient funds",
+    403: "Missing scope",
+    404: "Not found",
+    405: "Method not allowed",
+    408: "Request timeout",
+    409: "Conflict",
+    413: "Content too large",
+    415: "Unsupported media type",
+    422: "Invalid value",
+    500: "Internal error",
+    503: "Unavailable",
+}
+_STATUSES: Final[dict[type[Exception], int]] = {
+    NotCovered: 402,
+    NotFound: 404,
+    OwnerConflict: 409,
+    InvalidArgument: 422,
+}
+REJECTIONS: Final = tuple(_STATUSES)
+"""The errors that the caller can remedy."""
+
+
+def problem(status: int, detail: str | None = None) -> Problem:
+    """The problem for a status. `detail` can quote input, so it is shortened and made valid UTF-8."""
+    title = TITLES[status]
+    detail = detail and detail[:DETAIL_LENGTH_MAX].encode(errors="replace").decode()
+    name = title.lower().replace(" ", "-")
+    return Problem(type=f"urn:oceanway:problem:{name}", title=title, status=status, detail=detail)
+
+
+def problem_of(error: Exception) -> Problem:
+    """The problem for one of `REJECTIONS`."""
+    return problem(next(status for kind, status in _STATUSES.items() if isinstance(error, kind)), str(error))

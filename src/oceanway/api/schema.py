@@ -1,0 +1,13 @@
+"""The `api` schema, which is installed in billing's database after billing's own."""
+
+from __future__ import annotations
+
+from importlib.resources import files
+
+from oceanway.billing.schema import OWNER
+from seapost.database.installer import SqlTree
+
+
+def api_tree() -> SqlTree:
+    """The packaged SQL of the API."""
+    return SqlTree(files("oceanway").joinpath("api/sql"), "api", OWNER)

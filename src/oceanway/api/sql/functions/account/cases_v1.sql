@@ -1,0 +1,24 @@
+-- Purpose: a page of the open cases of a tenant, whose names start with p_prefix.
+-- Locks: none.
+-- Errors: none.
+create or replace function api.account_cases_v1(p_prefix text, p_offset integer, p_limit integer)
+returns table (id text, kind text, account text, run text, currency text, amount numeric)
+language sql
+stable
+security definer
+set search_path = pg_catalog, pg_temp
+as $$
+    select c.id, c.kind, r.billing_account_id, r.run_id, r.currency, coalesce(c.amount, r.reserved_amount)
+    from (
+        select d.exposure_case_ref, 'uncovered_charge', d.billing_reservation_id, d.exposure_amount
+        from billing.dimension_state as d where d.exposure_state = 'open'
+        union all
+        select n.reconciliation_case_ref, 'conflict', f.billing_reservation_id, null
+        from billing.reconciliation as n
+        join billing.finalization_fence as f using (billing_finalization_fence_id, reconciliation_generation)
+        where f.state = 'reconciliation_required'
+    ) as c (id, kind, billing_reservation_id, amount)
+    join billing.reservation as r using (billing_reservation_id)
+    where left(r.billing_account_id, strpos(r.billing_account_id, '|')) = p_prefix
+    order by r.admitted_at, c.id offset p_offset limit p_limit
+$$;

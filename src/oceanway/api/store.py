@@ -1,0 +1,46 @@
+"""Calls the SQL functions of the `api` schema, and keeps tenants apart."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any, Final, LiteralString
+
+from psycopg import Connection
+from psycopg.rows import dict_row
+
+from oceanway.contracts.errors import translating
+
+DEFAULT_TENANT: Final = "default"
+
+Row = dict[str, Any]
+
+
+def call(connection: Connection[Any], function: LiteralString, *arguments: object) -> list[Row]:
+    """The rows of a function. A scalar result is in the column `value`."""
+    placeholders = ("%s," * len(arguments))[:-1]
+    with translating(), connection.cursor(row_factory=dict_row) as cursor:
+        return cursor.execute(f"select * from api.{function}({placeholders}) as value", arguments).fetchall()  # noqa: S608 - literals
+
+
+@dataclass(frozen=True, slots=True)
+class Session:
+    """A transaction on behalf of a tenant.
+
+    Names are stored as `tenant|name`. Callers cannot send `|`, so they cannot name another tenant's objects. The
+    default tenant has no prefix, and therefore also sees accounts that were created without the API.
+    """
+
+    connection: Connection[Any]
+    tenant: str
+
+    def stored(self, name: str) -> str:
+        """The name in the databases."""
+        return name if self.tenant == DEFAULT_TENANT else f"{self.tenant}|{name}"
+
+    def shown(self, row: Row, *columns: str) -> Row:
+        """The row without the tenant's prefix in these columns."""
+        return row | {column: row[column].removeprefix(self.stored("")) for column in columns}
+
+    def call(self, function: LiteralString, *arguments: object) -> list[Row]:
+        """The rows of a function."""
+        return call(self.connection, function, *arguments)

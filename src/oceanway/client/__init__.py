@@ -1,0 +1,24 @@
+"""The Python client of OceanWay's HTTP API."""
+
+from oceanway.client.client import Client, MeteredCall
+from oceanway.client.errors import ApiError, Conflict, InsufficientFunds, InvalidRequest, NotFound, Unavailable
+from oceanway.client.models import Account, Case, Line, PriceBook, RecordResult, Run, Statement, UsageRecord
+
+__all__ = [
+    "Account",
+    "ApiError",
+    "Case",
+    "Client",
+    "Conflict",
+    "InsufficientFunds",
+    "InvalidRequest",
+    "Line",
+    "MeteredCall",
+    "NotFound",
+    "PriceBook",
+    "RecordResult",
+    "Run",
+    "Statement",
+    "Unavailable",
+    "UsageRecord",
+]

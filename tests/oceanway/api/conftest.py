@@ -1,0 +1,93 @@
+"""The API on a real port and five real databases. Tests decide when the pipeline runs, and each has its own tenant."""
+
+import asyncio
+import secrets
+from contextlib import ExitStack
+from dataclasses import dataclass
+from datetime import timedelta
+from threading import Thread
+
+import httpx
+import pytest
+
+from oceanway.api.app import create_app
+from oceanway.api.forwarder import DATABASES, Forwarder
+from oceanway.api.keys import Scope, create_key
+from oceanway.api.schema import api_tree
+from oceanway.client import Client
+from oceanway.installation.layout import Database
+from seapost.database.installer import migrate
+from seapost.database.pool import open_sync_pool
+from seapost.runtime.http import HttpServer, listen, url_of
+from tests.oceanway.kit.pipeline import Pipeline
+
+
+@dataclass
+class Api:
+    """A running API."""
+
+    url: str
+    pipeline: Pipeline
+    forwarder: Forwarder
+
+    def key(self, tenant=None, scopes=Scope):
+        """Create a key, by default for a new tenant."""
+        with self.pipeline.connect(Database.BILLING) as connection:
+            return create_key(connection, tenant or secrets.token_hex(4), scopes)
+
+    def sql(self, statement, *arguments):
+        """Run a statement in billing's database."""
+        with self.pipeline.connect(Database.BILLING) as connection:
+            connection.execute(statement, arguments)
+
+    def settle(self):
+        """Forward and bill everything that is due."""
+        self.forwarder.step(1000)
+        self.pipeline.settle()
+
+
+@pytest.fixture(scope="module")
+def api(database_server):
+    """Run the API with the rights of its production roles."""
+    with ExitStack() as stack:
+        pipeline = Pipeline.open(database_server)
+        stack.callback(pipeline.close)
+        migrate(pipeline.databases[Database.BILLING].dsn, tree=api_tree())
+        pools = {
+            name: stack.enter_context(
+                open_sync_pool(pipeline.databases[name].dsn, part="api", role=f"oceanway_{name}_service")
+            )
+            for name in DATABASES
+        }
+        listener = stack.enter_context(listen())
+        server = HttpServer(create_app(pools[Database.BILLING]), ws="none")
+        thread = Thread(target=lambda: asyncio.run(server.serve([listener])))
+        thread.start()
+        stack.callback(thread.join)
+        stack.callback(server.stop)
+        yield Api(url_of(listener), pipeline, Forwarder(pools, lease=timedelta(0)))
+
+
+@pytest.fixture
+def tenant():
+    """Name a new tenant."""
+    return secrets.token_hex(4)
+
+
+@pytest.fixture
+def client(api, tenant):
+    """Give a client whose account `acme` holds 1 USD, with the price book `mini`."""
+    with Client(api.url, api.key(tenant), retry_seconds=0) as client:
+        client.create_account("acme")
+        client.top_up("acme", 1, reference="first")
+        client.publish_prices("mini", {"input_tokens": "0.15", "output_tokens": "0.60"}, per=1_000_000)
+        yield client
+
+
+@pytest.fixture
+def http(api, tenant, client):
+    """Give a plain HTTP client of the same tenant."""
+    _ = client
+    headers = {"authorization": f"Bearer {api.key(tenant)}", "content-type": "application/json"}
+    with httpx.Client(base_url=api.url, headers=headers, trust_env=False) as http:
+        yield http

@@ -1,0 +1,112 @@
+"""Authentication, tenants, idempotency keys and bad requests."""
+
+import json
+from concurrent.futures import ThreadPoolExecutor
+
+import jsonschema
+import pytest
+
+from oceanway.api.keys import Scope, revoke_key
+from oceanway.client import Client, NotFound
+from oceanway.installation.layout import Database
+
+RUN = {"id": "r", "account": "acme", "price_book": "mini", "reserve": "0.1"}
+
+
+def test_every_operation_needs_its_documented_scope(api, http, tenant):
+    """Without a valid key the status is 401, and with only the other scopes it is 403."""
+    revoked = api.key(tenant)
+    with api.pipeline.connect(Database.BILLING) as connection:
+        revoke_key(connection, revoked.partition(".")[0])
+    lacking = {scope: api.key(tenant, set(Scope) - {scope}) for scope in Scope}
+    paths = http.get("/openapi.json").json()["paths"]
+    assert len(paths) > 10
+    for path, methods in paths.items():
+        for method, operation in methods.items():
+            keys = ("unknown", revoked, lacking[operation["description"].split("`")[-2]])
+            answers = [http.request(method, path, json={}, headers={"authorization": f"Bearer {key}"}) for key in keys]
+            assert [answer.status_code for answer in answers] == [401, 401, 403], path
+
+
+def test_tenants_are_isolated(api, client, http, tenant):
+    """Another tenant sees nothing, can reuse every name, and cannot use the stored names."""
+    client.admit("acme", "mini", reserve="0.1", run_id="r")
+    with Client(api.url, api.key()) as other:
+        assert (other.price_books(), other.runs(["r"])) == ([], [])
+        for read, name in ((other.account, "acme"), (other.statement, "acme"), (other.close_run, "r")):
+            with pytest.raises(NotFound):
+                read(name)
+        other.create_account("acme", "EUR")
+        assert other.top_up("acme", 7, reference="first").available == 7
+    assert client.account("acme").deposited == 1
+    default = {"authorization": f"Bearer {api.key('default')}"}
+    for path in (f"/v1/accounts/{tenant}|acme", f"/v1/accounts/{tenant}|acme/statement.csv", f"/v1/runs/{tenant}|r"):
+        assert http.get(path, headers=default).status_code == 422
+
+
+def test_an_idempotency_key_replays_the_first_response(api, client, http, tenant):
+    """Concurrent and later repeats get the same bytes, which match the OpenAPI schema. Keys expire after a day."""
+
+    def post(body):
+        return http.post("/v1/runs", json=body, headers={"idempotency-key": "k"})
+
+    assert post(RUN | {"reserve": 2}).status_code == 402
+    with ThreadPoolExecutor(4) as threads:
+        (first,) = {answer.text for answer in threads.map(post, [RUN] * 4)}
+    jsonschema.validate(json.loads(first), {"$ref": "#/components/schemas/Run", **http.get("/openapi.json").json()})
+    client.close_run("r", outcome="failed")
+    api.forwarder.purge(10)
+    assert post(RUN).text == first
+    assert post(RUN | {"id": "other"}).json()["detail"].startswith("Idempotency-Key")
+    api.sql("update api.request set created_at = now() - interval '25h' where tenant = %s", tenant)
+    assert api.forwarder.purge(10) == 1
+    assert post(RUN).json()["outcome"] == "failed"
+
+
+def test_json_numbers_are_exact(http):
+    """A number with more digits than a float or Python's default context holds is stored as written."""
+    answer = http.post(
+        "/v1/accounts/acme/top-ups", content='{"amount":1000.000000000000000000000000001,"reference":"x"}'
+    )
+    assert answer.json()["available"] == "1001.000000000000000000000000001"
+
+
+def test_bad_requests_name_the_field_and_change_nothing(client, http):
+    """Each is a problem document with a 4xx status."""
+    client.create_account("euro", "EUR")
+    client.admit("acme", "mini", reserve="0.1", run_id="open")
+    before = client.account("acme"), client.run("open")
+    usages = [
+        {"input_tokens": -1},
+        {"input_tokens": None},
+        {"input_tokens": [1]},
+        {"inptu_tokens": 1},
+        {"\ud800\0": 1},
+        {"total_tokens": 5},
+        {"prompt_tokens": 1, "input_tokens": 2},
+        {"prompt_tokens": 1, "prompt_tokens_details": {"cached_tokens": 2}},
+        None,
+    ]
+    cases = [
+        *[("runs", RUN | {"reserve": bad}, 422, "reserve") for bad in (0, -1, "NaN", "1e999", "1,5", True, 1e-40)],
+        *[("runs", RUN | {"id": bad}, 422, "id") for bad in ("", "a/b", "..", "a\0", "\ud800", "x" * 129, 5)],
+        *[("runs/open/close", {"usage": bad}, 422, "usage") for bad in usages],
+        ("runs", RUN | {"reserved": 1}, 422, "reserved"),
+        ("runs", RUN | {"account": "euro"}, 422, "price_book"),
+        ("runs", RUN | {"price_book_version": "9"}, 404, "price_book"),
+        ("runs", RUN | {"id": "open", "reserve": "0.2"}, 409, "id"),
+        ("accounts", {"id": "x", "currency": "usd"}, 422, "currency"),
+        ("accounts/acme/top-ups", {"amount": 2, "reference": "first"}, 409, "reference"),
+        ("price-books", {"name": "x", "prices": {"seconds": 1}, "per": 3}, 422, "prices.seconds"),
+        ("usage", {"records": [{}] * 1001}, 422, "records"),
+        ("runs", b"{", 400, "JSON"),
+        ("runs", b"[" * 100_000, 400, "JSON"),
+        ("runs", b" " * (2**20 + 1), 413, "bytes"),
+    ]
+    for path, body, status, field in cases:
+        answer = http.post(f"/v1/{path}", content=body if isinstance(body, bytes) else json.dumps(body))
+        assert (answer.status_code, answer.headers["content-type"]) == (status, "application/problem+json"), body
+        assert field in answer.json()["detail"]
+    for query in ("start=2026", "start=2026-01-01T00:00", "start=2026-02-01&end=2026-01-01", "end=0001-01-01"):
+        assert http.get(f"/v1/accounts/acme/statement?{query}").status_code == 422
+    assert (client.account("acme"), client.run("open")) == before
