@@ -12,7 +12,12 @@ from seapost.runtime.cli.failures import Failure
 
 def failure_of(error: BaseException) -> Failure:
     """What to tell about an exception; what the kernel's program knows to tell, it tells here as well."""
+    from oceanway.client import NotFound, Unavailable  # noqa: PLC0415 - loads httpx
+
     match error:
+        case Unavailable() | NotFound():
+            code = ExitCode.NOT_FOUND if isinstance(error, NotFound) else ExitCode.UNREACHABLE
+            return Failure(code, type(error).__name__, " ".join(str(error).split()))
         case ReleaseIncomplete():
             return Failure(ExitCode.RELEASE, type(error).__name__, " ".join(str(error).split()))
         case psycopg.errors.UndefinedTable() | psycopg.errors.UndefinedFunction() | psycopg.errors.InvalidSchemaName():

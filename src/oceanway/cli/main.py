@@ -11,7 +11,7 @@ from typing import Annotated
 
 import typer
 
-from oceanway.cli.commands import bench, cases, demo, gate, init, processes, prove, status, timeline
+from oceanway.cli.commands import bench, cases, demo, gate, init, keys, processes, prove, status, timeline, up, usage
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.failures import failure_of
 from seapost.runtime.cli.output import write_stdout
@@ -46,7 +46,12 @@ def _root(
     pass
 
 
+app.command("up")(up.up)
+app.command("import")(usage.import_file)
+app.command("statement")(usage.statement)
+app.add_typer(keys.key_app, name="key")
 app.command("init")(init.init)
+app.command("api")(up.api)
 app.command("serve")(processes.serve)
 app.command("dispatch")(processes.dispatch)
 app.command("work")(processes.work)

@@ -3,35 +3,23 @@
 from __future__ import annotations
 
 import gc
-from importlib import import_module
-from typing import Final
 
-from oceanway.cli import dispatching, serving, working
-from oceanway.cli.composition import owner_tree, receipts, release
-from oceanway.cli.main import run
+from oceanway.billing import consumers
+from oceanway.billing.catch_up import worker as catch_up
+from oceanway.billing.finalization import worker as finalization
+from oceanway.cli import hosting, main
+from oceanway.cli.composition import receipts, release
 from oceanway.contracts.base import Contract
-from oceanway.installation.layout import DATABASE_OF
+from oceanway.metering import consumer, worker
+from oceanway.operations import projector
+from seapost.server import receiver
 
-LATER: Final = (
-    "oceanway.billing.catch_up.worker",
-    "oceanway.billing.finalization.worker",
-    "oceanway.metering.worker",
-    "oceanway.cli.health",
-    "seapost.server.receiver",
-    "oceanway.billing.consumers",
-    "oceanway.metering.consumer",
-    "oceanway.operations.projector",
-)
-"""What the processes would import when they start."""
+MODULES = (catch_up, consumer, consumers, finalization, hosting, main, projector, receiver, worker)
 
 
 def _prepare() -> None:
     """Load everything once, and make nothing that a fork would share: no thread, no connection, no random state."""
-    _ = (release(), receipts(), dispatching, run, serving, working)
-    for owner in DATABASE_OF:
-        _ = owner_tree(owner)
-    for module in LATER:
-        _ = import_module(module)
+    _ = (release(), receipts())
     for contract in _below(Contract):
         _ = contract.model_rebuild()  # or each process would complete for itself what it meets first
     _ = gc.collect()

@@ -37,7 +37,7 @@ def demo(
 ) -> ExitCode:
     """Meter and bill sample runs while killing processes, then audit the result.
 
-    Uses five databases and thirteen processes. Progress goes to standard error and the summary line to standard output.
+    Uses five databases and fourteen processes. Progress goes to standard error and the summary line to standard output.
     Exits with 1 if an account does not balance or anything was lost or applied twice. Temporary data is removed
     afterwards.
     """

@@ -1,0 +1,61 @@
+"""`oceanway key`: API keys."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+from psycopg import Connection
+
+from oceanway.api import keys
+from oceanway.api.store import DEFAULT_TENANT
+from oceanway.cli.exit_codes import ExitCode
+from oceanway.cli.options import ConfigOption, JsonOption
+from oceanway.installation.layout import Kind, process_of
+from oceanway.installation.settings import load_settings
+from seapost.database.sessions import connect
+from seapost.runtime.cli.output import Output, Table
+
+key_app = typer.Typer(help="Manage the keys of the HTTP API.", no_args_is_help=True)
+
+
+@key_app.command("create")
+def create(
+    scope: Annotated[list[keys.Scope], typer.Option(help="What the key may do. Repeatable.")],
+    tenant: Annotated[str, typer.Option(help="Namespace of accounts, price books and runs.")] = DEFAULT_TENANT,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Create a key and print it. It cannot be shown again."""
+    with _connect(config) as connection:
+        key = keys.create_key(connection, tenant, scope)
+    Output(as_json=as_json).emit({"id": key.partition(".")[0], "key": key}, key)
+    return ExitCode.DONE
+
+
+@key_app.command("list")
+def list_keys(config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
+    """List key IDs with their tenants and scopes."""
+    with _connect(config) as connection:
+        rows = [(key.id, key.tenant, key.scopes, key.created_at, key.revoked_at) for key in keys.list_keys(connection)]
+    names = ("id", "tenant", "scopes", "created", "revoked")
+    Output(as_json=as_json).emit({"keys": [dict(zip(names, row, strict=True)) for row in rows]}, Table(names, rows))
+    return ExitCode.DONE
+
+
+@key_app.command("revoke")
+def revoke(
+    key_id: Annotated[str, typer.Argument(metavar="ID", help="The part of the key before the dot.")],
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Revoke a key, effective from the next request."""
+    with _connect(config) as connection:
+        keys.revoke_key(connection, key_id)
+    Output(as_json=as_json).emit({"revoked": key_id}, "revoked")
+    return ExitCode.DONE
+
+
+def _connect(config: Path | None) -> Connection[Any]:
+    return connect(load_settings(config).process_dsn(process_of(Kind.DRIVE, "billing")))

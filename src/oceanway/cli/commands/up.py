@@ -1,0 +1,98 @@
+"""`oceanway up` and `oceanway api`."""
+# ruff: noqa: PLC0415
+
+from __future__ import annotations
+
+import asyncio
+import os
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from oceanway.cli.exit_codes import ExitCode
+from oceanway.cli.options import ConfigOption, JsonOption, WaitOption
+from oceanway.installation.settings import DEFAULT_FILE, FILE_VARIABLE, load_settings
+from seapost.runtime.cli.options import LogLevelOption
+from seapost.runtime.cli.output import Output
+from seapost.runtime.signals import interruptible
+from seapost.telemetry import logging
+from seapost.telemetry.libraries import adopt_library_logs
+
+HostOption = Annotated[str, typer.Option(help="Address of the API. Put a TLS proxy in front of a public one.")]
+PortOption = Annotated[int, typer.Option(min=0, max=65_535, help="Port of the API; 0 picks a free one.")]
+MetricsOption = Annotated[int | None, typer.Option(min=1, max=65_535, help="Port for /metrics, /livez and /readyz.")]
+
+
+def up(
+    dsn: Annotated[
+        str | None,
+        typer.Option("--dsn", metavar="DSN", help="Superuser connection string. Default: an embedded server."),
+    ] = None,
+    prefix: Annotated[str, typer.Option(metavar="NAME", help="Database name prefix, with --dsn.")] = "oceanway",
+    host: HostOption = "127.0.0.1",
+    port: PortOption = 8700,
+    metrics_port: MetricsOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+    log_level: LogLevelOption = None,
+) -> ExitCode:
+    """Set up OceanWay, and run the API and the whole pipeline in one process.
+
+    Uses the databases in the settings file if it names any. Keys, the embedded server's data and the client's
+    credentials are kept in `.oceanway` beside that file.
+    """
+    from oceanway.cli import hosting, local
+    from oceanway.client.transport import CREDENTIALS_FILE
+    from seapost.runtime.http import listen, url_of
+
+    logging.configure(log_level or "warning")
+    adopt_library_logs()
+    file = Path(config or os.environ.get(FILE_VARIABLE) or DEFAULT_FILE).absolute()
+    credentials = file.parent / CREDENTIALS_FILE
+    with (
+        interruptible(),
+        listen(host, port, setting="--port") as listener,
+        local.open_installation(file, dsn, prefix) as (settings, services),
+    ):
+        url = url_of(listener)
+        local.save_credentials(
+            settings, credentials, url.replace("//0.0.0.0:", "//127.0.0.1:").replace("[::]", "[::1]")
+        )
+
+        def ready() -> None:
+            document = {"url": url, "credentials": credentials}
+            Output(as_json=as_json).emit(document, f"OceanWay is ready at {url}", f"API key: see {credentials}")
+
+        asyncio.run(hosting.run(settings, listener, metrics_port=metrics_port, ready=ready, services=services))
+    return ExitCode.DONE
+
+
+def api(
+    host: HostOption = "127.0.0.1",
+    port: PortOption = 8700,
+    metrics_port: MetricsOption = None,
+    wait: WaitOption = 30.0,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+    log_level: LogLevelOption = None,
+) -> ExitCode:
+    """Run the HTTP API as a separate process. Any number can run at once."""
+    from oceanway.cli import hosting
+    from seapost.runtime.http import listen, url_of
+
+    settings = load_settings(config)
+    logging.configure(log_level or "info")
+    adopt_library_logs()
+    hosting.wait_for_databases(settings, wait)
+    with listen(host, port, setting="--port") as listener:
+        url, output = url_of(listener), Output(as_json=as_json)
+        asyncio.run(
+            hosting.run(
+                settings,
+                listener,
+                metrics_port=metrics_port,
+                ready=lambda: output.emit({"url": url}, f"The API is ready at {url}"),
+            )
+        )
+    return ExitCode.DONE

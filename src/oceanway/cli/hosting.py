@@ -1,0 +1,132 @@
+"""Runs the API in this process, alone or with the whole pipeline.
+
+Each part keeps its own login role, signing key and port, so separate processes can run beside it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import socket
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager, AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
+from datetime import timedelta
+from threading import Event
+from typing import Any, Final
+
+from fastapi import FastAPI
+
+from oceanway.api.app import create_app
+from oceanway.api.forwarder import DATABASES, Forwarder
+from oceanway.api.keys import find_key
+from oceanway.cli import dispatching, serving, working
+from oceanway.cli.composition import events_of, release
+from oceanway.cli.monitoring import exported
+from oceanway.cli.starting import wait_for_release
+from oceanway.installation.layout import WORKS, Database, Kind, process_of
+from oceanway.installation.settings import Settings
+from oceanway.works.loop import Pace, WorkLoop, run_loops
+from seapost.database.pool import SyncPool, open_sync_pool
+from seapost.runtime.http import HttpServer
+from seapost.runtime.signals import stop_orders
+
+POOL_WAIT_SECONDS: Final = 10.0
+_PURGE: Final = Pace(batch=1_000, idle_seconds_min=60, idle_seconds_max=60)
+
+
+def wait_for_databases(settings: Settings, wait_seconds: float) -> None:
+    """Wait until the databases that the API writes to are reachable, and check their release."""
+    for database in DATABASES:
+        dsn = settings.process_dsn(process_of(Kind.DRIVE, database))
+        wait_for_release(dsn, release(), events_of(database), wait_seconds=wait_seconds, stop=Event())
+
+
+async def run(
+    settings: Settings,
+    listener: socket.socket,
+    *,
+    ready: Callable[[], None],
+    metrics_port: int | None,
+    services: Mapping[str, socket.socket] | None = None,
+) -> None:
+    """Serve the API until SIGTERM or SIGINT. With the `services`' listeners, run the pipeline too."""
+    stopped = asyncio.Event()
+    with stop_orders() as orders:
+        orders.passed_to(stopped.set)
+        # Parts stop in reverse order: the API, workers, dispatchers, then the services that they call.
+        async with AsyncExitStack() as stack:
+            loops = await _start_pipeline(stack, settings, services, stopped) if services else []
+            app, own = stack.enter_context(_open_api(settings))
+            loops += own
+            if metrics_port is not None or not services:  # services in this process already show its metrics
+                stack.enter_context(_monitored(settings, metrics_port, loops))
+            stop = Event()
+            await stack.enter_async_context(_background(_work(loops, stop), stop.set, stopped))
+            await stack.enter_async_context(
+                HttpServer(app, drain_seconds=settings.serve.drain_seconds).running(listener)
+            )
+            gc.freeze()  # full collections would otherwise pause every part to scan the loaded code
+            ready()
+            await stopped.wait()
+
+
+async def _start_pipeline(
+    stack: AsyncExitStack, settings: Settings, services: Mapping[str, socket.socket], stopped: asyncio.Event
+) -> list[WorkLoop]:
+    for owner, listener in services.items():
+        app = await stack.enter_async_context(serving.application(settings, owner))
+        await stack.enter_async_context(HttpServer(app, drain_seconds=settings.serve.drain_seconds).running(listener))
+    for database in Database:
+        dispatcher = await stack.enter_async_context(dispatching.dispatcher(settings, database))
+        await stack.enter_async_context(_background(dispatcher.run(), dispatcher.stop, stopped))
+    return [loop for name in (*WORKS, working.EXPIRY) for loop in stack.enter_context(working.loops(settings, name))]
+
+
+@contextmanager
+def _open_api(settings: Settings) -> Generator[tuple[FastAPI, list[WorkLoop]]]:
+    with ExitStack() as stack:
+
+        def pool(database: Database, part: str, size: int) -> SyncPool:
+            dsn = settings.process_dsn(process_of(Kind.DRIVE, database))
+            return stack.enter_context(
+                open_sync_pool(dsn, part=part, size_max=size, wait_seconds=POOL_WAIT_SECONDS, pin_search_path=True)
+            )
+
+        requests = pool(Database.BILLING, "api", settings.serve.pool_size)
+        with requests.connection() as connection:
+            find_key(connection, "")  # fails at startup if `oceanway init` has not installed the schema
+        pools = {database: pool(database, "api-forward", 1) for database in DATABASES}
+        forwarder = Forwarder(pools, lease=timedelta(seconds=settings.work.lease_seconds))
+        pace = Pace(batch=settings.work.batch, linger_seconds=settings.work.linger_seconds, idle_seconds_max=0.2)
+        yield (
+            create_app(requests),
+            [WorkLoop("forward", forwarder.step, pace), WorkLoop("purge", forwarder.purge, _PURGE)],
+        )
+
+
+def _monitored(settings: Settings, port: int | None, loops: Sequence[WorkLoop]) -> AbstractContextManager[None]:
+    def obstacles() -> list[str]:
+        return [f"{loop.name}: the last batch failed" for loop in loops if loop.is_failing]
+
+    process = process_of(Kind.DRIVE, "billing")
+    return exported(settings, process, port, lambda: [loop.pulse.turn() for loop in loops], obstacles)
+
+
+async def _work(loops: Sequence[WorkLoop], stop: Event) -> None:
+    with ThreadPoolExecutor(1) as thread:
+        await asyncio.wrap_future(thread.submit(run_loops, loops, stop))
+
+
+@asynccontextmanager
+async def _background(
+    work: Coroutine[Any, Any, object], stop: Callable[[], None], stopped: asyncio.Event
+) -> AsyncGenerator[None]:
+    """Run a part during the block. If it ends early, the whole process stops with its error."""
+    task = asyncio.create_task(work)
+    task.add_done_callback(lambda _: stopped.set())
+    try:
+        yield
+    finally:
+        stop()
+        await task

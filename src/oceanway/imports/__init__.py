@@ -1,0 +1,1 @@
+"""Bills usage exports through the API."""

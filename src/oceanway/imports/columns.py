@@ -1,0 +1,93 @@
+"""Matches a file's headings to fields and units."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Sequence
+from typing import Final
+
+from oceanway.contracts.usage import SYNONYMS
+from oceanway.imports.options import Options, UnreadableFile
+
+HEADINGS: Final = {
+    "id": ("id", "request_id", "run_id"),
+    "account": ("account", "account_id", "customer", "customer_id"),
+    "price_book": ("price_book", "model"),
+    "time": ("time", "timestamp", "date", "datetime", "occurred_at", "created", "created_at"),
+}
+"""The fields that are not usage, with the headings recognized for each."""
+NESTED: Final = "usage"
+CACHED_SUBSET: Final = "cached_tokens"
+"""OpenAI's count of the input tokens that were cached."""
+_DETAILS: Final = ("prompt_tokens_details", "input_tokens_details")
+
+
+def _key(heading: str) -> str:
+    return re.sub(r"[\W_]+", "", heading.casefold()) or heading
+
+
+class Columns:
+    """The meaning of headings, regardless of case, spaces and punctuation.
+
+    Attributes:
+        ignored: the headings seen so far that have no meaning.
+    """
+
+    def __init__(self, options: Options, units: Collection[str]) -> None:
+        usage = {*units, *SYNONYMS, *SYNONYMS.values(), *_DETAILS, CACHED_SUBSET, NESTED}
+        if unknown := options.columns.keys() - usage - HEADINGS.keys():
+            raise UnreadableFile(f"--column {min(unknown)}: must be one of {', '.join([*HEADINGS, *sorted(units)])}.")
+        chosen = {_key(heading): name for name, heading in options.columns.items()}
+        if len(chosen) < len(options.columns):
+            raise UnreadableFile("--column: each heading can be used once.")
+        known = {name: (name,) for name in sorted(usage)} | HEADINGS
+        self._options = options
+        self._ignore = {_key(heading) for heading in options.ignore}
+        self._meanings = {
+            _key(heading): name
+            for name, headings in known.items()
+            for heading in headings
+            if name not in options.columns and _key(heading) not in self._ignore
+        } | chosen
+        self.ignored: set[str] = set()
+
+    def count_known(self, headings: Sequence[str]) -> int:
+        """How many of the headings have a meaning."""
+        return sum(_key(heading) in self._meanings for heading in headings)
+
+    def match(self, headings: Sequence[str]) -> dict[str, int]:
+        """The position of each field and unit."""
+        found: dict[str, int] = {}
+        for position, heading in enumerate(headings):
+            key = _key(heading)
+            if name := self._meanings.get(key):
+                if found.setdefault(name, position) != position:
+                    raise UnreadableFile(
+                        f"Both {headings[found[name]]!r} and {heading!r} could be {name}; choose with "
+                        f"--column {name}=HEADING, or remove one."
+                    )
+            elif "token" in key and key not in self._ignore and not re.search("^total|^max|details$", key):
+                raise UnreadableFile(
+                    f"Column {heading!r} seems to count tokens; pass --column UNIT={heading!r} to bill it, or "
+                    f"--ignore {heading!r}."
+                )
+            elif heading:
+                self.ignored.add(heading)
+        return found
+
+    def check(self, found: Collection[str]) -> None:
+        """Raise unless a file with these fields and units can be billed."""
+        options = self._options
+        for name, heading in options.columns.items():
+            if name not in found:
+                raise UnreadableFile(f"--column {name}: the file has no column {heading!r}.")
+        if not set(found) - HEADINGS.keys():
+            raise UnreadableFile("The file has no usage column; name one with --column input_tokens=HEADING.")
+        if "id" not in found and "time" not in found:
+            raise UnreadableFile("Rows cannot be told apart; pass --column id=HEADING or --column time=HEADING.")
+        for name, given in (("account", options.account), ("price_book", options.price_book)):
+            option = f"--{name.replace('_', '-')}"
+            if given is None and name not in found:
+                raise UnreadableFile(f"The file has no {name} column; pass {option} or --column {name}=HEADING.")
+            if given is not None and name in found:
+                raise UnreadableFile(f"The file has its own {name} column; omit {option}, or --ignore the column.")

@@ -1,0 +1,48 @@
+"""`oceanway up` as a process. The tutorial covers its first start."""
+
+import json
+import random
+from argparse import Namespace
+from contextlib import ExitStack
+
+import pytest
+
+from benchmarks import usage_import
+from oceanway.cli import local
+from seapost.model.errors import InvalidSetting
+
+SEED = 1
+
+
+@pytest.mark.req("REF-37")
+def test_an_import_is_exact_although_both_processes_are_killed(tmp_path, monkeypatch):
+    """The restarted server keeps its data, its key and the user's settings, and refuses a second `up`."""
+    rng, file = random.Random(SEED), tmp_path / "usage.csv"
+    rows = [f"{1_768_573_800 + number // 4},{rng.randrange(8000)},{rng.randrange(900)}\n" for number in range(1200)]
+    file.write_text("time,in,out\n" + "".join(rows))
+    options = Namespace(files=[file], input="in", output="out", kills=2, run_per_row=False)
+    monkeypatch.setattr(usage_import, "SHORT_LEASES", dict.fromkeys(usage_import.SHORT_LEASES, "2"))
+    with ExitStack() as stack:
+        installation = usage_import.Installation(stack, options)
+        with installation.config.open("a") as settings:
+            settings.write("[work]\nbatch = 7\n")
+        assert usage_import.check(installation, options, "small"), f"seed {SEED}"
+        assert installation.processes.kills == 2
+        assert installation.config.read_text().endswith("batch = 7\n")
+        with (
+            pytest.raises(InvalidSetting, match="already running"),
+            local.open_installation(installation.config, None, ""),
+        ):
+            pass
+        assert installation.processes.end(["up"]) == {"up": 0}
+
+
+def test_a_dsn_must_match_the_settings_file(tmp_path):
+    """Otherwise `up` would install on one server and bill on another."""
+    file = tmp_path / "oceanway.toml"
+    file.write_text(f"[databases]\ncore = {json.dumps(f'host={tmp_path}/a dbname=oceanway_core')}\n")
+    with (
+        pytest.raises(InvalidSetting, match="other databases"),
+        local.open_installation(file, f"host={tmp_path}/b", "oceanway"),
+    ):
+        pass
