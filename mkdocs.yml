@@ -72,6 +72,7 @@ nav:
       - tutorials/first-delivery.md
       - tutorials/first-consumer-over-http.md
       - tutorials/first-projection.md
+      - tutorials/bill-llm-usage.md
   - Guides:
       - guides/append.md
       - guides/routing.md
@@ -129,6 +130,8 @@ nav:
       - reports/phase-3-result-subscription-core.md
   - OceanWay:
       - oceanway/overview.md
+      - oceanway/api.md
+      - oceanway/import.md
       - oceanway/metering.md
       - oceanway/billing.md
       - oceanway/operations.md
