@@ -22,6 +22,7 @@ class _Mention:
     sequence: int
     event_type: str | None = None
     snapshot: str | None = None
+    retained_from: int = 1
 
 
 def check_journal(history: History, verdict: Verdict) -> None:
@@ -59,10 +60,14 @@ def _mentions(history: History) -> Iterator[_Mention]:
     """What clients, deliveries and audit say of events."""
     for confirm in history.confirms:
         if confirm.event is not None and confirm.sequence is not None:
-            yield _Mention(confirm.event, confirm.sequence, confirm.event_type)
+            yield _Mention(
+                confirm.event, confirm.sequence, confirm.event_type, None, history.retained_from(confirm.namespace)
+            )
+    namespaces = {each.subscription: each.namespace for each in history.subscriptions}
     for claim in history.claims:
+        retained_from = history.retained_from(namespaces.get(claim.subscription))
         for leased in claim.leased:
-            yield _Mention(leased.event, leased.sequence, leased.event_type, leased.snapshot)
+            yield _Mention(leased.event, leased.sequence, leased.event_type, leased.snapshot, retained_from)
     for delivery in history.deliveries:
         yield _Mention(delivery.event, delivery.sequence)
 
@@ -74,7 +79,7 @@ def _check_content(history: History, journal: dict[str, ResultFact], verdict: Ve
         for result in history.results
     }
     for mention in _mentions(history):
-        if journal:
+        if (journal or history.streams) and mention.sequence >= mention.retained_from:
             verdict.expect(mention.event in journal, H8, mention.event, f"sequence {mention.sequence} is missing")
         first = known.setdefault(mention.event, mention)
         verdict.expect(

@@ -39,11 +39,13 @@ def check_leases(history: History, verdict: Verdict) -> None:
             handouts[leased.delivery, claim.process == DATABASE].append(_Handout(claim, leased))
     aged = _moments(history.aged)
     retried = _moments(history.retries)
+    released = {(each.delivery, each.epoch): each.begin for each in history.releases}
     for (delivery, _), leases in handouts.items():
         leases.sort(key=lambda each: (each.leased.epoch, each.end))
         _check_epochs(delivery, leases, verdict)
-        _check_times(delivery, leases, verdict, aged=aged[delivery], retried=retried[delivery])
-    _check_agreement(handouts, verdict)
+        audited = [each for each in leases if history.is_audited(each.claim.begin)]
+        _check_times(delivery, audited, verdict, aged=aged[delivery], retried=retried[delivery], released=released)
+    _check_agreement(history, handouts, verdict)
     _check_acks(history, handouts, verdict)
 
 
@@ -72,7 +74,13 @@ def _happened(moments: list[datetime], earlier: _Handout, later: _Handout) -> bo
 
 
 def _check_times(
-    delivery: str, leases: list[_Handout], verdict: Verdict, *, aged: list[datetime], retried: list[datetime]
+    delivery: str,
+    leases: list[_Handout],
+    verdict: Verdict,
+    *,
+    aged: list[datetime],
+    retried: list[datetime],
+    released: dict[tuple[str, int], datetime],
 ) -> None:
     """H5: a lease ends before the next begins; H9: the backoff lies between them, unless an operator intervened."""
     for earlier, later in pairwise(leases):
@@ -81,6 +89,7 @@ def _check_times(
         if _happened(aged, earlier, later):
             continue
         over = earlier.leased.lease_expires_at
+        over = min(over, released.get((delivery, earlier.leased.epoch), over))
         verdict.expect(
             later.end >= over, H5, delivery, f"epoch {later.leased.epoch} at {later.end.isoformat()}, while leased"
         )
@@ -95,7 +104,7 @@ def backoff(attempts: int) -> timedelta:
     return timedelta(seconds=min(2 ** min(attempts - 1, 5), BACKOFF_SECONDS_MAX))
 
 
-def _check_agreement(handouts: dict[tuple[str, bool], list[_Handout]], verdict: Verdict) -> None:
+def _check_agreement(history: History, handouts: dict[tuple[str, bool], list[_Handout]], verdict: Verdict) -> None:
     """H5: what a client was given under an epoch is what the audit log says of it."""
     for (delivery, by_database), leases in handouts.items():
         if by_database or (delivery, True) not in handouts:
@@ -103,6 +112,8 @@ def _check_agreement(handouts: dict[tuple[str, bool], list[_Handout]], verdict: 
         audited = {each.leased.epoch: each.leased for each in handouts[delivery, True]}
         for each in leases:
             said = audited.get(each.leased.epoch)
+            if said is None and not history.is_audited(each.claim.begin):
+                continue
             same = said is not None and said.lease_expires_at == each.leased.lease_expires_at
             verdict.expect(same, H5, delivery, f"epoch {each.leased.epoch} does not match the audit log")
 

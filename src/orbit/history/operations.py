@@ -129,6 +129,14 @@ class Ack(Operation):
     duplicate: bool | None = None
 
 
+class Release(Operation):
+    """A negative acknowledgement ended a lease before its deadline."""
+
+    op: Literal["release"] = "release"
+    delivery: str
+    epoch: int
+
+
 class Retry(Operation):
     """An operator gave a delivery further attempts."""
 
@@ -141,9 +149,9 @@ class Retry(Operation):
 
 
 class Switch(Operation):
-    """A subscription was paused or resumed."""
+    """A subscription was paused, resumed or given to another credential."""
 
-    op: Literal["pause", "resume"]
+    op: Literal["pause", "resume", "rebind"]
     subscription: str
     key: Digest | None = None
     receipt: Digest | None = None
@@ -163,6 +171,7 @@ class StreamFact(Line):
     namespace: str
     last_sequence: int
     retained_from: int
+    audit_deleted_until: datetime | None = None
 
 
 class ResultFact(Line):
@@ -214,7 +223,18 @@ class DeliveryFact(Line):
 
 
 AnyLine = Annotated[
-    Confirm | Create | Claim | Ack | Retry | Switch | Aged | StreamFact | ResultFact | SubscriptionFact | DeliveryFact,
+    Confirm
+    | Create
+    | Claim
+    | Ack
+    | Release
+    | Retry
+    | Switch
+    | Aged
+    | StreamFact
+    | ResultFact
+    | SubscriptionFact
+    | DeliveryFact,
     Field(discriminator="op"),
 ]
 

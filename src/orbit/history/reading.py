@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from datetime import datetime
 from pathlib import Path
 from typing import Final, assert_never
 
@@ -19,6 +20,7 @@ from orbit.history.operations import (
     Create,
     DeliveryFact,
     Operation,
+    Release,
     ResultFact,
     Retry,
     StreamFact,
@@ -54,11 +56,12 @@ class History:
     subscriptions: list[SubscriptionFact] = field(default_factory=list[SubscriptionFact])
     deliveries: list[DeliveryFact] = field(default_factory=list[DeliveryFact])
     open_operations: int = 0
+    releases: list[Release] = field(default_factory=list[Release])
 
     @classmethod
     def of(cls, lines: Iterable[AnyLine]) -> History:
         """Sort lines into their places; the last line of an operation's id counts."""
-        operations: dict[str, Confirm | Create | Claim | Ack | Retry | Switch | Aged] = {}
+        operations: dict[str, Confirm | Create | Claim | Ack | Release | Retry | Switch | Aged] = {}
         history = cls()
         for line in lines:
             match line:
@@ -78,7 +81,7 @@ class History:
             history._place(operation)
         return history
 
-    def _place(self, operation: Confirm | Create | Claim | Ack | Retry | Switch | Aged) -> None:
+    def _place(self, operation: Confirm | Create | Claim | Ack | Release | Retry | Switch | Aged) -> None:
         self.open_operations += operation.end is None
         match operation:
             case Confirm():
@@ -89,6 +92,8 @@ class History:
                 self.claims.append(operation)
             case Ack():
                 self.acks.append(operation)
+            case Release():
+                self.releases.append(operation)
             case Retry():
                 self.retries.append(operation)
             case Switch():
@@ -103,7 +108,16 @@ class History:
         """How many operations and facts there are."""
         operations = (self.confirms, self.creates, self.claims, self.acks, self.retries, self.switches, self.aged)
         facts = (self.streams, self.results, self.subscriptions, self.deliveries)
-        return sum(len(each) for each in (*operations, *facts))
+        return sum(len(each) for each in (*operations, self.releases, *facts))
+
+    def retained_from(self, namespace: str | None) -> int:
+        """The watermark of a namespace; the highest of all if the history does not know the namespace."""
+        own = [stream for stream in self.streams if stream.namespace == namespace]
+        return max((stream.retained_from for stream in own or self.streams), default=1)
+
+    def is_audited(self, since: datetime) -> bool:
+        """Whether retention has left all audit rows from this time on."""
+        return all(each.audit_deleted_until is None or each.audit_deleted_until < since for each in self.streams)
 
 
 def parse_line(text: str, *, where: str) -> AnyLine:

@@ -36,6 +36,8 @@ def _check_receipts(history: History, verdict: Verdict) -> None:
 def _check_results(history: History, verdict: Verdict) -> None:
     audited = Counter((each.event, each.sequence) for each in history.confirms if each.process == DATABASE)
     for result in history.results:
+        if not history.is_audited(result.begin):
+            continue
         rows = audited[result.event, result.sequence]
         verdict.expect(rows == 1, H13, result.event, f"{rows} audit rows for sequence {result.sequence}")
 
@@ -53,6 +55,8 @@ def _check_deliveries(history: History, verdict: Verdict) -> None:
             added[retry.delivery] += retry.additional_attempts
     budgets = {each.subscription: each.max_attempts for each in history.subscriptions}
     for delivery in history.deliveries:
+        if not history.is_audited(delivery.created_at):
+            continue
         name = delivery.delivery
         complete = sorted(epochs[name]) == list(range(1, delivery.epoch + 1)) and delivery.attempts == delivery.epoch
         verdict.expect(complete, H13, name, f"epochs audited {sorted(epochs[name])}, row says {delivery.epoch}")
@@ -69,21 +73,24 @@ def _check_end(delivery: DeliveryFact, rows: int, verdict: Verdict) -> None:
 
 def _check_subscriptions(history: History, verdict: Verdict) -> None:
     creates = Counter(each.subscription for each in history.creates if each.process == DATABASE)
-    pauses: Counter[str] = Counter()
-    resumes: Counter[str] = Counter()
+    switches: defaultdict[str, Counter[str]] = defaultdict(Counter)
+    trimmed = any(stream.audit_deleted_until for stream in history.streams)
     for switch in history.switches:
         if switch.process == DATABASE:
-            (pauses if switch.op == "pause" else resumes)[switch.subscription] += 1
+            switches[switch.subscription][switch.op] += 1
     for subscription in history.subscriptions:
         name = subscription.subscription
+        if trimmed and not creates[name]:
+            continue
         verdict.expect(creates[name] == 1, H13, name, f"{creates[name]} creations audited")
-        _check_switches(subscription, pauses[name], resumes[name], verdict)
+        _check_switches(subscription, switches[name], verdict)
 
 
-def _check_switches(subscription: SubscriptionFact, pauses: int, resumes: int, verdict: Verdict) -> None:
-    """Only pause and resume change the revision, in turns, and the last of them decides the status."""
+def _check_switches(subscription: SubscriptionFact, switches: Counter[str], verdict: Verdict) -> None:
+    """Pausing, resuming and rebinding change the revision; the last pause or resume decides the status."""
+    pauses, resumes = switches["pause"], switches["resume"]
     name, said = subscription.subscription, f"{pauses} pauses and {resumes} resumes audited"
-    counted = subscription.revision == 1 + pauses + resumes
+    counted = subscription.revision == 1 + switches.total()
     verdict.expect(counted, H13, name, f"{said}, revision {subscription.revision}")
     status = SubscriptionStatus.PAUSED if pauses > resumes else SubscriptionStatus.ACTIVE
     verdict.expect(subscription.status is status, H13, name, f"{said}, status {subscription.status}")

@@ -23,7 +23,9 @@ def check_subscriptions(history: History, verdict: Verdict) -> None:
         by_queue[result.queue].append(result)
     for subscription in history.subscriptions:
         own = deliveries[subscription.subscription]
-        _check_completeness(subscription, own, by_queue[subscription.queue], verdict)
+        _check_completeness(
+            subscription, own, by_queue[subscription.queue], history.retained_from(subscription.namespace), verdict
+        )
         _check_window(subscription, own, verdict)
     _check_reported_windows(history, verdict)
     _check_claimed_prefix(history, by_queue, verdict)
@@ -39,7 +41,11 @@ def _matching(subscription: SubscriptionFact, queue: list[ResultFact], last: int
 
 
 def _check_completeness(
-    subscription: SubscriptionFact, deliveries: list[DeliveryFact], queue: list[ResultFact], verdict: Verdict
+    subscription: SubscriptionFact,
+    deliveries: list[DeliveryFact],
+    queue: list[ResultFact],
+    retained_from: int,
+    verdict: Verdict,
 ) -> None:
     """H3 by the database's facts: exactly the matching rows from the start to the cursor, each once."""
     expected = _matching(subscription, queue, subscription.cursor)
@@ -51,6 +57,8 @@ def _check_completeness(
         right = expected.get(delivery.sequence) == delivery.event
         verdict.expect(right, H3, delivery.delivery, f"sequence {delivery.sequence} does not match the subscription")
     for sequence in expected.keys() - seen.keys():
+        if sequence < retained_from:
+            continue  # another subscription keeps this result after cleanup deleted our delivery
         verdict.refuse(H3, subscription.subscription, f"sequence {sequence} is behind the cursor and was skipped")
 
 
@@ -65,7 +73,8 @@ def _check_claimed_prefix(history: History, by_queue: dict[str, list[ResultFact]
         subscription = subscriptions.get(name)
         if subscription is None or not sequences:
             continue
-        expected = _matching(subscription, by_queue.get(subscription.queue, []), max(sequences))
+        audited = [result for result in by_queue.get(subscription.queue, []) if history.is_audited(result.begin)]
+        expected = _matching(subscription, audited, max(sequences))
         verdict.count(H3, len(expected))
         for sequence in expected.keys() - sequences:
             verdict.refuse(H3, name, f"sequence {sequence} was skipped while later sequences were leased")

@@ -47,13 +47,6 @@ class Resolution(StrEnum):
     CANCELLED = "cancelled"
 
 
-class Effect(StrEnum):
-    """Whether a failed attempt may have had an effect (TSK-05, TSK-06)."""
-
-    NONE = "none"
-    UNKNOWN = "unknown"
-
-
 class DeliveryState(StrEnum):
     """States of a delivery (LSE-01)."""
 
@@ -64,7 +57,7 @@ class DeliveryState(StrEnum):
 
 
 class SubscriptionStatus(StrEnum):
-    """Status of a subscription (SUB-20); a credential never meets `DISABLED`, which has no owner."""
+    """Status of a subscription (SUB-20); `DISABLED` means closed, or a placeholder that predates the journal."""
 
     ACTIVE = "ACTIVE"
     PAUSED = "PAUSED"
@@ -92,3 +85,4 @@ class Action(StrEnum):
     EVENTS_MANAGE = "events:manage"
     EVENTS_READ = "events:read"
     EVENTS_CONSUME = "events:consume"
+    EVENTS_REBIND = "events:rebind"

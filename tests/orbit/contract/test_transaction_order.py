@@ -36,6 +36,13 @@ ORDERS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     "delivery_acknowledge_v1": ("orbit:TX-12", (SUBSCRIPTION, DELIVERY)),
     "subscription_pause_v1": ("orbit:TX-13", (IDENTITY, SUBSCRIPTION)),
     "subscription_resume_v1": ("orbit:TX-13", (IDENTITY, SUBSCRIPTION)),
+    "subscription_close_v1": ("orbit:TX-13", (IDENTITY, SUBSCRIPTION)),
+    "subscription_rebind_v1": ("orbit:TX-13", (IDENTITY, SUBSCRIPTION)),
+    "admin_cancel_task_v1": ("orbit:TX-04", (QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
+    "admin_resolve_task_v1": ("orbit:TX-05", (QUEUE, TASK, ATTEMPT, STREAM)),
+    "task_submit_batch_v1": ("orbit:TX-01", (IDENTITY, "application_quotas")),
+    "attempt_confirm_batch_v1": ("orbit:TX-03", (QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
+    "delivery_release_v1": ("orbit:TX-12", (SUBSCRIPTION, DELIVERY)),
     "delivery_retry_v1": ("orbit:TX-14", (IDENTITY, SUBSCRIPTION, DELIVERY)),
     "subscription_get_v1": ("orbit:TX-15", ()),
     "subscription_list_v1": ("orbit:TX-15", ()),
@@ -111,7 +118,7 @@ def test_a_transaction_takes_its_rows_in_the_order_of_the_specification(function
 def test_a_safe_retry_and_a_claim_take_no_stream_row() -> None:
     """The stream row is taken in one place only, which those call who write a result."""
     callers = {name for name, body in _bodies().items() if re.search(rf"from orbit\.{STREAM}\b[^;]*\bfor\b", body)}
-    assert callers == {"journal_append", "subscription_create_v1"}
+    assert callers == {"journal_append", "subscription_create_v1", "admin_advance_watermark_v1"}
     users = {name for name, body in _bodies().items() if "orbit.journal_append(" in body and name != "journal_append"}
     assert users
     assert "task_claim_v1" not in users
@@ -154,11 +161,13 @@ def test_lock_and_allocation_are_two_statements_of_one_volatile_function() -> No
 
 @pytest.mark.req("orbit:MAT-15", "orbit:IDM-12", "orbit:MAT-10", "orbit:MAT-11", "orbit:MIG-14")
 def test_no_function_ignores_a_conflict_of_deliveries_or_cleans_up() -> None:
-    """Deliveries are inserted plainly; nothing deletes facts, deliveries or identities, or moves the boundary."""
+    """Deliveries are inserted plainly; only retention deletes facts, deliveries or keys, or moves the boundary."""
     for name, body in _bodies().items():
         for statement in body.split(";"):
             if "insert into orbit.event_deliveries" in statement:
                 assert "on conflict" not in statement, name
+        if name.startswith("retention_") or name in {"admin_purge_journal_v1", "admin_advance_watermark_v1"}:
+            continue
         deleted = set(re.findall(r"\bdelete from orbit\.(\w+)", body))
         assert deleted <= {PERMIT}, name
         assert not re.search(rf"\bupdate orbit\.{STREAM}\b", body), name

@@ -24,7 +24,7 @@ COLUMNS: dict[str, tuple[str, ...]] = {
     "tasks": (
         *("task_id", "namespace_id", "application_id", "queue_id", "state", "revision", "effect_policy"),
         *("effect_uncertain", "input_json", "result_json", "max_attempts", "attempt_count", "current_attempt_id"),
-        *("available_at", "created_by", "created_at", "updated_at"),
+        *("available_at", "created_by", "created_at", "updated_at", "reason"),
     ),
     "task_attempts": (
         *("attempt_id", "namespace_id", "task_id", "number", "state", "credential_id", "worker_id"),
@@ -49,19 +49,23 @@ COLUMNS: dict[str, tuple[str, ...]] = {
     "event_subscriptions": (
         *("subscription_id", "namespace_id", "name", "created_at", "updated_at", "legacy", "status"),
         *("owner_credential_id", "queue_id", "types", "from_sequence", "cursor_sequence", "max_pending"),
-        *("max_attempts", "pending_count", "revision"),
+        *("max_attempts", "pending_count", "revision", "closed_at"),
     ),
     "event_deliveries": (
         *("delivery_id", "namespace_id", "subscription_id", "event_id", "state", "attempts", "lease_epoch"),
         *("created_at", "updated_at", "legacy", "event_sequence", "attempt_budget", "available_at"),
         *("lease_secret_sha256", "lease_connection_id", "lease_expires_at", "acked_at", "revision"),
     ),
+    "retention_policy": (
+        *("singleton", "journal_seconds", "tasks_seconds", "idempotency_seconds", "audit_seconds"),
+        "audit_deleted_until",
+    ),
     "event_stream_locks": ("namespace_id", "retained_from_sequence", "created_at", "updated_at"),
     "result_events": (
         *("event_id", "namespace_id", "queue_id", "task_id", "type", "sequence", "snapshot_json", "created_at"),
     ),
 }
-"""The tables of the specification, section 23: 16 of them with 140 columns (MIG-04)."""
+"""The tables of the specification, sections 21 and 23 (MIG-04)."""
 INSTALLER: dict[str, tuple[str, ...]] = {
     "schema_migration": ("number", "phase", "name", "checksum", "release", "applied_at", "finished_at"),
     "schema_object": ("kind", "name", "checksum", "release", "applied_at"),
@@ -91,10 +95,10 @@ def _columns(scene: Scene, kind: str) -> dict[str, tuple[str, ...]]:
 
 @pytest.mark.req("orbit:T-M05", "orbit:MIG-04", "orbit:TSK-01")
 def test_the_inventory_of_tables_and_columns_is_this_list(orbit_scene: Scene) -> None:
-    """A new table or column fails here until somebody has written it down; 16 tables and 140 columns by now."""
+    """A new table or column fails here until somebody has written it down."""
     assert _columns(orbit_scene, "r") == COLUMNS | INSTALLER
-    assert len(COLUMNS) == 16
-    assert sum(map(len, COLUMNS.values())) == 140
+    assert len(COLUMNS) == 17
+    assert sum(map(len, COLUMNS.values())) == 148
 
 
 @pytest.mark.req("orbit:T-M05", "orbit:MIG-01", "orbit:MIG-04", "orbit:MIG-19", "orbit:JRN-20")
@@ -178,6 +182,8 @@ def test_the_indexes_of_the_hot_paths_are_there(orbit_scene: Scene) -> None:
             "(application_id) WHERE ((state)::text = ANY ((ARRAY['queued'::character varying,"
             " 'running'::character varying])::text[]))"
         ),
+        "tasks_list_idx": "(application_id, queue_id, state, created_at, task_id)",
+        "idempotency_age_idx": "(created_at)",
         "permits_queue_idx": "(queue_id)",
         "audit_resource_idx": "(namespace_id, resource_type, resource_id, created_at)",
         "result_events_scan_idx": "(queue_id, sequence)",

@@ -15,6 +15,8 @@ from orbit.history.reading import History, parse_line, read_history
 from orbit.history.verdict import Invariant, Verdict
 from orbit.store.history import history_lines
 from tests.kit.database import TestDatabase
+from tests.kit.eventually import eventually
+from tests.orbit.kit import retention
 from tests.orbit.kit.scene import Scene, request_sha256
 
 SECRET_RESULT: Final = '{"secret":"the result"}'
@@ -197,3 +199,18 @@ def test_an_export_never_writes_over_a_file(orbit_database: TestDatabase, tmp_pa
     with psycopg.connect(orbit_database.dsn) as connection, pytest.raises(FileExistsError):
         export_history(connection, path)
     assert check_history(read_history(path)).holds
+
+
+@pytest.mark.req("orbit:LSE-31")
+def test_a_negative_acknowledgement_explains_an_early_lease(orbit_scene):
+    """The second lease begins before the first one's deadline, which is a violation only without the release."""
+    orbit_scene.result()
+    subscription = orbit_scene.subscribe()
+    (lease,) = orbit_scene.lease(subscription).leases
+    release = "select orbit.delivery_release_v1(%s, %s, %s, 1, %s)"
+    orbit_scene.run(release, orbit_scene.owner.sha256, subscription, lease.delivery_id, lease.secret_sha256)
+    eventually(lambda: orbit_scene.lease(subscription).leases)
+    exported = retention.history(orbit_scene)
+    assert check_history(exported).holds
+    exported.releases.clear()
+    assert not check_history(exported).holds

@@ -155,12 +155,12 @@ def test_an_applied_version_is_never_rewritten(orbit_database: TestDatabase, sta
 
 
 @pytest.mark.req("orbit:T-C09", "orbit:MIG-20", "orbit:MIG-09")
-def test_a_migrator_killed_inside_the_newest_step_is_resolved_and_goes_on(
+def test_a_migrator_killed_inside_a_step_is_resolved_and_goes_on(
     orbit_empty_database: TestDatabase, history_up_to: HistoryUpTo, sessions: SessionFactory
 ) -> None:
     """Killed while 0013 waits for a lock: its row is dirty, the schema unchanged; resolve, then it runs."""
     database = orbit_empty_database
-    migrations.up(database.dsn, tree=history_up_to(NEWEST - 1).tree)
+    migrations.up(database.dsn, tree=history_up_to(12).tree)
     (reader,) = sessions(database, 1)
     reader.execute("select * from orbit.event_subscriptions")
     observer = database.connect(autocommit=True)
@@ -172,13 +172,13 @@ def test_a_migrator_killed_inside_the_newest_step_is_resolved_and_goes_on(
         with pytest.raises(StepFailed):
             running.result(30)
     reader.rollback()
-    assert _states(database)[NEWEST] == "dirty"
+    assert _states(database)[13] == "dirty"
     row = observer.execute("select to_regclass('orbit.result_events'), to_regclass('orbit.event_streams')").fetchone()
     assert row == (None, None)
     with pytest.raises(HistoryDirty) as caught:
         migrations.up(database.dsn)
     assert caught.value.exit_code == 4
-    migrations.resolve(database.dsn, version=NEWEST, state="reverted", reason="killed")
+    migrations.resolve(database.dsn, version=13, state="reverted", reason="killed")
     assert migrations.up(database.dsn).number_after == NEWEST
     assert migrations.verify(database.dsn) == []
 
@@ -232,7 +232,7 @@ def test_a_newer_database_is_refused(orbit_database: TestDatabase, history_up_to
     with pytest.raises(HistoryDiffers) as caught:
         migrations.up(orbit_database.dsn)
     assert caught.value.exit_code == 5
-    assert migrations.verify(orbit_database.dsn) == ["migration 0014_later is unknown"]
+    assert migrations.verify(orbit_database.dsn) == [f"migration {NEWEST + 1:04}_later is unknown"]
 
 
 @pytest.mark.req("orbit:MIG-08", "orbit:MIG-05", "orbit:T-M03")

@@ -29,12 +29,41 @@ ADMINISTRATION: Final = {
     "credential_revoke_v1",
     "queue_create_v1",
     "quota_set_v1",
+    "admin_advance_watermark_v1",
+    "admin_cancel_task_v1",
+    "admin_close_subscription_v1",
+    "admin_get_task_v1",
+    "admin_list_applications_v1",
+    "admin_list_credentials_v1",
+    "admin_list_queues_v1",
+    "admin_list_subscriptions_v1",
+    "admin_list_tasks_v1",
+    "admin_purge_journal_v1",
+    "admin_rebind_subscription_v1",
+    "admin_resolve_task_v1",
+    "admin_rotate_and_rebind_v1",
+    "admin_set_enabled_v1",
+    "admin_set_retention_v1",
+    "admin_update_queue_v1",
+}
+RETENTION: Final = {
+    "retention_advance_v1",
+    "retention_audit_due_v1",
+    "retention_audit_exported_v1",
+    "retention_credentials_v1",
+    "retention_deliveries_v1",
+    "retention_idempotency_v1",
+    "retention_journal_v1",
+    "retention_namespaces_v1",
+    "retention_policy_v1",
+    "retention_subscriptions_v1",
+    "retention_tasks_v1",
 }
 RECOVERY: Final = {"attempt_expired_v1", "attempt_recover_v1"}
 AUDITED: Final = HISTORY | {"stream_head"}
 """A view calls `stream_head` as its reader."""
 EXECUTE: Final[dict[str, set[str]]] = {
-    "orbit_operator": AUDITED | ADMINISTRATION | RECOVERY | {"readiness_v1"},
+    "orbit_operator": AUDITED | ADMINISTRATION | RECOVERY | RETENTION | {"readiness_v1"},
     "orbit_auditor": AUDITED,
 }
 PUBLIC_FUNCTION: Final = re.compile(r".+_v\d+")

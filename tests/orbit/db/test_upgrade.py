@@ -10,7 +10,7 @@ import pytest
 from orbit.store import migrations
 from seapost.testing.databases import TestDatabase
 from tests.orbit.kit.scene import Scene, opened_scene
-from tests.orbit.kit.schema_histories import NEWEST, HistoryUpTo
+from tests.orbit.kit.schema_histories import HistoryUpTo
 
 Row = tuple[Any, ...]
 
@@ -47,7 +47,7 @@ def _tables(connection: psycopg.Connection[Row]) -> set[str]:
 @pytest.fixture
 def old_connection(orbit_empty_database: TestDatabase, history_up_to: HistoryUpTo) -> psycopg.Connection[Row]:
     """Give a session on a database at version 12 with history in it."""
-    migrations.up(orbit_empty_database.dsn, tree=history_up_to(NEWEST - 1).tree)
+    migrations.up(orbit_empty_database.dsn, tree=history_up_to(12).tree)
     connection = orbit_empty_database.connect(autocommit=True)
     _fill(connection)
     return connection
@@ -60,7 +60,7 @@ def test_placeholders_are_kept_disabled_and_keep_their_counts(
     """Exactly two new tables; attempts and epoch stay, the budget covers what was used, pending counts the open."""
     before = _tables(old_connection)
     migrations.up(orbit_empty_database.dsn)
-    assert _tables(old_connection) - before == {"event_stream_locks", "result_events"}
+    assert _tables(old_connection) - before == {"event_stream_locks", "result_events", "retention_policy"}
     subscriptions = old_connection.execute(
         "select legacy, status, owner_credential_id, queue_id, types, from_sequence, cursor_sequence, pending_count,"
         " revision from orbit.event_subscriptions"

@@ -15,7 +15,7 @@ from seapost.database.installer import SqlTree
 from tests.kit.tree import ROOT
 
 PACKAGED: Final = ROOT / "src" / "orbit" / "sql"
-NEWEST: Final = 13
+NEWEST: Final = 14
 
 
 @dataclass(frozen=True, slots=True)

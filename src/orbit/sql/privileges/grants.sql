@@ -31,3 +31,25 @@ grant execute on function
     orbit.journal_fence_v1
     to orbit_server;
 grant execute on function orbit.attempt_expired_v1, orbit.attempt_recover_v1 to orbit_operator;  -- `orbit tasks recover`
+
+grant execute on function
+    orbit.task_list_v1, orbit.task_details_v1, orbit.subscription_close_v1, orbit.subscription_rebind_v1,
+    orbit.metrics_v1
+    to orbit_server;
+
+grant execute on function
+    orbit.admin_advance_watermark_v1, orbit.admin_cancel_task_v1, orbit.admin_close_subscription_v1,
+    orbit.admin_get_task_v1, orbit.admin_list_applications_v1, orbit.admin_list_credentials_v1,
+    orbit.admin_list_queues_v1, orbit.admin_list_subscriptions_v1, orbit.admin_list_tasks_v1,
+    orbit.admin_purge_journal_v1, orbit.admin_rebind_subscription_v1, orbit.admin_resolve_task_v1,
+    orbit.admin_rotate_and_rebind_v1, orbit.admin_set_enabled_v1, orbit.admin_set_retention_v1,
+    orbit.admin_update_queue_v1
+    to orbit_operator;
+
+-- The server applies the retention policy, but only an operator can change it.
+grant execute on function
+    orbit.retention_advance_v1, orbit.retention_audit_due_v1, orbit.retention_audit_exported_v1,
+    orbit.retention_credentials_v1, orbit.retention_deliveries_v1, orbit.retention_idempotency_v1,
+    orbit.retention_journal_v1, orbit.retention_namespaces_v1, orbit.retention_policy_v1,
+    orbit.retention_subscriptions_v1, orbit.retention_tasks_v1
+    to orbit_server, orbit_operator;

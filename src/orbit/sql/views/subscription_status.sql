@@ -45,6 +45,7 @@ with counted as (
     left join lateral (
         select e.created_at from orbit.result_events as e
         where e.queue_id = s.queue_id and e.sequence > s.cursor_sequence order by e.sequence limit 1) as u on true
+    where s.closed_at is null
 )
 select c.*,
     case

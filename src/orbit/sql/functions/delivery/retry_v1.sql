@@ -36,6 +36,7 @@ begin
         return;
     end if;
     perform 1 from orbit.event_subscriptions as s where s.subscription_id = p_subscription_id for update;
+    perform orbit.subscription_read(v_credential, p_subscription_id);  -- it may have been closed or rebound meanwhile
     v_now := clock_timestamp();
     v_delivery := orbit.delivery_read(p_subscription_id, p_delivery_id);
     if v_delivery.state <> 'EXPIRED' then

@@ -1,10 +1,26 @@
--- Purpose: refuses what facts never suffer: a change, a removal, an emptied table (SRC-22, SRC-23, AUD-08).
+-- Purpose: keeps facts immutable (SRC-22, SRC-23, AUD-08). Only a retention transaction may delete, and never a
+--   retained result, an open subscription, or an unacknowledged delivery of one (P6-04).
 -- Locks: none.
 -- Errors: 23001.
 create or replace function orbit.guard_reject_change()
 returns trigger
 language plpgsql
 as $$
+declare
+    v_allowed boolean := tg_op = 'DELETE' and current_setting('orbit.retention', true) = 'on';
 begin
+    if v_allowed and tg_table_name = 'result_events' then
+        v_allowed := old.sequence < (
+            select l.retained_from_sequence from orbit.event_stream_locks as l where l.namespace_id = old.namespace_id);
+    elsif v_allowed and tg_table_name = 'event_deliveries' then
+        v_allowed := old.state = 'ACKED' or (
+            select s.closed_at is not null from orbit.event_subscriptions as s
+            where s.subscription_id = old.subscription_id);
+    elsif v_allowed and tg_table_name = 'event_subscriptions' then
+        v_allowed := old.closed_at is not null;
+    end if;
+    if v_allowed then
+        return old;
+    end if;
     raise exception using errcode = '23001', message = format('orbit: rows of %s are immutable', tg_table_name);
 end $$;

@@ -1,5 +1,5 @@
 -- Purpose: what a subscription may never suffer: a changed frozen field, a cursor that goes back, a revision that moves
--- without the status or the other way round (SUB-20, SUB-21).
+-- without status or owner or the other way round, any change once closed (SUB-20, SUB-21).
 -- Locks: none.
 -- Errors: 23001.
 create or replace function orbit.guard_subscription()
@@ -7,13 +7,15 @@ returns trigger
 language plpgsql
 as $$
 begin
-    if (new.subscription_id, new.namespace_id, new.name, new.legacy, new.owner_credential_id,
+    if (new.subscription_id, new.namespace_id, new.name, new.legacy,
             new.queue_id, new.types, new.from_sequence, new.max_pending, new.max_attempts)
             is distinct from
-            (old.subscription_id, old.namespace_id, old.name, old.legacy, old.owner_credential_id,
+            (old.subscription_id, old.namespace_id, old.name, old.legacy,
             old.queue_id, old.types, old.from_sequence, old.max_pending, old.max_attempts)
         or new.cursor_sequence < old.cursor_sequence
-        or new.revision <> old.revision + (new.status is distinct from old.status)::int then
+        or new.revision <> old.revision + ((new.status, new.owner_credential_id, new.closed_at)
+            is distinct from (old.status, old.owner_credential_id, old.closed_at))::int
+        or old.closed_at is not null then
         raise exception using errcode = '23001', message = 'orbit: cannot change an immutable subscription field';
     end if;
     return new;

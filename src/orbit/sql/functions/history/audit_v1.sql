@@ -17,6 +17,7 @@ with audited as (
     where (p_namespace is null or n.name = p_namespace)
       and a.action in ('event.delivery.authorized', 'event.delivery.acked', 'event.subscription.created',
                        'event.subscription.paused', 'event.subscription.resumed', 'event.delivery.retried',
+                       'event.subscription.rebound', 'event.delivery.released',
                        'task.result.confirmed', 'task.cancelled', 'task.resolved', 'task.attempt.recovered'))
 select json_strip_nulls(case
     when a.action = 'event.delivery.authorized' then json_build_object(
@@ -30,6 +31,9 @@ select json_strip_nulls(case
         'op', 'ack', 'id', a.audit_id, 'process', 'database', 'begin', a.at, 'end', a.at,
         'subscription', a.detail -> 'subscription_id', 'delivery', a.resource_id,
         'epoch', a.detail -> 'lease_epoch', 'outcome', 'ACKED')
+    when a.action = 'event.delivery.released' then json_build_object(
+        'op', 'release', 'id', a.audit_id, 'process', 'database', 'begin', a.at, 'end', a.at,
+        'delivery', a.resource_id, 'epoch', a.detail -> 'lease_epoch')
     when a.action = 'event.delivery.retried' then json_build_object(
         'op', 'retry', 'id', a.audit_id, 'process', 'database', 'begin', a.at, 'end', a.at,
         'subscription', a.detail -> 'subscription_id', 'delivery', a.resource_id,
@@ -38,7 +42,8 @@ select json_strip_nulls(case
         'op', 'create', 'id', a.audit_id, 'process', 'database', 'begin', a.at, 'end', a.at,
         'subscription', a.resource_id, 'from_sequence', a.detail -> 'from_sequence')
     when a.action like 'event.subscription.%' then json_build_object(
-        'op', case a.action when 'event.subscription.paused' then 'pause' else 'resume' end,
+        'op', case a.action when 'event.subscription.paused' then 'pause'
+                            when 'event.subscription.rebound' then 'rebind' else 'resume' end,
         'id', a.audit_id, 'process', 'database', 'begin', a.at, 'end', a.at, 'subscription', a.resource_id)
     else json_build_object(
         'op', 'confirm', 'id', a.audit_id, 'process', 'database', 'begin', a.at, 'end', a.at,

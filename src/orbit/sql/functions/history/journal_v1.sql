@@ -11,7 +11,8 @@ set search_path = pg_catalog, pg_temp
 as $$
 select json_build_object(
            'op', 'stream', 'namespace', s.namespace_id, 'last_sequence', s.last_sequence,
-           'retained_from', s.retained_from_sequence)::text
+           'retained_from', s.retained_from_sequence,
+           'audit_deleted_until', (select orbit.time_text(p.audit_deleted_until) from orbit.retention_policy as p))::text
 from orbit.event_streams as s
 join orbit.namespaces as n on n.namespace_id = s.namespace_id
 where p_namespace is null or n.name = p_namespace
@@ -19,9 +20,9 @@ union all
 select json_build_object(
            'op', 'result', 'namespace', r.namespace_id, 'queue', r.queue_id, 'task', r.task_id, 'event', r.event_id,
            'event_type', r.type, 'sequence', r.sequence, 'snapshot', orbit.history_digest(r.snapshot_json),
-           'begin', orbit.time_text(e.created_at), 'end', orbit.time_text(r.created_at))::text
+           'begin', orbit.time_text(coalesce(e.created_at, r.created_at)), 'end', orbit.time_text(r.created_at))::text
 from orbit.result_events as r
-join orbit.events as e on e.event_id = r.event_id
+left join orbit.events as e on e.event_id = r.event_id
 join orbit.namespaces as n on n.namespace_id = r.namespace_id
 where p_namespace is null or n.name = p_namespace
 $$;

@@ -1,5 +1,5 @@
--- Purpose: subscriptions and deliveries as lines of a history. Placeholders from before the journal are left out:
---   nothing was promised of them. Null is every namespace.
+-- Purpose: subscriptions and deliveries as lines of a history. Placeholders and closed subscriptions are left out:
+--   nothing is promised of them. Null is every namespace.
 -- Locks: none
 -- Errors: none
 create or replace function orbit.history_subscriptions_v1(p_namespace text)
@@ -16,7 +16,7 @@ select json_build_object(
            'max_attempts', s.max_attempts, 'revision', s.revision)::text
 from orbit.event_subscriptions as s
 join orbit.namespaces as n on n.namespace_id = s.namespace_id
-where not s.legacy and (p_namespace is null or n.name = p_namespace)
+where s.status <> 'DISABLED' and (p_namespace is null or n.name = p_namespace)
 union all
 select json_strip_nulls(json_build_object(
            'op', 'delivery', 'delivery', d.delivery_id, 'subscription', d.subscription_id, 'event', d.event_id,
@@ -25,5 +25,6 @@ select json_strip_nulls(json_build_object(
            'acked_at', orbit.time_text(d.acked_at)))::text
 from orbit.event_deliveries as d
 join orbit.namespaces as n on n.namespace_id = d.namespace_id
-where not d.legacy and (p_namespace is null or n.name = p_namespace)
+join orbit.event_subscriptions as s on s.subscription_id = d.subscription_id
+where s.status <> 'DISABLED' and (p_namespace is null or n.name = p_namespace)
 $$;

@@ -18,14 +18,17 @@ declare
         p_credential.namespace_id, p_credential.credential_id, p_action, p_target, p_key);
     v_known orbit.idempotency_records;
 begin
-    insert into orbit.idempotency_records as i (identity_sha256, namespace_id, credential_id, action, request_sha256)
-    values (v_identity, p_credential.namespace_id, p_credential.credential_id, p_action, p_request_sha256)
-    on conflict (identity_sha256) do nothing;
-    if found then
-        return query select v_identity, null::integer, null::text;
-        return;
-    end if;
-    select i.* into strict v_known from orbit.idempotency_records as i where i.identity_sha256 = v_identity;
+    loop
+        insert into orbit.idempotency_records as i (identity_sha256, namespace_id, credential_id, action, request_sha256)
+        values (v_identity, p_credential.namespace_id, p_credential.credential_id, p_action, p_request_sha256)
+        on conflict (identity_sha256) do nothing;
+        if found then
+            return query select v_identity, null::integer, null::text;
+            return;
+        end if;
+        select i.* into v_known from orbit.idempotency_records as i where i.identity_sha256 = v_identity;
+        exit when found;  -- otherwise retention deleted it between the two statements
+    end loop;
     if v_known.request_sha256 <> p_request_sha256 then
         raise exception using errcode = 'OB015', message = 'the idempotency key was used for another request';
     end if;

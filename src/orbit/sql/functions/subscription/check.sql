@@ -1,6 +1,6 @@
 -- Purpose: the last three questions of AUT-11 for a subscription that was just read: owned by the credential (a missing
---   row and a foreign one get one answer, so that existence is not revealed), queue in scope, not `DISABLED`. Owner,
---   queue and legacy are frozen (SUB-22, MIG-12), so the answer is the same with and without the row's lock.
+--   row and a foreign one get one answer, so that existence is not revealed), queue in scope, not `DISABLED`. Owner
+--   and status can change, so a writer must ask again once it holds the row lock.
 -- Locks: none
 -- Errors: OB016 missing or foreign, OB005 queue out of scope, OB017 disabled
 create or replace function orbit.subscription_check(
@@ -22,6 +22,6 @@ begin
     end if;
     if p_subscription.status = 'DISABLED' then
         raise exception using errcode = 'OB017',
-            message = format('subscription %s is disabled', p_subscription.subscription_id);
+            message = format('subscription %s is closed', p_subscription.subscription_id);
     end if;
 end $$;

@@ -46,11 +46,12 @@ begin
             message = format('orbit: namespace %s has no stream row', v_credential.namespace_id);
     end if;
     if exists (select from orbit.event_subscriptions as s
-               where s.namespace_id = v_credential.namespace_id and s.name = p_name) then
+               where s.namespace_id = v_credential.namespace_id and s.name = p_name and s.closed_at is null) then
         raise exception using errcode = 'OB018',
             message = format('the name %s is already in use in the namespace', p_name);
     end if;
-    if (select count(*) from orbit.event_subscriptions as s where s.namespace_id = v_credential.namespace_id) >= 64 then
+    if (select count(*) from orbit.event_subscriptions as s
+        where s.namespace_id = v_credential.namespace_id and s.closed_at is null) >= 64 then
         raise exception using errcode = 'OB019', message = 'the namespace has reached its limit of 64 subscriptions';
     end if;
     select s.last_sequence, s.retained_from_sequence into v_stream

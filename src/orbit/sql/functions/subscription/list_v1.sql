@@ -20,7 +20,7 @@ begin
         where s.namespace_id = v_credential.namespace_id and s.owner_credential_id = v_credential.credential_id
             and orbit.access_queue_in_scope(v_credential, s.queue_id)
             and (p_after_created_at is null or (s.created_at, s.subscription_id) > (p_after_created_at, p_after_id))
-            and (p_status is null or s.status = p_status)
+            and coalesce(s.status = p_status, s.closed_at is null)
             and (p_queue is null or s.queue_id = (
                 select q.queue_id from orbit.queues as q
                 where q.namespace_id = v_credential.namespace_id and q.name = p_queue))

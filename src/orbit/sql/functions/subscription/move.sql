@@ -1,6 +1,6 @@
 -- Purpose: pause and resume, which differ in their words only (TX-13). They change status and revision, nothing else:
 --   no lease is recycled or withdrawn (PAU-02, PAU-05, PAU-06). The replay is answered before state and revision are
---   looked at (IDM-09), after every question of AUT-11, whose answers need no lock.
+--   looked at (IDM-09), after every question of AUT-11.
 -- Locks: idempotency identity, subscription row (LCK-04)
 -- Errors: OB001..OB004, OB016, OB005, OB017, OB026 reason, OB015, OB020 already there, OB014 revision
 create or replace function orbit.subscription_move(
@@ -28,15 +28,12 @@ begin
     end if;
     select * into v_subscription from orbit.event_subscriptions as s
     where s.subscription_id = p_subscription_id for update;
+    perform orbit.subscription_check(v_credential, v_subscription, p_subscription_id);
     if v_subscription.status = p_status then
         raise exception using errcode = 'OB020',
             message = format('subscription %s is already %s', p_subscription_id, p_status);
     end if;
-    if v_subscription.revision <> p_expected_revision then
-        raise exception using errcode = 'OB014',
-            message = format('subscription %s has revision %s', p_subscription_id, v_subscription.revision),
-            detail = format('{"current_revision":%s}', v_subscription.revision);
-    end if;
+    perform orbit.subscription_check_revision(v_subscription, p_expected_revision);
     update orbit.event_subscriptions as s
     set status = p_status, revision = s.revision + 1, updated_at = clock_timestamp()
     where s.subscription_id = p_subscription_id

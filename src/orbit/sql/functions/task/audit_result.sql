@@ -8,8 +8,13 @@ create or replace function orbit.task_audit_result(
 returns void
 language plpgsql
 as $$
+declare
+    v_detail json := (
+        select row_to_json(d) from (select p_task.task_id, p_attempt_id, p_event_id, p_event_type, p_task.revision, p_sequence)
+            as d (task_id, attempt_id, event_id, event_type, task_revision, sequence));
 begin
-    perform orbit.audit_write(p_task.namespace_id, p_credential_id, p_action, 'task', p_task.task_id,
-        (select row_to_json(d) from (select p_task.task_id, p_attempt_id, p_event_id, p_event_type, p_task.revision, p_sequence)
-            as d (task_id, attempt_id, event_id, event_type, task_revision, sequence)));
+    if p_task.reason is not null then
+        v_detail := left(v_detail::text, -1) || ',"reason":' || to_json(p_task.reason) || '}';
+    end if;
+    perform orbit.audit_write(p_task.namespace_id, p_credential_id, p_action, 'task', p_task.task_id, v_detail);
 end $$;

@@ -20,9 +20,6 @@ declare
     v_credential orbit.credentials := orbit.access_check(p_token_sha256, 'tasks:cancel');
     v_task orbit.tasks := orbit.task_read(v_credential, p_task_id);
     v_stored record;
-    v_attempt text;
-    v_review boolean;
-    v_new record;
     v_body text;
 begin
     if p_expected_revision is null or char_length(p_reason) > 1000 then
@@ -35,18 +32,7 @@ begin
         return query select v_stored.response_status, v_stored.response_json, true, null::text;
         return;
     end if;
-    v_task := orbit.task_lock(v_task.queue_id, p_task_id, null);
-    perform orbit.task_check_state(v_task, array['queued', 'running'], p_expected_revision);
-    if v_task.state = 'running' then
-        v_attempt := v_task.current_attempt_id;
-        perform orbit.attempt_end(v_attempt, 'ABANDONED');
-    end if;
-    v_review := v_task.state = 'running' and v_task.effect_policy = 'unsafe';
-    v_new := orbit.task_settle(
-        p_task_id, case when v_review then 'needs_review' else 'cancelled' end, v_review, null, v_attempt);
-    perform orbit.task_audit_result(v_credential.credential_id, 'task.cancelled', v_new.task, v_attempt, v_new.event_id,
-        v_new.event_type, v_new.sequence);
-    v_body := orbit.task_body(v_new.task);
+    v_body := orbit.task_cancel(v_credential.credential_id, v_task.queue_id, p_task_id, p_expected_revision, p_reason);
     perform orbit.idempotency_end(v_stored.identity, 200, v_body);
     return query select 200, v_body, false, v_task.queue_id::text;
 end $$;

@@ -21,7 +21,6 @@ declare
     v_task orbit.tasks := orbit.task_read(v_credential, p_task_id);
     v_result text := coalesce(p_result_json, 'null');
     v_stored record;
-    v_new record;
     v_body text;
 begin
     if p_expected_revision is null or p_outcome is null or p_outcome not in ('succeeded', 'failed', 'cancelled')
@@ -40,13 +39,8 @@ begin
         return query select v_stored.response_status, v_stored.response_json, true, null::text;
         return;
     end if;
-    v_task := orbit.task_lock(v_task.queue_id, p_task_id, null);
-    perform orbit.task_check_state(v_task, array['needs_review'], p_expected_revision);
-    v_new := orbit.task_settle(p_task_id, p_outcome, false, case when p_result_given then v_result else v_task.result_json end,
-        v_task.current_attempt_id);
-    perform orbit.task_audit_result(v_credential.credential_id, 'task.resolved', v_new.task, v_task.current_attempt_id,
-        v_new.event_id, v_new.event_type, v_new.sequence);
-    v_body := orbit.task_body(v_new.task);
+    v_body := orbit.task_resolve(v_credential.credential_id, v_task.queue_id, p_task_id, p_expected_revision, p_reason,
+        p_outcome, case when p_result_given then v_result end);
     perform orbit.idempotency_end(v_stored.identity, 200, v_body);
     return query select 200, v_body, false, v_task.queue_id::text;
 end $$;

@@ -1,0 +1,30 @@
+-- Purpose: cancels a task and stores the reason, for a credential or an operator (null). A null revision skips that
+--   check.
+-- Locks: queue, task, attempt, permit, stream row last
+-- Errors: OB008, OB012 state, OB014 revision
+create or replace function orbit.task_cancel(
+    p_credential_id text, p_queue_id text, p_task_id text, p_expected_revision bigint, p_reason text
+)
+returns text
+language plpgsql
+as $$
+declare
+    v_task orbit.tasks;
+    v_attempt text;
+    v_review boolean;
+    v_new record;
+begin
+    v_task := orbit.task_lock(p_queue_id, p_task_id, null);
+    perform orbit.task_check_state(v_task, array['queued', 'running'], p_expected_revision);
+    if v_task.state = 'running' then
+        v_attempt := v_task.current_attempt_id;
+        perform orbit.attempt_end(v_attempt, 'ABANDONED');
+    end if;
+    v_review := v_task.state = 'running' and v_task.effect_policy = 'unsafe';
+    update orbit.tasks as t set reason = p_reason where t.task_id = p_task_id;
+    v_new := orbit.task_settle(
+        p_task_id, case when v_review then 'needs_review' else 'cancelled' end, v_review, null, v_attempt);
+    perform orbit.task_audit_result(p_credential_id, 'task.cancelled', v_new.task, v_attempt, v_new.event_id,
+        v_new.event_type, v_new.sequence);
+    return orbit.task_body(v_new.task);
+end $$;

@@ -1,0 +1,12 @@
+-- Purpose: a task with the exact text of its input and result (SRC-19).
+-- Locks: none
+-- Errors: none
+create or replace function orbit.task_details(p_task orbit.tasks)
+returns text
+language plpgsql
+stable
+as $$
+begin
+    return left(orbit.task_summary(p_task), -1) || ',"input":' || p_task.input_json
+        || ',"result":' || coalesce(p_task.result_json, 'null') || '}';
+end $$;
