@@ -92,15 +92,17 @@ async def issue_credential(
     return {**_members(body), "token": token}
 
 
-async def rotate_credential(database: Database, *, credential_id: str, grace_seconds: int = 0) -> Members:
+async def rotate_credential(
+    database: Database, *, credential_id: str, grace_seconds: int = 0, rebind: bool = False
+) -> Members:
     """Issue a new credential in place of an old one, which ends `grace_seconds` from now at the latest.
 
-    Subscriptions stay with the old credential: the new one is another owner (AUT-09).
+    Subscriptions stay with the old credential (AUT-09), unless `rebind` moves them in the same transaction.
     """
     token, sha256 = _token()
     body = await database.run(
         lambda connection: store.rotate_credential(
-            connection, credential_id=credential_id, token_sha256=sha256, grace_seconds=grace_seconds
+            connection, credential_id=credential_id, token_sha256=sha256, grace_seconds=grace_seconds, rebind=rebind
         )
     )
     return {**_members(body), "token": token}

@@ -8,7 +8,21 @@ from typing import Annotated
 
 import typer
 
-from orbit.cli.commands import bench, credentials, demo, events, history, limits, migrate, serve, tasks
+from orbit.cli.commands import (
+    bench,
+    credentials,
+    demo,
+    dev,
+    events,
+    history,
+    limits,
+    migrate,
+    retention,
+    serve,
+    subscriptions,
+    tasks,
+    tenants,
+)
 from orbit.cli.exit_codes import ExitCode
 from orbit.cli.failures import failure_of
 from seapost.runtime.cli.output import write_stdout
@@ -42,6 +56,7 @@ def _root(
     pass
 
 
+app.command("dev")(dev.dev)
 app.command("bootstrap")(credentials.bootstrap)
 app.add_typer(migrate.app, name="migrate")
 app.command("serve")(serve.serve)
@@ -49,6 +64,11 @@ app.add_typer(tasks.app, name="tasks")
 app.add_typer(credentials.app, name="credentials")
 app.add_typer(limits.queues, name="queues")
 app.add_typer(limits.quotas, name="quotas")
+app.add_typer(tenants.applications, name="applications")
+app.add_typer(tenants.namespaces, name="namespaces")
+app.add_typer(subscriptions.app, name="subscriptions")
+app.add_typer(retention.app, name="retention")
+events.app.command("cleanup")(retention.cleanup)
 events.app.command("verify")(history.verify)
 events.app.command("export")(history.export)
 app.add_typer(events.app, name="events")

@@ -3,20 +3,25 @@
 from __future__ import annotations
 
 import os
+from pathlib import Path
 from typing import Annotated, Final
 
 import typer
 
 from seapost.database.pool import check_dsn
+from seapost.database.urls import fallback_dsn
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.cli.options import JsonOption
 
 __all__ = [
     "DATABASE_VARIABLE",
+    "AnyNamespaceOption",
     "ApplicationOption",
+    "AuditDirectoryOption",
     "DsnOption",
     "JsonOption",
     "NamespaceOption",
+    "ReasonOption",
     "SomeNamespaceOption",
     "dsn_of",
 ]
@@ -29,8 +34,8 @@ DsnOption = Annotated[
         "--dsn",
         metavar="DSN",
         help=(
-            f"PostgreSQL connection string. Default: {DATABASE_VARIABLE}. Put the password in that variable or "
-            "PGPASSWORD to keep it out of process listings."
+            f"PostgreSQL connection string. Default: {DATABASE_VARIABLE}, then DATABASE_URL. Put the password "
+            "there or in PGPASSWORD to keep it out of process listings."
         ),
     ),
 ]
@@ -40,6 +45,21 @@ SomeNamespaceOption = Annotated[
     typer.Option("--namespace", metavar="N", help="Namespace; required if the application name is ambiguous."),
 ]
 ApplicationOption = Annotated[str, typer.Option("--application", metavar="A", help="Name of the application.")]
+AnyNamespaceOption = Annotated[
+    str | None, typer.Option("--namespace", metavar="N", help="Limit to this namespace. Default: all.")
+]
+ReasonOption = Annotated[str, typer.Option("--reason", metavar="TEXT", help="Reason, recorded in the audit log.")]
+AuditDirectoryOption = Annotated[
+    Path | None,
+    typer.Option(
+        "--audit-directory",
+        envvar="ORBIT_AUDIT_DIRECTORY",
+        exists=True,
+        file_okay=False,
+        writable=True,
+        help="Directory to which retention exports audit rows. Without it they are never deleted.",
+    ),
+]
 
 
 def dsn_of(given: str | None) -> str:
@@ -48,7 +68,7 @@ def dsn_of(given: str | None) -> str:
     Raises:
         InvalidSetting: there is none, or it cannot be read; it is never quoted.
     """
-    found = given or os.environ.get(DATABASE_VARIABLE)
+    found = given or os.environ.get(DATABASE_VARIABLE) or fallback_dsn(os.environ)
     if not found:
         raise InvalidSetting(f"No database is configured; set {DATABASE_VARIABLE} or pass --dsn.")
     return check_dsn(found)

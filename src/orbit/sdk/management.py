@@ -7,20 +7,22 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
-from orbit.sdk import subscriptions
+from orbit.sdk import subscriptions, task_management
 from orbit.sdk.clients import AsyncHttpClient, HttpClient, async_operation, operation
 from orbit.sdk.values import Delivery, Subscription
+from orbit.wire.administration import TaskSummary
 
 
 class AsyncManagementClient(AsyncHttpClient):
-    """Manages the subscriptions of one credential.
+    """Manages the subscriptions of one credential and the tasks of its application.
 
-    Calls are retried up to `max_retries` times after connection errors, timeouts and 503 responses, with the same
+    Calls are retried up to `max_retries` times after connection errors, timeouts, 502, 503 and 504, with the same
     idempotency key and body. Pass your own key to retry safely across process restarts.
 
     Args:
         base_url: server URL. Must use `https` unless the host is a loopback address.
         timeout: timeout in seconds for each network operation of a request.
+        ca: a private certificate authority to trust.
     """
 
     create_subscription = async_operation(subscriptions.create_subscription)
@@ -32,6 +34,16 @@ class AsyncManagementClient(AsyncHttpClient):
     get_delivery = async_operation(subscriptions.get_delivery)
     list_exhausted = async_operation(subscriptions.list_exhausted)
     retry_delivery = async_operation(subscriptions.retry_delivery)
+    close_subscription = async_operation(subscriptions.close_subscription)
+    rebind_subscription = async_operation(subscriptions.rebind_subscription)
+    list_tasks = async_operation(task_management.list_tasks)
+    get_task = async_operation(task_management.get_task)
+    cancel_task = async_operation(task_management.cancel_task)
+    resolve_task = async_operation(task_management.resolve_task)
+
+    def iter_tasks(self, **filters: Any) -> AsyncIterator[TaskSummary]:
+        """Every task, page by page; `filters` are those of `list_tasks`."""
+        return self.pages(task_management.list_tasks, **filters)
 
     def iter_subscriptions(self, **filters: Any) -> AsyncIterator[Subscription]:
         """Every subscription, page by page; `filters` are those of `list_subscriptions`."""
@@ -54,6 +66,16 @@ class ManagementClient(HttpClient):
     get_delivery = operation(subscriptions.get_delivery)
     list_exhausted = operation(subscriptions.list_exhausted)
     retry_delivery = operation(subscriptions.retry_delivery)
+    close_subscription = operation(subscriptions.close_subscription)
+    rebind_subscription = operation(subscriptions.rebind_subscription)
+    list_tasks = operation(task_management.list_tasks)
+    get_task = operation(task_management.get_task)
+    cancel_task = operation(task_management.cancel_task)
+    resolve_task = operation(task_management.resolve_task)
+
+    def iter_tasks(self, **filters: Any) -> Iterator[TaskSummary]:
+        """Every task, page by page; `filters` are those of `list_tasks`."""
+        return self.pages(task_management.list_tasks, **filters)
 
     def iter_subscriptions(self, **filters: Any) -> Iterator[Subscription]:
         """Every subscription, page by page; `filters` are those of `list_subscriptions`."""

@@ -61,6 +61,32 @@ def resume_subscription(
     return _change("resume", subscription_id, expected_revision, reason, idempotency_key)
 
 
+def close_subscription(
+    subscription_id: str,
+    *,
+    expected_revision: int,
+    reason: str,
+    discard: bool = False,
+    idempotency_key: str | None = None,
+) -> Call[Subscription]:
+    """Close for good, freeing the slot and name. Raises Conflict if results are unacknowledged, unless `discard`."""
+    members = {"expected_revision": expected_revision, "reason": reason, "discard": discard}
+    return keyed(f"{_one(subscription_id)}/close", reading(Subscription), members, idempotency_key)
+
+
+def rebind_subscription(
+    subscription_id: str,
+    *,
+    expected_revision: int,
+    new_credential_id: str,
+    reason: str,
+    idempotency_key: str | None = None,
+) -> Call[Subscription]:
+    """Give a subscription to another credential of the application. Needs the action `events:rebind`."""
+    members = {"expected_revision": expected_revision, "reason": reason, "new_credential_id": new_credential_id}
+    return keyed(f"{_one(subscription_id)}/rebind", reading(Subscription), members, idempotency_key)
+
+
 def list_deliveries(
     subscription_id: str, *, states: Sequence[str] = (), limit: int = 50, cursor: str | None = None
 ) -> Call[Page[Delivery]]:

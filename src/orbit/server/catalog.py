@@ -18,3 +18,5 @@ class LogEvent(StrEnum):
     ATTEMPTS_RECOVERED = "orbit.attempts_recovered"
     RECOVER_FAILED = "orbit.recover_failed"
     SESSION_FAILED = "orbit.session_failed"
+    RETENTION_APPLIED = "orbit.retention_applied"
+    RETENTION_FAILED = "orbit.retention_failed"

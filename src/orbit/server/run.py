@@ -9,27 +9,23 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import Generator
-from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Final
-
-import uvicorn
-from fastapi import FastAPI
 
 from orbit.model.limits import SHUTDOWN_SECONDS
 from orbit.server.catalog import LogEvent
 from orbit.server.http.app import create_app
 from orbit.server.http.protocol import ProblemProtocol
 from orbit.server.recovery import Recovery
+from orbit.server.retention import run_retention
 from orbit.server.services import POOL_SIZE_DEFAULT, Services, open_services
 from orbit.server.ws.endpoint import add_event_endpoint
 from orbit.server.ws.options import ws_options
 from orbit.tasks.fence import CommitMode
-from seapost.model.errors import InvalidSetting
+from seapost.runtime.http import BACKLOG, HttpServer, listen, url_of
 from seapost.telemetry.logging import get_logger
 
-BACKLOG: Final = 2048
 KEEP_ALIVE_SECONDS: Final = 75
 
 _log: Final = get_logger("orbit.server")
@@ -47,6 +43,8 @@ class ServerSettings:
         access_log: whether each request is one log record.
         recovers: whether this process recovers lost attempts every 10 s.
         allowed_origins: browser origins that may open the event connection besides the host itself.
+        retention_every_seconds: pause before each round of the retention policy; 0 leaves it to other processes.
+        audit_directory: where retention exports audit rows before it deletes them.
     """
 
     dsn: str
@@ -58,6 +56,8 @@ class ServerSettings:
     access_log: bool = True
     recovers: bool = True
     allowed_origins: tuple[str, ...] = ()
+    retention_every_seconds: float = 60.0
+    audit_directory: Path | None = None
 
     def __repr__(self) -> str:
         """The connection string stays out of sight."""
@@ -69,16 +69,21 @@ class OrbitServer:
 
     def __init__(self, settings: ServerSettings) -> None:
         self._settings = settings
-        self._server: _Server | None = None
-        self._orders = 0
+        self._serving: tuple[HttpServer, Services] | None = None
+        self._early_stops = 0
         self.started = asyncio.Event()
         self.address = ""
 
     def stop(self) -> None:
         """The first order ends in order, the second cuts what runs; from the loop's thread."""
-        self._orders += 1
-        if self._server is not None:
-            self._server.order(self._orders)
+        if self._serving is None:
+            self._early_stops += 1
+            return
+        server, services = self._serving
+        if not services.stopping:
+            _log.info(LogEvent.SERVER_STOPPING)
+        services.stopping = True
+        server.stop()
 
     async def run(self) -> None:
         """Serve until told to stop.
@@ -93,76 +98,39 @@ class OrbitServer:
             ) as services:
                 app = create_app(services, access_log=settings.access_log)
                 add_event_endpoint(app, services, allowed_origins=settings.allowed_origins)
-                self.address = "http://{}:{}".format(*listening.getsockname()[:2])
-                self._server = _Server(app, services, self.started)
-                if self._orders:
-                    self._server.order(self._orders)
+                self.address = url_of(listening)
+                server = HttpServer(
+                    app,
+                    drain_seconds=SHUTDOWN_SECONDS,
+                    http=ProblemProtocol,
+                    backlog=BACKLOG,
+                    timeout_keep_alive=KEEP_ALIVE_SECONDS,
+                    **ws_options(),
+                )
+                server.listening = self.started
+                self._serving = server, services
+                for _ in range(self._early_stops):
+                    self.stop()
                 _log.info(LogEvent.SERVER_STARTED, address=self.address)
-                await self._serve(listening, services)
+                await self._serve(server, listening, services)
         _log.info(LogEvent.SERVER_STOPPED, address=self.address)
 
-    async def _serve(self, listening: socket.socket, services: Services) -> None:
-        assert self._server is not None  # noqa: S101 - `run` has just made it
-        recovery = asyncio.create_task(Recovery(services.tasks.recover).run()) if self._settings.recovers else None
+    async def _serve(self, server: HttpServer, listening: socket.socket, services: Services) -> None:
+        settings = self._settings
+        loops: list[asyncio.Task[None]] = []
+        if settings.recovers:
+            loops.append(asyncio.create_task(Recovery(services.tasks.recover).run()))
+        if settings.retention_every_seconds:
+            retention = run_retention(services, settings.audit_directory, settings.retention_every_seconds)
+            loops.append(asyncio.create_task(retention))
         try:
-            await self._server.serve(sockets=[listening])
+            await server.serve(sockets=[listening])
         finally:
-            if recovery is not None:
-                _ = recovery.cancel()
-                with suppress(asyncio.CancelledError):
-                    await recovery
+            for loop in loops:
+                loop.cancel()
+            await asyncio.gather(*loops, return_exceptions=True)
 
 
-class _Server(uvicorn.Server):
-    """Leaves the signals to the caller, and tells when it listens."""
-
-    def __init__(self, app: FastAPI, services: Services, started: asyncio.Event) -> None:
-        super().__init__(
-            uvicorn.Config(
-                app,
-                http=ProblemProtocol,
-                access_log=False,
-                lifespan="off",
-                log_config=None,
-                server_header=False,
-                date_header=True,
-                backlog=BACKLOG,
-                timeout_keep_alive=KEEP_ALIVE_SECONDS,
-                timeout_graceful_shutdown=round(SHUTDOWN_SECONDS),
-                **ws_options(),
-            )
-        )
-        self._services = services
-        self._listening = started
-
-    async def startup(self, sockets: list[socket.socket] | None = None) -> None:
-        """Listen."""
-        await super().startup(sockets)
-        self._listening.set()
-
-    @contextmanager
-    def capture_signals(self) -> Generator[None]:
-        """Do not."""
-        yield
-
-    def order(self, number: int) -> None:
-        """The order to stop has come for the `number`-th time."""
-        if number == 1:
-            _log.info(LogEvent.SERVER_STOPPING)
-        self._services.stopping = True
-        self.force_exit = number > 1
-        self.should_exit = True
-
-
-@contextmanager
-def open_listener(settings: ServerSettings) -> Generator[socket.socket]:
-    """The socket that the server listens on, while the block runs; connections that it accepts are like it."""
-    try:
-        family = socket.AF_INET6 if ":" in settings.host else socket.AF_INET
-        listening = socket.create_server((settings.host, settings.port), family=family, backlog=BACKLOG)
-    except OSError as error:
-        raise InvalidSetting(f"port: cannot listen on {settings.host}:{settings.port}: {error.strerror}") from None
-    # asyncio does this itself only where a socket names its protocol; else small frames wait 40 ms for a delayed ACK
-    listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    with listening:
-        yield listening
+def open_listener(settings: ServerSettings) -> socket.socket:
+    """Open the socket that the server listens on."""
+    return listen(settings.host, settings.port)

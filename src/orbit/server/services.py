@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 from psycopg import AsyncConnection
 
 from orbit.journal.wake import WakeHub
+from orbit.server.metrics import Metrics
 from orbit.server.readiness import UNREACHABLE, Readiness
 from orbit.store.calls import call
 from orbit.store.database import READ_ONLY, Database
@@ -39,6 +40,10 @@ class Services:
     wakes: WakeHub
     readiness: Readiness
     stopping: bool = False
+    metrics: Metrics = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.metrics = Metrics(self.database)
 
 
 @asynccontextmanager

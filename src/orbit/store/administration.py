@@ -77,12 +77,14 @@ async def issue_credential(
 
 
 async def rotate_credential(
-    connection: Connection, *, credential_id: str, token_sha256: bytes, grace_seconds: int
+    connection: Connection, *, credential_id: str, token_sha256: bytes, grace_seconds: int, rebind: bool = False
 ) -> str:
     """Replace a credential by a new one; the JSON body of the new one without the token (OPS-04)."""
     return await _body(
         connection,
-        "select orbit.credential_rotate_v1(%s, %s, %s::integer)",
+        "select orbit.admin_rotate_and_rebind_v1(%s, %s, %s::integer)"
+        if rebind
+        else "select orbit.credential_rotate_v1(%s, %s, %s::integer)",
         (credential_id, token_sha256, grace_seconds),
     )
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Final, LiteralString, Self, TypeVar
 
 import psycopg
 from psycopg_pool import PoolTimeout
@@ -12,6 +12,7 @@ from psycopg_pool import PoolTimeout
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.model.limits import IDLE_IN_TRANSACTION_SECONDS, LOCK_SECONDS, STATEMENT_SECONDS, TRANSACTION_TRIES
+from orbit.store.calls import Row, call
 from seapost.database.pool import AsyncPool, RoleTimeouts, open_pool
 from seapost.database.sqlstates import is_unavailable
 
@@ -115,6 +116,10 @@ class Database:
                     ) from error
             await asyncio.sleep(random.uniform(0, PAUSE_SECONDS * 2 ** (attempt - 1)))
         raise AssertionError("unreachable: the last attempt returns or raises")
+
+    async def call(self, query: LiteralString, *arguments: object) -> list[Row]:
+        """Run one statement as by `run`, and return its rows."""
+        return await self.run(lambda connection: call(connection, query, arguments))
 
     def _no_connection(self) -> OrbitError:
         """Busy when every connection is in use, not ready when there is none."""

@@ -31,6 +31,7 @@ from seapost.model.errors import (
     MigrationDirty,
     SchemaMissing,
     SchemaNewer,
+    UnsupportedDatabase,
 )
 
 if TYPE_CHECKING:
@@ -123,6 +124,9 @@ def up(dsn: str, *, allow_active_writers: bool = False, tree: SqlTree | None = N
     except MigrationDirty as error:
         (dirty, *_) = [one for one in status(dsn, tree=tree) if one.state is MigrationState.DIRTY]
         raise HistoryDirty(_how_to_resolve(dirty)) from error
+    except UnsupportedDatabase as error:
+        advice = '`seapost migrate --dry-run` prints under "roles"'  # the installer's advice lists the kernel's roles
+        raise UnsupportedDatabase(str(error).replace(advice, "`orbit migrate roles` prints")) from error
     except (MigrationChanged, SchemaNewer) as error:
         raise HistoryDiffers(str(error)) from error
     except (psycopg.Error, MigrationBlocked) as error:

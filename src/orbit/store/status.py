@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, Any, Final, LiteralString, TypeVar
 
 from psycopg.rows import class_row
 
+from orbit.store.calls import call
+
 if TYPE_CHECKING:
     import psycopg
 
@@ -147,3 +149,8 @@ async def _records(
 ) -> list[RecordT]:
     async with connection.cursor(row_factory=class_row(record)) as cursor:
         return await (await cursor.execute(query, arguments)).fetchall()
+
+
+async def samples(connection: Connection) -> list[tuple[str, list[str], float]]:
+    """Name, label values and value of every metric sample (P6-06)."""
+    return await call(connection, "select * from orbit.metrics_v1()")

@@ -132,6 +132,22 @@ async def resume(connection: AsyncConnection[Any], token_sha256: bytes, order: S
     )
 
 
+async def close(
+    connection: AsyncConnection[Any], token_sha256: bytes, order: StatusChange, *, discard: bool
+) -> Managed:
+    """Close a subscription for good (P6-09)."""
+    query = "select * from orbit.subscription_close_v1(%s, %s, %s, %s, %s, %s, %s)"
+    return await _managed(connection, query, (*_of_change(token_sha256, order), discard))
+
+
+async def rebind(
+    connection: AsyncConnection[Any], token_sha256: bytes, order: StatusChange, *, new_credential_id: str
+) -> Managed:
+    """Give a subscription to another credential (P6-07)."""
+    query = "select * from orbit.subscription_rebind_v1(%s, %s, %s, %s, %s, %s, %s)"
+    return await _managed(connection, query, (*_of_change(token_sha256, order), new_credential_id))
+
+
 async def retry(connection: AsyncConnection[Any], token_sha256: bytes, order: RetryOrder) -> Managed:
     """Add to the budget of an exhausted delivery (TX-14)."""
     return await _managed(

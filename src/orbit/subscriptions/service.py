@@ -100,6 +100,16 @@ class Subscriptions:
         order = store.StatusChange(subscription_id, expected_revision, reason, idempotency_key, request_sha256)
         return await self._managed(lambda connection: store.resume(connection, token.sha256, order))
 
+    async def close(self, token: TokenDigest, change: store.StatusChange, *, discard: bool) -> Answer:
+        """Close a subscription for good (P6-09)."""
+        return await self._managed(lambda connection: store.close(connection, token.sha256, change, discard=discard))
+
+    async def rebind(self, token: TokenDigest, change: store.StatusChange, *, new_credential_id: str) -> Answer:
+        """Give a subscription to another credential (P6-07)."""
+        return await self._managed(
+            lambda connection: store.rebind(connection, token.sha256, change, new_credential_id=new_credential_id)
+        )
+
     async def retry(
         self,
         token: TokenDigest,

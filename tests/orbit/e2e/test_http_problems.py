@@ -48,7 +48,7 @@ def test_subscriptions_cannot_be_deleted_or_edited_and_deliveries_not_claimed_ov
         assert answer.headers["allow"] == "GET, HEAD"
     listed = http_scene.client.request("DELETE", SUBSCRIPTIONS, headers=headers)
     assert listed.headers["allow"] == "GET, HEAD, POST"
-    for path in ("/claim", "/claims", "/ack", "/deliveries/dlv_1/ack", "/pull", "/rebind"):
+    for path in ("/claim", "/claims", "/ack", "/deliveries/dlv_1/ack", "/pull"):
         assert code_of(caller.post(subscription + path, {})) == "ROUTE_NOT_FOUND"
     assert caller.get(subscription).text == before
 

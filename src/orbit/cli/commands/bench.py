@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import asdict, astuple
 from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
@@ -177,6 +178,30 @@ def latency(
         settings = hosting.server_settings(server)
     table = Table(tables.LATENCY_HEADS, tables.latency_rows(found))
     return _show(output, settings, tables.OrbitFigures(latencies=found), table)
+
+
+@app.command("storage")
+def stored(
+    rounds: Annotated[
+        int, typer.Option("--rounds", min=1, max=1000, help="Rounds; each is one retention period.")
+    ] = 10,
+    tasks: Annotated[int, typer.Option("--tasks", min=1, max=1_000_000, help="Tasks per round.")] = 800,
+    retain: Annotated[
+        bool, typer.Option("--retention/--no-retention", help="Apply retention after each round.")
+    ] = True,
+    dsn: ServerOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Measure database size while tasks are submitted, confirmed, delivered and acknowledged."""
+    _require()
+    from orbit.bench import hosting, storage  # noqa: PLC0415 - needs the extra `server`
+
+    output = Output(as_json=as_json)
+    with hosting.bench_server(dsn) as server, hosting.bench_database(server) as database, output.progress("measuring"):
+        found = asyncio.run(storage.measure(database, rounds=rounds, tasks=tasks, retain=retain))
+    table = Table(("tasks", "bytes", "work seconds", "retention seconds"), [astuple(one) for one in found])
+    output.emit({"rounds": [asdict(one) for one in found]}, table)
+    return ExitCode.DONE
 
 
 def _require() -> None:

@@ -11,11 +11,19 @@ from orbit.access import administration
 from orbit.access.administration import EVENT_ACTIONS
 from orbit.cli.databases import changed
 from orbit.cli.exit_codes import ExitCode
-from orbit.cli.options import ApplicationOption, DsnOption, JsonOption, NamespaceOption, SomeNamespaceOption
+from orbit.cli.options import (
+    AnyNamespaceOption,
+    ApplicationOption,
+    DsnOption,
+    JsonOption,
+    NamespaceOption,
+    SomeNamespaceOption,
+)
+from orbit.cli.reporting import report_list
 from orbit.model.limits import OPEN_TASKS_MAX
 from seapost.runtime.cli.output import Output
 
-app = typer.Typer(help="Issue, rotate and revoke credentials.", no_args_is_help=True)
+app = typer.Typer(help="Issue, list, rotate and revoke credentials.", no_args_is_help=True)
 
 CredentialArgument = Annotated[str, typer.Argument(metavar="CREDENTIAL_ID", help="Credential ID (`cred_…`).")]
 QueuesOption = Annotated[list[str] | None, typer.Option("--queue", metavar="Q", help="Queue name; repeatable.")]
@@ -111,6 +119,14 @@ def issue(
     )
 
 
+@app.command("list")
+def list_credentials(
+    namespace: AnyNamespaceOption = None, dsn: DsnOption = None, as_json: JsonOption = False
+) -> ExitCode:
+    """List credentials with their actions, queues and status. Tokens are never shown."""
+    return report_list(dsn, as_json, "credentials", namespace)
+
+
 @app.command("rotate")
 def rotate(
     credential: CredentialArgument,
@@ -122,10 +138,13 @@ def rotate(
     ] = 0,
     dsn: DsnOption = None,
     as_json: JsonOption = False,
+    rebind: Annotated[
+        bool, typer.Option("--rebind", help="Move the subscriptions to the new credential at once.")
+    ] = False,
 ) -> ExitCode:
     """Replace a credential with one that has the same actions and queues.
 
-    Subscriptions are not transferred: they still belong to the old credential. Output is always JSON. The token is
+    Without --rebind, subscriptions still belong to the old credential. Output is always JSON. The token is
     shown only once.
     """
     del as_json
@@ -134,7 +153,7 @@ def rotate(
             changed(
                 dsn,
                 lambda database: administration.rotate_credential(
-                    database, credential_id=credential, grace_seconds=grace
+                    database, credential_id=credential, grace_seconds=grace, rebind=rebind
                 ),
             )
         )

@@ -10,17 +10,23 @@ import typer
 from orbit.access import administration
 from orbit.cli.databases import changed
 from orbit.cli.exit_codes import ExitCode
-from orbit.cli.options import ApplicationOption, DsnOption, JsonOption, NamespaceOption, SomeNamespaceOption
+from orbit.cli.options import (
+    AnyNamespaceOption,
+    ApplicationOption,
+    DsnOption,
+    JsonOption,
+    NamespaceOption,
+    SomeNamespaceOption,
+)
+from orbit.cli.reporting import report, report_list
 from orbit.model.limits import OPEN_TASKS_MAX
+from orbit.store import operator
 from seapost.runtime.cli.output import Fields, Output
 
-queues = typer.Typer(help="Create queues.", no_args_is_help=True)
+queues = typer.Typer(help="Create, list and change queues.", no_args_is_help=True)
 quotas = typer.Typer(help="Limit open tasks per application.", no_args_is_help=True)
 
-
-@queues.callback()
-def _queues() -> None:
-    """Make queues."""
+QueueOption = Annotated[str, typer.Option("--name", metavar="Q", help="Name of the queue.")]
 
 
 @quotas.callback()
@@ -52,6 +58,53 @@ def create(
     )
     Output(as_json=as_json).emit(members, Fields(members))
     return ExitCode.DONE
+
+
+@queues.command("list")
+def list_queues(namespace: AnyNamespaceOption = None, dsn: DsnOption = None, as_json: JsonOption = False) -> ExitCode:
+    """List queues with their limits."""
+    return report_list(dsn, as_json, "queues", namespace)
+
+
+@queues.command("update")
+def update(
+    namespace: NamespaceOption,
+    name: QueueOption,
+    max_running: Annotated[
+        int | None, typer.Option("--max-running", min=1, max=2**31 - 1, help="Maximum concurrent attempts.")
+    ] = None,
+    lease_seconds: Annotated[
+        int | None, typer.Option("--lease-seconds", min=5, max=3600, help="Lease duration of an attempt.")
+    ] = None,
+    dsn: DsnOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Change a queue's limits. A new lease applies from the next claim or heartbeat."""
+    if max_running is None and lease_seconds is None:
+        raise typer.BadParameter("--max-running or --lease-seconds is required")
+    return report(
+        dsn,
+        as_json,
+        lambda database: operator.update_queue(
+            database, namespace, name, max_running=max_running, lease_seconds=lease_seconds
+        ),
+    )
+
+
+@queues.command("disable")
+def disable_queue(
+    namespace: NamespaceOption, name: QueueOption, dsn: DsnOption = None, as_json: JsonOption = False
+) -> ExitCode:
+    """Reject submissions and claims. Running attempts can finish, and results are still delivered."""
+    return report(dsn, as_json, lambda database: operator.update_queue(database, namespace, name, enabled=False))
+
+
+@queues.command("enable")
+def enable_queue(
+    namespace: NamespaceOption, name: QueueOption, dsn: DsnOption = None, as_json: JsonOption = False
+) -> ExitCode:
+    """Enable a disabled queue."""
+    return report(dsn, as_json, lambda database: operator.update_queue(database, namespace, name, enabled=True))
 
 
 @quotas.command("set")

@@ -11,6 +11,8 @@ from orbit.cli.exit_codes import ExitCode
 from orbit.cli.options import DsnOption, JsonOption, dsn_of
 from orbit.store import migrations
 from orbit.store.migrations import MigrationState, MigrationStatus, Resolution
+from orbit.store.schema import orbit_tree
+from seapost.database.installer.tree import read_tree
 from seapost.database.pool import redact_dsn
 from seapost.runtime.cli.output import Fields, Output, Table
 
@@ -43,6 +45,14 @@ def up(
         "steps": [step.title for step in report.plan.steps()],
     }
     output.emit(document, report.to_text())
+    return ExitCode.DONE
+
+
+@app.command("roles")
+def roles(as_json: JsonOption = False) -> ExitCode:
+    """Print the SQL that creates Orbit's roles, for an administrator to run if you lack CREATEROLE."""
+    text = read_tree(orbit_tree()).roles.text
+    Output(as_json=as_json).emit({"sql": text}, *text.splitlines())
     return ExitCode.DONE
 
 

@@ -9,7 +9,7 @@ import typer
 
 from orbit.cli.exit_codes import ExitCode
 from orbit.cli.extras import require
-from orbit.cli.options import DsnOption, JsonOption, dsn_of
+from orbit.cli.options import AuditDirectoryOption, DsnOption, JsonOption, dsn_of
 from orbit.tasks.fence import CommitMode
 from seapost.runtime.cli.options import LogLevelOption
 from seapost.runtime.cli.output import Output
@@ -19,22 +19,34 @@ from seapost.telemetry.libraries import adopt_library_logs
 
 POOL_SIZE_DEFAULT = 8
 
+CommitOption = Annotated[
+    CommitMode,
+    typer.Option(
+        "--commit",
+        help=(
+            "Commit mode: plain flushes each result; fenced shares one WAL flush among several. Both flush "
+            "before returning a receipt."
+        ),
+    ),
+]
+RetentionEveryOption = Annotated[
+    int,
+    typer.Option(
+        "--retention-every",
+        min=0,
+        max=86_400,
+        metavar="SECONDS",
+        help="Interval for applying the retention policy; 0 leaves it to other processes.",
+    ),
+]
+
 
 def serve(
     host: Annotated[str, typer.Option("--host", help="Address to listen on.")] = "127.0.0.1",
     port: Annotated[
         int, typer.Option("--port", min=0, max=65_535, help="Port to listen on; 0 selects a free port.")
     ] = 8080,
-    commit: Annotated[
-        CommitMode,
-        typer.Option(
-            "--commit",
-            help=(
-                "Commit mode: plain flushes each result; fenced shares one WAL flush among several. Both flush "
-                "before returning a receipt."
-            ),
-        ),
-    ] = CommitMode.PLAIN,
+    commit: CommitOption = CommitMode.PLAIN,
     pool_size: Annotated[
         int, typer.Option("--pool-size", min=1, max=1000, help="Maximum database connections.")
     ] = POOL_SIZE_DEFAULT,
@@ -54,6 +66,8 @@ def serve(
     dsn: DsnOption = None,
     as_json: JsonOption = False,
     log_level: LogLevelOption = None,
+    audit_directory: AuditDirectoryOption = None,
+    retention_every: RetentionEveryOption = 60,
 ) -> ExitCode:
     """Run the HTTP and WebSocket server.
 
@@ -78,6 +92,8 @@ def serve(
         commit_mode=commit,
         access_log=access_log,
         allowed_origins=tuple(allow_origin or ()),
+        audit_directory=audit_directory,
+        retention_every_seconds=retention_every,
     )
 
     async def run() -> str:

@@ -1,27 +1,133 @@
-"""`orbit tasks recover`: take back attempts whose worker has vanished, where no server does."""
+"""`orbit tasks`: list, inspect, cancel and resolve tasks, and recover expired attempts."""
 
 from __future__ import annotations
 
 import asyncio
+import json
 from typing import Annotated
 
 import typer
 
-from orbit.cli.databases import Session, acting
+from orbit.cli.databases import Session, acting, changed
 from orbit.cli.exit_codes import ExitCode
-from orbit.cli.options import DsnOption, JsonOption
-from orbit.model.limits import RECOVER_EVERY_SECONDS
+from orbit.cli.options import (
+    DsnOption,
+    JsonOption,
+    NamespaceOption,
+    ReasonOption,
+)
+from orbit.cli.reporting import report
+from orbit.model.exact_json import raw_members
+from orbit.model.limits import RECOVER_EVERY_SECONDS, SEQUENCE_MAX
+from orbit.model.states import Resolution, TaskState
+from orbit.store import operator
 from orbit.store import tasks as store
-from seapost.runtime.cli.output import Output
+from seapost.runtime.cli.output import Fields, Output, Table, write_stdout
 
-app = typer.Typer(help="Run task maintenance.", no_args_is_help=True)
+app = typer.Typer(help="List, inspect, cancel, resolve and recover tasks.", no_args_is_help=True)
 
 BATCH = 100
+_COLUMNS = ("task_id", "queue", "state", "revision", "attempt_count", "updated_at")
+
+TaskArgument = Annotated[str, typer.Argument(metavar="TASK_ID", help="Task ID (`task_…`).")]
+RevisionOption = Annotated[
+    int | None, typer.Option("--revision", min=1, max=SEQUENCE_MAX, help="Fail unless the task has this revision.")
+]
 
 
-@app.callback()
-def _group() -> None:
-    """Keep `recover` a command of its group, though it is the only one."""
+@app.command("list")
+def list_tasks(
+    namespace: NamespaceOption,
+    state: Annotated[list[TaskState] | None, typer.Option("--state", help="Limit to this state; repeatable.")] = None,
+    queue: Annotated[str | None, typer.Option("--queue", metavar="Q", help="Limit to this queue.")] = None,
+    application: Annotated[
+        str | None, typer.Option("--application", metavar="A", help="Limit to this application.")
+    ] = None,
+    limit: Annotated[int, typer.Option("--limit", min=1, max=10_000, help="Maximum number of tasks.")] = 50,
+    after: Annotated[str | None, typer.Option("--after", metavar="TASK_ID", help="Continue after this task.")] = None,
+    dsn: DsnOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """List tasks, oldest first."""
+    found = asyncio.run(
+        changed(
+            dsn,
+            lambda database: operator.list_tasks(
+                database,
+                namespace,
+                application=application,
+                queue=queue,
+                states=state or (),
+                limit=limit + 1,
+                after=after,
+            ),
+        )
+    )
+    items = found[:limit]
+    following = items[-1]["task_id"] if len(found) > limit else None
+    output = Output(as_json=as_json)
+    table = Table(_COLUMNS, [[item[name] for name in _COLUMNS] for item in items])
+    output.emit({"items": items, "next_after": following}, table)
+    if following:
+        output.note(f"more tasks follow: --after {following}")
+    return ExitCode.DONE
+
+
+@app.command("get")
+def get(task: TaskArgument, dsn: DsnOption = None, as_json: JsonOption = False) -> ExitCode:
+    """Show a task with its input, its result, and the reason it was cancelled or resolved."""
+    text = asyncio.run(changed(dsn, lambda database: operator.task_text(database, task)))
+    if as_json:
+        write_stdout(text + "\n")  # not decoded, so numbers keep their digits
+    else:
+        exact = {"input", "result", "reason"}
+        members = {name: raw if name in exact else json.loads(raw) for name, raw in raw_members(text).items()}
+        Output(as_json=False).emit(members, Fields(members))
+    return ExitCode.DONE
+
+
+@app.command("cancel")
+def cancel(
+    task: TaskArgument,
+    reason: ReasonOption,
+    revision: RevisionOption = None,
+    dsn: DsnOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Cancel a task. A running task that is unsafe to repeat becomes `needs_review`."""
+    return report(dsn, as_json, lambda database: operator.cancel_task(database, task, reason=reason, revision=revision))
+
+
+@app.command("resolve")
+def resolve(
+    task: TaskArgument,
+    outcome: Annotated[Resolution, typer.Option("--outcome", help="The verified outcome.")],
+    reason: ReasonOption,
+    result: Annotated[
+        str | None, typer.Option("--result", metavar="JSON", help="New result. Default: keep the earlier one.")
+    ] = None,
+    revision: RevisionOption = None,
+    dsn: DsnOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Set the outcome of a task in `needs_review`. Subscribers receive it as a new result."""
+    text = None if result is None else _json_value(result)
+    return report(
+        dsn,
+        as_json,
+        lambda database: operator.resolve_task(
+            database, task, outcome=outcome, reason=reason, result_json=text, revision=revision
+        ),
+    )
+
+
+def _json_value(text: str) -> str:
+    """Apply the rules of the HTTP API, so that every subscriber can read the result (SRC-20)."""
+    try:
+        (value,) = raw_members(f'{{"result":{text}}}').values()
+    except ValueError:
+        raise typer.BadParameter("--result must be one JSON value of at most 256 levels") from None
+    return value
 
 
 @app.command("recover")

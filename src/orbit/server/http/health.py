@@ -7,6 +7,7 @@ from fastapi import Request, Response
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.server.http.answering import ok
+from orbit.server.metrics import Metrics
 from orbit.server.readiness import Readiness
 from seapost.telemetry import metrics
 
@@ -16,7 +17,8 @@ _OK = '{"status":"ok"}'
 class HealthEndpoints:
     """What machines ask that watch the process."""
 
-    def __init__(self, readiness: Readiness) -> None:
+    def __init__(self, readiness: Readiness, own_metrics: Metrics | None = None) -> None:
+        self._own_metrics = own_metrics
         self._readiness = readiness
 
     async def live(self, _request: Request) -> Response:
@@ -31,5 +33,6 @@ class HealthEndpoints:
         return ok(_OK)
 
     async def metrics(self, _request: Request) -> Response:
-        """What the process counted."""
-        return Response(metrics.exposition(), headers={"content-type": metrics.CONTENT_TYPE})
+        """Metrics of the process and of the database."""
+        own = b"" if self._own_metrics is None else await self._own_metrics.exposition()
+        return Response(metrics.exposition() + own, headers={"content-type": metrics.CONTENT_TYPE})

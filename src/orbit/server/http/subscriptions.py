@@ -15,8 +15,9 @@ from orbit.server.http.cursors import CursorScope, read_sequence_key, read_time_
 from orbit.server.http.headers import bearer
 from orbit.server.http.operations import SUBSCRIPTIONS
 from orbit.server.http.query import Query, read_choices, read_cursor, read_limit, read_name, read_query
+from orbit.store.subscriptions import StatusChange
 from orbit.subscriptions.service import Page, Subscriptions
-from orbit.wire import bodies
+from orbit.wire import administration, bodies
 from orbit.wire.times import time_text
 
 _STATUSES = tuple(SubscriptionStatus)
@@ -66,7 +67,7 @@ class SubscriptionEndpoints:
         page = await self._subscriptions.list(token, status=status, queue=queue, limit=limit, after=after)
         created_at, subscription_id = page.last or (None, "")
         following = scope.write(time_text(created_at), subscription_id) if page.more and created_at else None
-        return _page(page.items, following)
+        return page_response(page.items, following)
 
     async def pause(self, request: Request) -> Response:
         """Pause a subscription."""
@@ -91,6 +92,20 @@ class SubscriptionEndpoints:
             **call.identity,
         )
         return answered(answer)
+
+    async def close(self, request: Request) -> Response:
+        """Close a subscription for good (P6-09)."""
+        call = await read_keyed_call(request, administration.SubscriptionClose)
+        body = call.body
+        change = StatusChange(path_id(request, "subscription_id"), body.expected_revision, body.reason, **call.identity)
+        return answered(await self._subscriptions.close(call.token, change, discard=bool(body.discard)))
+
+    async def rebind(self, request: Request) -> Response:
+        """Give a subscription to another credential (P6-07)."""
+        call = await read_keyed_call(request, administration.SubscriptionRebind)
+        body = call.body
+        change = StatusChange(path_id(request, "subscription_id"), body.expected_revision, body.reason, **call.identity)
+        return answered(await self._subscriptions.rebind(call.token, change, new_credential_id=body.new_credential_id))
 
     async def list_deliveries(self, request: Request) -> Response:
         """List deliveries by sequence."""
@@ -146,9 +161,10 @@ class SubscriptionEndpoints:
             _ = await page(1, None)  # who may not read the list hears that, and nothing of cursors
             raise
         found = await page(limit, after)
-        return _page(found.items, scope.write(*found.last) if found.more and found.last else None)
+        return page_response(found.items, scope.write(*found.last) if found.more and found.last else None)
 
 
-def _page(items: Sequence[str], following: str | None) -> Response:
+def page_response(items: Sequence[str], following: str | None) -> Response:
+    """A page of JSON texts with the cursor of the next one."""
     cursor = "null" if following is None else f'"{following}"'
     return ok(f'{{"items":[{",".join(items)}],"next_cursor":{cursor}}}')

@@ -1,0 +1,78 @@
+"""`orbit dev`: a local server with its own PostgreSQL and a token."""
+
+from __future__ import annotations
+
+import asyncio
+import shlex
+import tempfile
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from orbit.access.development import prepare
+from orbit.cli.databases import changed
+from orbit.cli.exit_codes import ExitCode
+from orbit.cli.extras import require
+from orbit.cli.options import (
+    JsonOption,
+)
+from orbit.store import migrations
+from seapost.database.embedded import EmbeddedServer, is_reachable
+from seapost.runtime.cli.output import Output
+from seapost.runtime.signals import interruptible, stop_orders
+from seapost.telemetry import logging
+from seapost.telemetry.libraries import adopt_library_logs
+
+
+def dev(
+    queue: Annotated[
+        list[str] | None, typer.Option("--queue", metavar="Q", help="Queue name; repeatable. Default: default.")
+    ] = None,
+    port: Annotated[
+        int, typer.Option("--port", min=0, max=65_535, help="Port to listen on; 0 selects a free port.")
+    ] = 8080,
+    directory: Annotated[
+        Path, typer.Option("--directory", file_okay=False, help="Where the database and token are kept.")
+    ] = Path(".orbit"),
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Run a development server on an embedded PostgreSQL and print a token.
+
+    Creates the namespace and application `dev` and the queues. The token allows every action on every queue. Data and
+    token survive a restart. Listens on 127.0.0.1 and ignores ORBIT_DATABASE_URL. Stop it with Ctrl-C.
+    """
+    require("dev", "server,embedded", "fastapi", "uvicorn", "websockets")
+    logging.configure("warning")
+    adopt_library_logs()
+    if not directory.exists():
+        directory.mkdir(parents=True)
+        (directory / ".gitignore").write_text("*\n", encoding="utf-8")
+    data = directory / "postgres"
+    if not data.exists() and not is_reachable(directory):
+        data.unlink(missing_ok=True)  # a link to a temporary directory that was cleaned up
+        data.symlink_to(tempfile.mkdtemp(prefix="orbit-dev-"))  # under root, PostgreSQL runs as another user
+    with interruptible(), EmbeddedServer(data.resolve()) as postgres:
+        dsn = postgres.dsn()
+        migrations.up(dsn)
+        file = directory / "token"
+        file.touch(mode=0o600)
+        saved = file.read_text(encoding="utf-8").strip()
+        token = asyncio.run(changed(dsn, lambda database: prepare(database, queue or ["default"], saved)))
+        file.write_text(token, encoding="utf-8")
+        asyncio.run(_serve(dsn, port, token, Output(as_json=as_json)))
+    return ExitCode.DONE
+
+
+async def _serve(dsn: str, port: int, token: str, output: Output) -> None:
+    from orbit.server.run import OrbitServer, ServerSettings  # noqa: PLC0415 - needs the extra `server`
+
+    server = OrbitServer(ServerSettings(dsn=dsn, port=port, role="orbit_server"))
+    with stop_orders() as orders:
+        orders.passed_to(server.stop)
+        async with asyncio.TaskGroup() as group:
+            group.create_task(server.run())
+            await server.started.wait()
+            values = {"url": server.address, "token": token, "database_url": dsn}
+            output.emit(values, *(f"export ORBIT_{name.upper()}={shlex.quote(text)}" for name, text in values.items()))
+            output.note("Orbit is ready. Press Ctrl-C to stop.")

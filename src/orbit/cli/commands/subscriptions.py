@@ -1,0 +1,59 @@
+"""`orbit subscriptions`: manage subscriptions without the credentials that own them."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import typer
+
+from orbit.cli.exit_codes import ExitCode
+from orbit.cli.options import (
+    AnyNamespaceOption,
+    DsnOption,
+    JsonOption,
+    ReasonOption,
+)
+from orbit.cli.reporting import report, report_list
+from orbit.store import operator
+
+app = typer.Typer(help="List, rebind and close subscriptions.", no_args_is_help=True)
+
+SubscriptionArgument = Annotated[str, typer.Argument(metavar="SUBSCRIPTION_ID", help="Subscription ID (`sub_…`).")]
+
+
+@app.command("list")
+def list_subscriptions(
+    namespace: AnyNamespaceOption = None, dsn: DsnOption = None, as_json: JsonOption = False
+) -> ExitCode:
+    """List subscriptions with their IDs and owners."""
+    return report_list(dsn, as_json, "subscriptions", namespace)
+
+
+@app.command("rebind")
+def rebind(
+    subscription: SubscriptionArgument,
+    credential: Annotated[str, typer.Option("--credential", metavar="CREDENTIAL_ID", help="The new owner.")],
+    reason: ReasonOption,
+    dsn: DsnOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Give a subscription to another credential of its application, keeping its position and deliveries."""
+    return report(
+        dsn, as_json, lambda database: operator.rebind_subscription(database, subscription, credential, reason=reason)
+    )
+
+
+@app.command("close")
+def close(
+    subscription: SubscriptionArgument,
+    reason: ReasonOption,
+    discard: Annotated[bool, typer.Option("--discard", help="Close even if results are unacknowledged.")] = False,
+    dsn: DsnOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Close a subscription for good. This frees its slot and name, and it no longer holds back journal cleanup."""
+    return report(
+        dsn,
+        as_json,
+        lambda database: operator.close_subscription(database, subscription, reason=reason, discard=discard),
+    )

@@ -1,0 +1,51 @@
+"""The requests that list, inspect, cancel and resolve tasks."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+from orbit.model.exact_json import text_of
+from orbit.sdk.addresses import segment
+from orbit.sdk.answers import reading, reading_page
+from orbit.sdk.requests import Call, get, keyed, with_member
+from orbit.sdk.values import Page, Task
+from orbit.wire.administration import TaskDetails, TaskSummary
+
+ROOT: Final = "/v1/tasks"
+
+
+def list_tasks(
+    *, states: Sequence[str] = (), queue: str | None = None, limit: int = 50, cursor: str | None = None
+) -> Call[Page[TaskSummary]]:
+    """List a page of the application's tasks, oldest first, without inputs and results."""
+    wanted = [states] if isinstance(states, str) else list(states)
+    return get(ROOT, reading_page(TaskSummary), state=wanted, queue=queue, limit=limit, cursor=cursor)
+
+
+def get_task(task_id: str) -> Call[TaskDetails]:
+    """Get a task with its input, its result, and the reason it was cancelled or resolved."""
+    return get(f"{ROOT}/{segment(task_id)}/details", reading(TaskDetails))
+
+
+def cancel_task(
+    task_id: str, *, expected_revision: int, reason: str | None = None, idempotency_key: str | None = None
+) -> Call[Task]:
+    """Cancel a task. A running task that is unsafe to repeat becomes `needs_review`."""
+    members = {"expected_revision": expected_revision, "reason": reason}
+    return keyed(f"{ROOT}/{segment(task_id)}/cancel", reading(Task), members, idempotency_key)
+
+
+def resolve_task(
+    task_id: str,
+    *,
+    expected_revision: int,
+    outcome: str,
+    reason: str,
+    result: Any = ...,  # noqa: ANN401 - any JSON value
+    idempotency_key: str | None = None,
+) -> Call[Task]:
+    """Set the outcome of a task in `needs_review`. Omit `result` to keep the earlier one; None clears it."""
+    members = {"expected_revision": expected_revision, "outcome": outcome, "reason": reason}
+    call = keyed(f"{ROOT}/{segment(task_id)}/resolve", reading(Task), members, idempotency_key)
+    return call if result is ... else with_member(call, "result", text_of(result))

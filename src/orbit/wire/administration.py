@@ -1,0 +1,46 @@
+"""Request and response bodies for inspecting tasks and for closing and rebinding subscriptions."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from pydantic import Field
+
+from orbit.wire.answers import AnswerBody, TaskHeader
+from orbit.wire.bodies import Name, Reason, RequestBody, Revision
+
+
+class SubscriptionClose(RequestBody):
+    """Close a subscription for good."""
+
+    expected_revision: Revision
+    reason: Reason
+    discard: bool | None = Field(default=None, description="give up unacknowledged results; omitted: false")
+
+
+class SubscriptionRebind(RequestBody):
+    """Give a subscription to another credential of the same application."""
+
+    expected_revision: Revision
+    reason: Reason
+    new_credential_id: Name
+
+
+class TaskSummary(TaskHeader):
+    """A task without its input and result."""
+
+    reason: str | None = Field(description="reason for the latest cancellation or resolution")
+
+
+class TaskDetails(TaskSummary):
+    """A task with its input and result."""
+
+    input: Any = Field(description="any JSON value", repr=False)
+    result: Any = Field(description="any JSON value; null when there is none", repr=False)
+
+
+class TaskPage(AnswerBody):
+    """A page of items and the cursor of the next page."""
+
+    items: list[TaskSummary]
+    next_cursor: str | None
