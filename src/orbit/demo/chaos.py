@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from psycopg import Connection
 
+from orbit.demo import maintenance
 from orbit.demo.platform import KILLED, PAUSED, Platform
 from orbit.sdk import ManagementClient
 from seapost.harness.chaos import KILL, ChaosLoop, Deadline, Fault, Steps, schedule
@@ -22,7 +23,11 @@ SERVER: Final = "server"
 WORKERS: Final = ("worker-1", "worker-2")
 BLOWS_SECONDS: Final = 13.0
 PAUSE_AT: Final = 0.30
+ROTATE_AT: Final = 0.65
 RESUME_AT: Final = 0.75
+CLEAN_AT: Final = 0.50
+CLEAN_SECONDS_MAX: Final = 20.0
+CLEAN_RETRY_SECONDS: Final = 0.5
 IN_FLIGHT_SECONDS_MAX: Final = 3.0
 IN_FLIGHT_MIN: Final = 3
 """A blow that hits nothing proves nothing."""
@@ -44,11 +49,12 @@ def make_plan(seed: int, *, kills: int, seconds: float = BLOWS_SECONDS) -> list[
     rng.shuffle(victims)
     acts = schedule(rng, [(KILL, name) for name in victims], seconds * 0.05, seconds * 0.95)
     acts += [Fault(seconds * PAUSE_AT, "pause", PAUSED.name), Fault(seconds * RESUME_AT, "resume", PAUSED.name)]
+    acts += [Fault(seconds * ROTATE_AT, "rotate", "credential"), Fault(seconds * CLEAN_AT, "clean", "journal")]
     return sorted(acts, key=lambda act: act.at_seconds)
 
 
 class Chaos(ChaosLoop):
-    """Kills processes, and pauses and resumes a subscription.
+    """Kills processes, pauses and resumes a subscription, rotates its credential, and cleans the journal.
 
     Args:
         observer: a session for counting the deliveries in flight.
@@ -75,7 +81,11 @@ class Chaos(ChaosLoop):
             await asyncio.sleep(LOOK_SECONDS)
 
     def _inject(self, fault: Fault) -> Steps:
-        if fault.what != KILL:
+        if fault.what == "rotate":
+            self._note(fault.what, fault.target, asyncio.run(maintenance.rotate(self._platform, PAUSED)))
+        elif fault.what == "clean":
+            self._running.append(self._clean(fault))
+        elif fault.what != KILL:
             self._note(fault.what, fault.target, self._switch(fault.what))
         elif fault.target == KILLED.name:
             deadline = Deadline(IN_FLIGHT_SECONDS_MAX)
@@ -84,6 +94,15 @@ class Chaos(ChaosLoop):
             self._kill(fault.target, f"holding {held} deliveries")
         else:
             self._kill(fault.target)
+
+    def _clean(self, fault: Fault) -> Steps:
+        """Repeat until something is deleted: a subscriber that has not started yet holds the watermark at 1."""
+        deadline = Deadline(CLEAN_SECONDS_MAX)
+        while not (deleted := asyncio.run(maintenance.clean(self._platform))) and not deadline.is_over:
+            pause = Deadline(CLEAN_RETRY_SECONDS)
+            while not pause.is_over:
+                yield
+        self._note(fault.what, fault.target, f"{deleted} results deleted")
 
     def _in_flight(self) -> int:
         row = self._observer.execute(_FRESH, (self._subscriptions[KILLED.name],)).fetchone()

@@ -19,8 +19,8 @@ DEFECTS_KEPT_MAX: Final = 20
 
 _JOURNAL: Final = """
 select s.name, r.event_id, r.sequence, r.type, r.task_id, r.snapshot_json
-from orbit.result_events as r join orbit.event_subscriptions as s on s.queue_id = r.queue_id"""
-_DELIVERIES: Final = "select state, attempts, count(*) from orbit.event_deliveries group by state, attempts"
+from demo.result_events as r join orbit.event_subscriptions as s on s.queue_id = r.queue_id"""
+_DELIVERIES: Final = "select state, attempts, count(*) from demo.event_deliveries group by state, attempts"
 _TASKS: Final = "select task_id, input_json, state, result_json from orbit.tasks"
 
 
@@ -83,7 +83,7 @@ def judge(platform: Platform, flights: Sequence[Flight], *, kills: int) -> Evide
         for name, event_id, *entry in connection.execute(_JOURNAL):
             journal[name][event_id] = Entry(*entry)
         deliveries = connection.execute(_DELIVERIES).fetchall()
-        evidence.results = _count(connection, "select count(*) from orbit.result_events")
+        evidence.results = _count(connection, "select count(*) from demo.result_events")
     judge_tasks(evidence, flights, tasks)
     judge_deliveries(evidence, deliveries)
     for role in ROLES:

@@ -18,6 +18,7 @@ from rich.console import Console
 from orbit.demo.chaos import BLOWS_SECONDS, SERVER, WORKERS, Chaos, make_plan
 from orbit.demo.evidence import Evidence, judge
 from orbit.demo.flights import Fate, Flight, fate_of, read_flights
+from orbit.demo.maintenance import record_deletions
 from orbit.demo.people import Office, produce, review
 from orbit.demo.platform import OBSERVER, ROLES, Platform, open_database, set_up
 from orbit.demo.report import show
@@ -95,13 +96,14 @@ def run_demo(settings: DemoSettings, console: Console) -> Outcome:
     console.print(
         f"[bold]{len(flights):,} flights from New York in 2013 as tasks, {reviewed:,} needing review[/]\nfaults "
         f"with seed {settings.seed}: {blows if settings.kills else 'no kills'}; one subscriber is paused and one "
-        "is slow"
+        "is slow; a credential is rotated and the journal is cleaned"
     )
     with contextlib.ExitStack() as stack:
         stack.enter_context(interruptible())
         with console.status("setting up: PostgreSQL, schema, credentials"):
             folder = stack.enter_context(scratch_folder("orbit-demo-"))
             dsn = stack.enter_context(open_database(folder, settings.server_dsn))
+            record_deletions(dsn)
             platform = asyncio.run(set_up(folder, dsn))
             processes = Supervisor(platform.folder, preload=("orbit.cli.main", "orbit.sdk", "orbit.server.run"))
             _ = stack.callback(processes.close)

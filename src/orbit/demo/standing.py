@@ -13,15 +13,15 @@ from seapost.harness.progress import LiveProgress
 
 _TASKS: Final = """
 select count(*) filter (where t.state in ('succeeded', 'failed', 'cancelled')), count(*),
-       (select count(*) from orbit.result_events)
+       (select count(*) from demo.result_events)
 from orbit.tasks as t"""
 _SUBSCRIPTIONS: Final = """
 select s.name, s.status,
-       (select count(*) from orbit.event_deliveries as d
+       (select count(*) from demo.event_deliveries as d
         where d.subscription_id = s.subscription_id and d.state = 'ACKED'),
-       (select count(*) from orbit.event_deliveries as d
+       (select count(*) from demo.event_deliveries as d
         where d.subscription_id = s.subscription_id and d.state = 'LEASED'),
-       (select count(*) from orbit.result_events as r where r.queue_id = s.queue_id)
+       (select count(*) from demo.result_events as r where r.queue_id = s.queue_id)
 from orbit.event_subscriptions as s"""
 
 

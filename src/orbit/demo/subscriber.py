@@ -20,9 +20,10 @@ from orbit.history.operations import Claim, Leased, digest_of
 from orbit.history.recorder import HistoryRecorder
 from orbit.model.limits import LEASE_SECONDS
 from orbit.model.states import ResultType
-from orbit.sdk import AsyncEventConsumer, ReceivedEvent
+from orbit.sdk import AsyncEventConsumer, ConnectionClosed, ReceivedEvent, Unauthenticated
 
 MILLISECONDS = 1000
+TOKEN_WAIT_SECONDS = 0.5
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,17 +70,26 @@ class Subscriber:
 
 
 async def main(base_url: str, subscription_id: str, file: Path, capacity: int, pause_seconds: float) -> None:
-    """Receive until SIGTERM."""
+    """Receive until SIGTERM. After a rotation, continue with the token in the file beside the inbox."""
     history = file.with_name("clients.jsonl")
     with closing(Inbox(file)) as inbox, HistoryRecorder(history, process=file.stem) as recorder:
         handler = Subscriber(inbox, recorder, pause_seconds).handle
-        consumer = AsyncEventConsumer(base_url, os.environ["ORBIT_TOKEN"], subscription_id, handler, capacity=capacity)
-        loop = asyncio.get_running_loop()
-        running = asyncio.create_task(consumer.run())
-        stops: set[asyncio.Task[None]] = set()
-        loop.add_signal_handler(signal.SIGTERM, lambda: stops.add(asyncio.create_task(consumer.stop())))
-        await running
-        _ = await asyncio.gather(*stops)
+        token, rotated = os.environ["ORBIT_TOKEN"], file.with_suffix(".token")
+        while True:
+            try:
+                return await _consume(AsyncEventConsumer(base_url, token, subscription_id, handler, capacity=capacity))
+            except (ConnectionClosed, Unauthenticated):
+                await asyncio.sleep(TOKEN_WAIT_SECONDS)
+                if not rotated.exists() or token == (token := rotated.read_text(encoding="utf-8")):
+                    raise
+
+
+async def _consume(consumer: AsyncEventConsumer) -> None:
+    stops: set[asyncio.Task[None]] = set()
+    loop = asyncio.get_running_loop()
+    loop.add_signal_handler(signal.SIGTERM, lambda: stops.add(asyncio.create_task(consumer.stop())))
+    await consumer.run()
+    _ = await asyncio.gather(*stops)
 
 
 if __name__ == "__main__":

@@ -37,6 +37,8 @@ def test_a_small_run_ends_with_its_evidence(database_server: DatabaseServer) -> 
     results, deliveries, acked = (int(figure) for figure in found.groups())
     assert deliveries == acked > results > FLIGHTS  # two subscribers share a queue; reviews have two results
     assert "no violations" in said.getvalue()
+    assert "care rebound" in said.getvalue()
+    assert re.search(r"[1-9]\d* results deleted", said.getvalue())
 
 
 def test_an_interrupted_run_leaves_nothing_behind(database_server: DatabaseServer) -> None:

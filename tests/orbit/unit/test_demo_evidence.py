@@ -176,6 +176,6 @@ def test_a_seed_makes_one_plan_in_which_everybody_is_struck(seed: int) -> None:
     assert 0 < plan[0].at_seconds <= plan[-1].at_seconds <= BLOWS_SECONDS
 
 
-def test_a_plan_without_kills_only_pauses() -> None:
+def test_a_plan_without_kills_only_does_maintenance() -> None:
     """The short run of the tests waits for no lease."""
-    assert {act.what for act in make_plan(1, kills=0, seconds=3)} == {"pause", "resume"}
+    assert {act.what for act in make_plan(1, kills=0, seconds=3)} == {"pause", "resume", "rotate", "clean"}
