@@ -38,6 +38,7 @@ from orbit.sdk.values import (
     TaskClaim,
 )
 from orbit.sdk.worker import AsyncWorker, Worker
+from orbit.wire.administration import TaskDetails, TaskSummary
 
 __all__ = [
     "AckResult",
@@ -69,9 +70,11 @@ __all__ = [
     "Subscription",
     "Task",
     "TaskClaim",
+    "TaskDetails",
     "TaskFailed",
     "TaskResult",
     "TaskRunner",
+    "TaskSummary",
     "Unauthenticated",
     "Unreachable",
     "ValidationFailed",

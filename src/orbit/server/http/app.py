@@ -21,6 +21,7 @@ from orbit.server.http.health import HealthEndpoints
 from orbit.server.http.openapi import document, document_text
 from orbit.server.http.operations import OPERATIONS, Operation
 from orbit.server.http.subscriptions import SubscriptionEndpoints
+from orbit.server.http.task_queries import TaskQueryEndpoints
 from orbit.server.http.tasks import TaskEndpoints
 from orbit.server.services import Services
 from orbit.wire.asyncapi import PATH as EVENTS_PATH
@@ -55,7 +56,8 @@ def _handlers(services: Services) -> Mapping[str, Handler]:
     batches = BatchEndpoints(services.tasks)
     tasks = TaskEndpoints(services.tasks)
     subscriptions = SubscriptionEndpoints(services.subscriptions)
-    health = HealthEndpoints(services.readiness)
+    health = HealthEndpoints(services.readiness, services.metrics)
+    queries = TaskQueryEndpoints(services.database)
     return {
         "confirmAttempt": tasks.confirm,
         "confirmAttempts": batches.confirm,
@@ -71,6 +73,10 @@ def _handlers(services: Services) -> Mapping[str, Handler]:
         "getSubscription": subscriptions.get,
         "pauseSubscription": subscriptions.pause,
         "resumeSubscription": subscriptions.resume,
+        "closeSubscription": subscriptions.close,
+        "rebindSubscription": subscriptions.rebind,
+        "listTasks": queries.list,
+        "getTaskDetails": queries.details,
         "listDeliveries": subscriptions.list_deliveries,
         "listExhausted": subscriptions.list_exhausted,
         "getDelivery": subscriptions.get_delivery,

@@ -9,9 +9,9 @@ from pydantic import BaseModel
 
 from orbit.model.codes import CODES, ErrorCode
 from orbit.model.limits import PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX
-from orbit.model.states import Action, DeliveryState, SubscriptionStatus
+from orbit.model.states import Action, DeliveryState, SubscriptionStatus, TaskState
 from orbit.server.http.query import CURSOR_LENGTH_MAX
-from orbit.wire import answers, batches, bodies
+from orbit.wire import administration, answers, batches, bodies
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,12 +121,18 @@ _STATES: Final = Parameter(
     {"type": "array", "items": {"enum": [str(state) for state in DeliveryState]}},
     repeatable=True,
 )
+_TASK_STATES: Final = Parameter(
+    "state",
+    "only tasks in this state; may be repeated",
+    {"type": "array", "items": {"enum": [str(state) for state in TaskState]}},
+    repeatable=True,
+)
 _STATUS: Final = Parameter(
     "status", "only subscriptions with this status", {"enum": [str(status) for status in SubscriptionStatus]}
 )
 _QUEUE: Final = Parameter(
     "queue",
-    "only subscriptions to this queue",
+    "only items of this queue",
     {"type": "string", "minLength": 1, "maxLength": bodies.NAME_LENGTH_MAX, "pattern": r"^[^\u0000-\u001f\u007f]*$"},
 )
 
@@ -207,6 +213,25 @@ OPERATIONS: Final = (
         "Read a task and its result",
         Action.TASKS_READ,
         answers.Task,
+        codes=(ErrorCode.TASK_NOT_FOUND,),
+    ),
+    Operation(
+        "listTasks",
+        "GET",
+        "/v1/tasks",
+        "List the application's tasks, oldest first, without inputs and results",
+        Action.TASKS_READ,
+        administration.TaskPage,
+        query=(*_PAGE, _TASK_STATES, _QUEUE),
+        codes=_OF_A_QUEUE,
+    ),
+    Operation(
+        "getTaskDetails",
+        "GET",
+        TASK + "/details",
+        "Read a task with its input, result and reason",
+        Action.TASKS_READ,
+        administration.TaskDetails,
         codes=(ErrorCode.TASK_NOT_FOUND,),
     ),
     Operation(
@@ -291,6 +316,28 @@ OPERATIONS: Final = (
         codes=_OF_A_CHANGE,
     ),
     Operation(
+        "closeSubscription",
+        "POST",
+        SUBSCRIPTION + "/close",
+        "Close a subscription for good and free its slot and name",
+        Action.EVENTS_MANAGE,
+        answers.Subscription,
+        body=administration.SubscriptionClose,
+        keyed=True,
+        codes=_OF_A_CHANGE,
+    ),
+    Operation(
+        "rebindSubscription",
+        "POST",
+        SUBSCRIPTION + "/rebind",
+        "Give a subscription to another credential of the same application",
+        Action.EVENTS_REBIND,
+        answers.Subscription,
+        body=administration.SubscriptionRebind,
+        keyed=True,
+        codes=_OF_A_CHANGE,
+    ),
+    Operation(
         "listDeliveries",
         "GET",
         SUBSCRIPTION + "/deliveries",
@@ -346,6 +393,6 @@ OPERATIONS: Final = (
         answers.Health,
         codes=(ErrorCode.SERVICE_NOT_READY,),
     ),
-    Operation("getMetrics", "GET", "/metrics", "Process metrics in the Prometheus text format", None, None),
+    Operation("getMetrics", "GET", "/metrics", "Metrics in the Prometheus text format", None, None),
 )
 """In the order in which they are tried: the busiest first."""
