@@ -118,6 +118,7 @@ nav:
       - verification/field-cases.md
   - Orbit:
       - orbit/overview.md
+      - how-to/run-orbit.md
       - orbit/operations.md
       - orbit/proxy.md
       - api/subscriptions.md
