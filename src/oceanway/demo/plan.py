@@ -9,7 +9,7 @@ end depends on the last statement about its usage and on nothing that happens on
 from __future__ import annotations
 
 import random
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from decimal import ROUND_HALF_EVEN, Decimal
 from typing import Final, Literal
 
@@ -44,8 +44,8 @@ class Charge:
 
 
 CHARGES: Final = (
-    Charge("seconds", "usage.seconds", "second", Decimal("0.0375")),
-    Charge("tokens", "usage.tokens", "token", Decimal("0.0000025")),
+    Charge("seconds", "usage.seconds", "seconds", Decimal("0.0375")),
+    Charge("tokens", "usage.tokens", "tokens", Decimal("0.0000025")),
 )
 
 
@@ -133,6 +133,12 @@ class PlannedRun:
         return tuple(dict.fromkeys(attempt.step_id for attempt in self.attempts))
 
     @property
+    def is_ordinary(self) -> bool:
+        """Whether the run is one successful call with one charge, and without faults or late corrections."""
+        is_single = len(self.attempts) == len(self.charges) == 1
+        return is_single and self.attempts[0].is_billable and self.trouble == "none" and not self.is_revised
+
+    @property
     def is_held(self) -> bool:
         """Whether the run is closed only once metering has contradicted itself about its first attempt."""
         return self.trouble == "settlement"
@@ -195,7 +201,7 @@ def _run(rng: random.Random, number: int, account: int, *, is_poor: bool) -> Pla
     is_short = rng.random() < 0.03 and not is_poor  # noqa: PLR2004 - a poor account has nothing to draw from
     share = Decimal(rng.randrange(80, 100) if is_short else rng.randrange(105, 160)) / 100
     reserved = highest * share + 1
-    return PlannedRun(
+    run = PlannedRun(
         number=number,
         account=account,
         charges=charges,
@@ -204,6 +210,8 @@ def _run(rng: random.Random, number: int, account: int, *, is_poor: bool) -> Pla
         closes_early=rng.random() < 0.4,  # noqa: PLR2004 - a share of the day
         trouble=trouble,
     )
+    # The API gives a run's only attempt the run's ID.
+    return replace(run, attempts=(replace(attempts[0], id=f"run-{name}"),)) if run.is_ordinary else run
 
 
 def _attempt(
