@@ -72,6 +72,7 @@ async def run(settings: Settings, owner: str, *, wait_seconds: float) -> dict[st
 
 async def _serve(settings: Settings, process: Process, wait_seconds: float, orders: StopOrders) -> None:
     dsn = settings.process_dsn(process)
+    _ = load_signer(settings.trust.folder, process.workload, issuer=settings.trust.issuer)  # fail before waiting
     written = events_of(process.database)
     waiting = Event()
     try:

@@ -35,6 +35,7 @@ def run(settings: Settings, loop: str, *, wait_seconds: float, metrics_port: int
     # Expiry acts in place of an application, so it has the applications' identity.
     process = process_of(Kind.DRIVE, "billing") if loop == EXPIRY else process_of(Kind.WORK, loop)
     dsn = settings.process_dsn(process)
+    _ = load_signer(settings.trust.folder, process.workload, issuer=settings.trust.issuer)  # fail before waiting
     running: list[WorkLoop] = []
     if wait_for_release(dsn, release(), events_of(process.database), wait_seconds=wait_seconds, stop=stop):
         with (

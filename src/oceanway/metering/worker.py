@@ -125,14 +125,17 @@ class Runner:
         try:
             with self._pool.connection() as connection, connection.pipeline(), connection.transaction():
                 commit(connection, pairs, moment=moment, backoff=self._settings.backoff)
-        except Exception:  # noqa: BLE001 - each outcome is tried alone, and its own error is logged
+        except Exception:  # noqa: BLE001 - each outcome is tried alone, and its own error is raised
+            failures: list[Exception] = []
             for task, outcome in pairs:
                 try:
                     self._settle_one(task, outcome, moment)
                 except Exception as error:
                     if is_connection_lost(error):
                         raise
-                    _log.error("work_not_written", work=task.ref, exc_info=error)  # retried when its lease expires
+                    failures.append(error)  # retried when its lease expires; the others are written first
+            if failures:
+                raise failures[0] from None
 
     def _settle_one(self, task: Task, outcome: Outcome, moment: str) -> None:
         try:

@@ -83,4 +83,4 @@ def test_the_command_line_knows_every_owner_loop_identifier_and_audience() -> No
     assert list(timeline.Identifier) == list(queries.IdentifierKind)
     assert list(timeline.Audience) == list(queries.Audience)
     assert [one.value for one in Owner] == list(SERVED)
-    assert [one.value for one in Loop] == list(WORKS)
+    assert [one.value for one in Loop] == [*WORKS, "expiry"]

@@ -194,7 +194,8 @@ def test_a_work_that_cannot_be_decided_now_is_given_back_whole(billing: Billing,
         peers.unreadable, peers.unknown = set(), set()
     assert sum(runner.waiting.values()) == 1
     after = billing.fence(run)
-    moved = {"available_at", "retry_count", "attempt_number"}
+    moved = {"available_at", "retry_count", "retry_reason", "attempt_number"}
+    assert [after["retry_reason"]] == list(runner.waiting)
     assert {name: after[name] for name in after.keys() - moved} == {
         name: before[name] for name in before.keys() - moved
     }
