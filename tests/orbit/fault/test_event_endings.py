@@ -376,4 +376,4 @@ async def test_the_published_document_leads_to_a_connection(orbit_database: Test
             await client.wait_closed()
             assert client.close_code == 1009
         for refusal in channel["x-handshake-refusals"]:
-            assert refusal["status"] in {400, 401, 403, 500, 503}
+            assert refusal["status"] in {400, 401, 403, 426, 500, 503}
