@@ -5,7 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from seapost.contracts.receipts import ConsumerReceipt, ProjectionAppliedReceipt, ProjectionReceipt, Receipt
+from seapost.contracts.receipts import (
+    ConsumerReceipt,
+    ProjectionAppliedReceipt,
+    ProjectionReceipt,
+    Receipt,
+    WebhookReceipt,
+)
 from seapost.model.errors import ContractError, UnknownContract
 
 if TYPE_CHECKING:
@@ -35,6 +41,12 @@ class ReceiptType:
     prefix: str
     is_projection: bool
     compare: Callable[[Receipt, Envelope], None] | None = None
+
+
+WEBHOOK_RECEIPT = ReceiptType(
+    "WebhookReceipt", "1", WebhookReceipt, "webhook_receipt", "webhookReceipt", is_projection=False
+)
+"""Every registry resolves it but none lists it, which keeps it out of the consumer acknowledgement (WHK-02)."""
 
 
 class ReceiptRegistry:
@@ -97,6 +109,8 @@ class ReceiptRegistry:
         try:
             return self._types[name, schema_version]
         except KeyError:
+            if (name, schema_version) == (WEBHOOK_RECEIPT.name, WEBHOOK_RECEIPT.schema_version):
+                return WEBHOOK_RECEIPT
             message = f"No receipt type {name} with schema version {schema_version} is registered"
             raise UnknownContract(message, rule="unknown_receipt_type") from None
 

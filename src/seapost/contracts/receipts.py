@@ -62,3 +62,13 @@ class ConsumerReceipt(Receipt, prefix="consumerReceipt", outside=("committedAt",
     consumer_receipt_digest: Digest
     outcome: Literal["applied"]
     committed_at: Timestamp
+
+
+class WebhookReceipt(Receipt, prefix="webhookReceipt"):
+    """The dispatcher's record that a webhook endpoint answered 2xx. It does not prove that the event was applied."""
+
+    webhook_receipt_ref: Identifier
+    webhook_receipt_schema_version: Literal["1"]
+    webhook_receipt_digest_algorithm_version: Algorithm
+    webhook_receipt_digest: Digest
+    outcome: Literal["endpoint_answered_2xx"]

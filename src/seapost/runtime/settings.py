@@ -103,6 +103,19 @@ class AddressSettings(_Section):
         description="Private host names, addresses or networks to allow, such as `10.0.0.0/8`.",
     )
     ca_file: Path | None = Field(default=None, description="CA certificates to trust instead of the system's.")
+    proxy: SecretStr | None = Field(default=None, description="URL of an HTTP proxy. `HTTPS_PROXY` is ignored.")
+    webhook_secrets: tuple[SecretStr, ...] = Field(
+        default=(), description="`whsec_` signing secrets, which make `url` a webhook. List two during a rotation."
+    )
+    webhook_secret_files: tuple[Path, ...] = Field(default=(), description="Files with one signing secret each.")
+    webhook_format: Literal["json", "cloudevents"] = Field(default="json", description="Format of webhook bodies.")
+    webhook_concurrency: int = Field(default=16, ge=1, le=256, description="Maximum simultaneous webhook requests.")
+    webhook_authorization: SecretStr | None = Field(default=None, description="`Authorization` header for webhooks.")
+
+    @property
+    def is_webhook(self) -> bool:
+        """Whether any webhook setting is given."""
+        return any(name.startswith("webhook_") for name in self.model_fields_set)
 
 
 class WorkloadSettings(_Section):

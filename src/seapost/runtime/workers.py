@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Final
 
 import psycopg
+from pydantic import SecretStr
 
 from seapost.database.pool import AsyncPool, open_pool, open_sync_pool
 from seapost.dispatcher.destination import Destination
@@ -37,6 +38,7 @@ from seapost.transport.address import AddressPolicy
 from seapost.transport.http import HttpLimits, HttpTransport
 from seapost.transport.inprocess import InProcessTransport
 from seapost.transport.token import TokenSigner, load_private_key
+from seapost.transport.webhook import WebhookTransport
 
 CONSUMER_POOL_SIZE: Final = CONCURRENCY
 INBOX_POOL_SIZE_MIN: Final = 2
@@ -137,6 +139,8 @@ def chosen_destinations(
         entry = settings.destinations.get(name) or DestinationEntry(DestinationSettings(name=name), AddressSettings())
         if name not in local and entry.address.url is None:
             raise InvalidSetting(f"destinations.{name}.url: must be set unless --app provides an inbox for {name}.")
+        if name in local and entry.address.is_webhook:
+            raise InvalidSetting(f"destinations.{name}: must not have both an inbox and webhook settings.")
         found[name] = entry
     return found
 
@@ -147,7 +151,8 @@ async def opened_destinations(
 ) -> AsyncGenerator[list[Destination]]:
     """The destinations with their transports: in-process where an inbox serves one, HTTP elsewhere."""
     local = {destination: versions for (destination, _), versions in by_place(receivings).items()}
-    signer = None if all(name in local for name in entries) else _signer(settings)
+    needs_key = any(name not in local and not entry.address.is_webhook for name, entry in entries.items())
+    signer = _signer(settings) if needs_key else None
     async with AsyncExitStack() as stack:
         destinations: list[Destination] = []
         for name, entry in entries.items():
@@ -160,18 +165,39 @@ async def opened_destinations(
         yield destinations
 
 
-def _http_transport(name: str, entry: DestinationEntry, signer: TokenSigner | None) -> HttpTransport:
+def _http_transport(name: str, entry: DestinationEntry, signer: TokenSigner | None) -> HttpTransport | WebhookTransport:
     assert entry.address.url is not None  # noqa: S101 - `chosen_destinations` refused that
+    address = entry.address
+    policy, ssl_context = AddressPolicy.allowing(*address.allow_networks), _ssl_context(name, address.ca_file)
     try:
+        if address.is_webhook:
+            files = (read_file("webhook_secret_files", path).decode("latin-1") for path in address.webhook_secret_files)
+            return WebhookTransport(
+                entry.address.url,
+                secrets=[*(secret.get_secret_value() for secret in address.webhook_secrets), *files],
+                body_format=address.webhook_format,
+                concurrency=address.webhook_concurrency,
+                authorization=_revealed(address.webhook_authorization),
+                policy=policy,
+                proxy=_revealed(address.proxy),
+                ssl_context=ssl_context,
+            )
         return HttpTransport(
             entry.address.url,
             signer=signer,
-            policy=AddressPolicy.allowing(*entry.address.allow_networks),
+            policy=policy,
+            proxy=_revealed(address.proxy),
             limits=HttpLimits(connections_max=max(entry.worker.lanes, 1)),
-            ssl_context=_ssl_context(name, entry.address.ca_file),
+            ssl_context=ssl_context,
         )
     except AddressRefused as error:
         raise InvalidSetting(f"destinations.{name}.url: {error.message}") from None
+    except InvalidSetting as error:
+        raise InvalidSetting(f"destinations.{name}.{error.message}") from None
+
+
+def _revealed(secret: SecretStr | None) -> str | None:
+    return None if secret is None else secret.get_secret_value()
 
 
 def _ssl_context(name: str, ca_file: Path | None) -> ssl.SSLContext | None:
@@ -186,7 +212,10 @@ def _ssl_context(name: str, ca_file: Path | None) -> ssl.SSLContext | None:
 def _signer(settings: Settings) -> TokenSigner:
     workload = settings.workload
     if workload.private_key_file is None:
-        raise InvalidSetting("workload.private_key_file: must be set; `seapost init` creates a key pair.")
+        raise InvalidSetting(
+            "workload.private_key_file: must be set; `seapost init` creates a key pair. "
+            "A webhook destination needs webhook_secrets instead."
+        )
     key = load_private_key(read_file("workload.private_key_file", workload.private_key_file))
     return TokenSigner(key, issuer=workload.issuer, workload=workload.name)
 

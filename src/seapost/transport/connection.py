@@ -1,21 +1,22 @@
 """HTTP connections that go only where the address policy allows, and say whether the request left.
 
-A thin `httpx` transport over a connection pool of `httpcore` with a network backend of ours. No proxy, no
-environment variable and no redirect takes part, so nothing can send the request anywhere else.
+A thin `httpx` transport over a connection pool of `httpcore` with a network backend of ours. No environment
+variable and no redirect takes part, so only an explicit proxy can send the request anywhere else.
 """
 
 from __future__ import annotations
 
 import ssl
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from typing import Any, Final, cast
 
 import httpcore
 import httpx
 
-from seapost.model.errors import AddressRefused
-from seapost.transport.address import AddressPolicy
+from seapost.model.errors import AddressRefused, InvalidSetting
+from seapost.transport.address import SCHEMES, AddressPolicy
 
 # Shorter than the keep-alive of common servers (5 seconds), so that we seldom write into a closing connection.
 KEEPALIVE_SECONDS: Final = 4.0
@@ -45,10 +46,7 @@ class CheckedBackend(httpcore.AsyncNetworkBackend):
         socket_options: SocketOptions | None = None,
     ) -> httpcore.AsyncNetworkStream:
         """Connect to the first of the checked addresses that answers, and check the peer once more."""
-        try:
-            addresses = await self._policy.resolve(host, port, self._resolving)
-        except OSError as error:
-            raise httpcore.ConnectError("the destination's name does not resolve") from error
+        addresses = await self.resolve(host, port)
         failure: Exception | None = None
         for address in addresses:
             try:
@@ -65,6 +63,13 @@ class CheckedBackend(httpcore.AsyncNetworkBackend):
             return stream
         raise failure or httpcore.ConnectError("the destination has no address")
 
+    async def resolve(self, host: str, port: int) -> Sequence[str]:
+        """The addresses of `host`, if the policy allows them all."""
+        try:
+            return await self._policy.resolve(host, port, self._resolving)
+        except OSError as error:
+            raise httpcore.ConnectError("the destination's name does not resolve") from error
+
     def close(self) -> None:
         """Resolve nothing more; a question that is still out ends by itself."""
         self._resolving.shutdown(wait=False, cancel_futures=True)
@@ -74,19 +79,29 @@ class CheckedTransport(httpx.AsyncBaseTransport):
     """The httpx transport over `CheckedBackend`; raises the exceptions of httpcore and `AddressRefused`."""
 
     def __init__(
-        self, policy: AddressPolicy, *, connections_max: int, ssl_context: ssl.SSLContext | None = None
+        self,
+        policy: AddressPolicy,
+        *,
+        connections_max: int,
+        ssl_context: ssl.SSLContext | None = None,
+        proxy: str | None = None,
     ) -> None:
         self._backend = CheckedBackend(policy, connections_max=connections_max)
-        self._pool = httpcore.AsyncConnectionPool(
+        self._policy, self._is_proxied = policy, proxy is not None
+        pool = (
+            partial(httpcore.AsyncConnectionPool, network_backend=self._backend) if proxy is None else _through(proxy)
+        )
+        self._pool = pool(
             ssl_context=ssl_context,
             max_connections=connections_max,
             max_keepalive_connections=connections_max,
             keepalive_expiry=KEEPALIVE_SECONDS,
-            network_backend=self._backend,
         )
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         """Send one request; the response body is still to be read."""
+        if self._is_proxied and (host := request.url.raw_host.decode()).rstrip(".") not in self._policy.hosts:
+            _ = await self._backend.resolve(host, 0)  # best effort: the proxy resolves the name again
         answer = await self._pool.handle_async_request(
             httpcore.Request(
                 method=request.method,
@@ -108,6 +123,17 @@ class CheckedTransport(httpx.AsyncBaseTransport):
         """Close every connection."""
         await self._pool.aclose()
         self._backend.close()
+
+
+def _through(proxy: str) -> Callable[..., httpcore.AsyncConnectionPool]:
+    """A pool that connects only to the proxy, whose address the operator chose and may be private."""
+    try:
+        parsed = httpx.Proxy(proxy)
+    except (ValueError, httpx.InvalidURL):
+        parsed = None
+    if parsed is None or parsed.url.scheme not in SCHEMES or not parsed.url.host:
+        raise InvalidSetting("proxy: must be an http:// or https:// URL with a host.")
+    return partial(httpcore.AsyncHTTPProxy, str(parsed.url), parsed.raw_auth)
 
 
 class _Body(httpx.AsyncByteStream):

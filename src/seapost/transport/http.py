@@ -20,6 +20,7 @@ from urllib.parse import urlsplit
 import httpcore
 import httpx
 
+from seapost.contracts.receipt_registry import WEBHOOK_RECEIPT
 from seapost.model.delivery import Claim
 from seapost.model.errors import AddressRefused, ContractError, InvalidSetting
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
@@ -48,6 +49,7 @@ _NEVER_SENT: Final = (
     httpcore.ConnectError,
     httpcore.ConnectTimeout,
     httpcore.PoolTimeout,
+    httpcore.ProxyError,
     httpcore.UnsupportedProtocol,
     httpx.ConnectError,
     httpx.ConnectTimeout,
@@ -126,6 +128,7 @@ class HttpTransport:
         signer: mints the token of each call; None sends none, for receivers that are guarded otherwise.
         policy: where the transport may connect to; by default the public Internet only.
         transport: replaces the network, for a receiver inside the process.
+        proxy: the URL of an HTTP proxy. Environment variables are ignored.
 
     Raises:
         AddressRefused: the URL has a form that is never allowed.
@@ -140,6 +143,7 @@ class HttpTransport:
         limits: HttpLimits = DEFAULT_LIMITS,
         ssl_context: ssl.SSLContext | None = None,
         transport: httpx.AsyncBaseTransport | None = None,
+        proxy: str | None = None,
     ) -> None:
         policy.check_url(url)
         parts = urlsplit(url)
@@ -149,9 +153,9 @@ class HttpTransport:
         self._learned = RequestLimit()
         self._last_hold: Retryable | None = None
         self._is_traced = transport is None
-        # Without a client around it: redirects, cookies and proxies are not wanted, and take longer than the rest.
+        # Without a client around it: redirects and cookies are not wanted, and take longer than the rest.
         self._transport = transport or CheckedTransport(
-            policy, connections_max=limits.connections_max, ssl_context=ssl_context
+            policy, connections_max=limits.connections_max, ssl_context=ssl_context, proxy=proxy
         )
 
     async def __aenter__(self) -> Self:
@@ -166,6 +170,16 @@ class HttpTransport:
 
     async def deliver(self, claims: Sequence[Claim], *, timeout_seconds: float) -> Sequence[Outcome]:
         """One outcome for each claim, in order, within `timeout_seconds`; never raises for a bad peer."""
+        hooks = [claim.member.receipt_type == WEBHOOK_RECEIPT.name for claim in claims]
+        if any(hooks):  # a third party must get neither a batch nor the workload's token
+            unsent = Retryable(ErrorCode.ACK_INVALID, new_reference())
+            reason = "the route is a webhook; set webhook_secrets"
+            _log.error(
+                LogEvent.TRANSPORT_FAILED, destination=claims[0].destination, reason=reason, reference=unsent.reference
+            )
+            others = [claim for claim, hook in zip(claims, hooks, strict=True) if not hook]
+            results = iter(await self.deliver(others, timeout_seconds=timeout_seconds))
+            return [unsent if hook else next(results) for hook in hooks]
         outcomes: list[Outcome] = [NOT_SENT] * len(claims)
         deadline = Deadline(timeout_seconds)
         earlier_hold = self._last_hold

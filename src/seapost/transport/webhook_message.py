@@ -1,0 +1,77 @@
+"""The body and signature of a webhook request: Standard Webhooks, optionally as a structured CloudEvent (WHK-01)."""
+
+from __future__ import annotations
+
+import base64
+import hmac
+import json
+from collections.abc import Sequence
+from typing import Final, Literal
+
+from seapost.model.errors import InvalidSetting
+
+Format = Literal["json", "cloudevents"]
+
+MEDIA_TYPES: Final = {"json": "application/json", "cloudevents": "application/cloudevents+json; charset=utf-8"}
+SECRET_PREFIX: Final = "whsec_"  # noqa: S105 - a marker
+SECRET_BYTES: Final = range(24, 65)
+SECRETS_MAX: Final = 8
+
+
+class WebhookSigner:
+    """Signs with every secret, so that a receiver may know either one during a rotation."""
+
+    def __init__(self, secrets: Sequence[str]) -> None:
+        if isinstance(secrets, str) or not 1 <= len(secrets) <= SECRETS_MAX:
+            raise InvalidSetting(f"webhook_secrets: must be a list of 1 to {SECRETS_MAX} secrets.")
+        self._keys = [_key(secret) for secret in secrets]
+
+    def headers(self, message_id: str, timestamp: int, body: bytes) -> dict[str, str]:
+        """The three `webhook-*` headers."""
+        signed = f"{message_id}.{timestamp}.".encode() + body
+        signatures = (base64.b64encode(hmac.digest(key, signed, "sha256")).decode() for key in self._keys)
+        return {
+            "webhook-id": message_id,
+            "webhook-timestamp": str(timestamp),
+            "webhook-signature": " ".join(f"v1,{signature}" for signature in signatures),
+        }
+
+
+def _key(secret: str) -> bytes:
+    text = secret.strip().removeprefix(SECRET_PREFIX)
+    try:
+        key = base64.b64decode(text + "=" * (-len(text) % 4), validate=True)
+    except ValueError:
+        key = b""
+    if len(key) not in SECRET_BYTES:
+        raise InvalidSetting("webhook_secrets: each secret must be `whsec_` followed by 24 to 64 bytes in base64.")
+    return key
+
+
+def body_of(envelope: bytes, body_format: Format) -> bytes:
+    """The request body for a stored envelope; the same in every attempt."""
+    event = json.loads(envelope)
+    aggregate = event["aggregate"]
+    document = {"id": event["eventId"], "type": event["eventType"], "data": event["payload"]}
+    if body_format == "json":
+        document |= {
+            "timestamp": event["occurredAt"],
+            "schemaVersion": event["eventSchemaVersion"],
+            "producer": event["producer"],
+            "aggregate": aggregate,
+            "tenant": event["tenant"],
+        }
+    else:
+        document |= {
+            "specversion": "1.0",
+            "source": f"/{event['producer']}",
+            "subject": f"{aggregate['kind']}/{aggregate['id']}",
+            "time": event["occurredAt"],
+            "datacontenttype": MEDIA_TYPES["json"],
+            "schemaversion": event["eventSchemaVersion"],
+            "revision": str(aggregate["revision"]),  # a CloudEvents integer has only 32 bits
+            "tenantid": event["tenant"]["tenantId"],
+        }
+        if traceparent := event["correlation"].get("traceparent"):
+            document["traceparent"] = traceparent
+    return json.dumps(document, separators=(",", ":")).encode()

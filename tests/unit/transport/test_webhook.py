@@ -1,0 +1,137 @@
+"""Webhook requests against loopback endpoints, verified by the reference libraries."""
+
+import asyncio
+import json
+from dataclasses import replace
+
+import pytest
+from cloudevents.core.bindings.http import HTTPMessage, from_http_event
+from standardwebhooks import Webhook, WebhookVerificationError
+
+from seapost.contracts.ack import decode_ack
+from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
+from seapost.contracts.verification import verify_acknowledgement
+from seapost.model.errors import ContractError, InvalidSetting
+from seapost.model.outcome import Acknowledged
+from seapost.transport.address import AddressPolicy
+from seapost.transport.http import HttpTransport
+from seapost.transport.webhook import WebhookTransport
+from tests.kit.contracts import claim
+from tests.kit.webhooks import NEW, OLD, OTHER, endpoint, status
+
+LOOPBACK = AddressPolicy.allowing("127.0.0.1")
+PLAIN = claim()
+HOOK = replace(PLAIN, member=replace(PLAIN.member, receipt_type="WebhookReceipt"))
+EVENT = json.loads(HOOK.envelope)
+
+
+async def _deliver(url, claims=(HOOK,), seconds=10, **options):
+    async with WebhookTransport(url, **{"secrets": [NEW, OLD], "policy": LOOPBACK, **options}) as transport:
+        return await transport.deliver(claims, timeout_seconds=seconds)
+
+
+def _codes(outcomes):
+    return ["ok" if isinstance(outcome, Acknowledged) else outcome.code for outcome in outcomes]
+
+
+@pytest.mark.req("WHK-01")
+@pytest.mark.parametrize("body_format", ["json", "cloudevents"])
+async def test_the_reference_libraries_accept_a_request(body_format):
+    """With either secret of a rotation, and with no other."""
+    async with endpoint(status(204)) as (url, requests):
+        await _deliver(url + "/in?a=1", body_format=body_format, authorization="Bearer x")
+    [request] = requests
+    assert request.line == "POST /in?a=1 HTTP/1.1"
+    assert (request.headers["webhook-id"], request.headers["authorization"]) == (EVENT["eventId"], "Bearer x")
+    for secret in (OLD, NEW):
+        assert Webhook(secret).verify(request.body, request.headers)["data"] == EVENT["payload"]
+    with pytest.raises(WebhookVerificationError):
+        Webhook(OTHER).verify(request.body, request.headers)
+    if body_format == "cloudevents":
+        event = from_http_event(HTTPMessage(request.headers, request.body))
+        assert (event.get_id(), event.get_type()) == (EVENT["eventId"], EVENT["eventType"])
+        assert event.get_data() == EVENT["payload"]
+
+
+@pytest.mark.req("WHK-02")
+async def test_a_2xx_satisfies_only_a_webhook_route():
+    """The receipt is no consumer acknowledgement, and neither transport sends the other's routes."""
+    async with endpoint(status(200)) as (url, requests), HttpTransport(url, policy=LOOPBACK) as http:
+        accepted, refused = await _deliver(url, [HOOK, PLAIN])
+        assert _codes([refused, *await http.deliver([HOOK], timeout_seconds=10)]) == ["ack_invalid"] * 2
+    assert len(requests) == 1
+    assert verify_acknowledgement(DEFAULT_RECEIPTS, HOOK, accepted).receipt_type == "WebhookReceipt"
+    with pytest.raises(ContractError):
+        verify_acknowledgement(DEFAULT_RECEIPTS, PLAIN, accepted)
+    with pytest.raises(ContractError):
+        decode_ack(DEFAULT_RECEIPTS, accepted.ack)
+
+
+@pytest.mark.req("WHK-03", "WHK-04")
+@pytest.mark.parametrize(
+    ("answer", "expected"),
+    [
+        (status(202, "content-length: 99\r\n"), ["ok"] * 2),
+        (status(200) + b"x" * 200_000, ["ok"] * 2),
+        (status(307, "location: /elsewhere\r\n"), ["dependency_unavailable"] * 2),
+        (status(422), ["dependency_unavailable"] * 2),
+        (b"not HTTP\r\n\r\n", ["dependency_unavailable"] * 2),
+        (status(429, "retry-after: 7\r\n"), ["capacity_protected", "deferred"]),
+    ],
+    ids=["cut-body", "long-body", "redirect", "422", "garbage", "retry-after"],
+)
+async def test_only_the_status_decides(answer, expected):
+    """Redirects are not followed, and nothing is sent after a request for a pause."""
+    async with endpoint(answer) as (url, requests):
+        assert _codes(await _deliver(url, [HOOK] * 2, concurrency=1)) == expected
+    assert len(requests) == 2 - expected.count("deferred")
+
+
+@pytest.mark.req("WHK-03")
+async def test_requests_are_concurrent_and_bounded():
+    """Three are answered only once all have arrived; the next three hang, so the rest is never sent."""
+    together, finished = asyncio.Barrier(3), asyncio.Event()
+
+    async def answer(_request):
+        await (together if len(requests) <= 3 else finished).wait()
+        return status(200)
+
+    async with endpoint(answer) as (url, requests):
+        outcomes = await _deliver(url, [HOOK] * 8, seconds=2, concurrency=3)
+        finished.set()
+    assert _codes(outcomes) == ["ok"] * 3 + ["timeout"] * 3 + ["deferred"] * 2
+
+
+@pytest.mark.req("WHK-04")
+async def test_the_policy_applies_and_only_an_explicit_proxy_is_used(monkeypatch):
+    """A private address is refused with or without a proxy; https goes through CONNECT."""
+    async with endpoint(status(200)) as (url, direct), endpoint(status(403)) as (proxy, proxied):
+        monkeypatch.setenv("http_proxy", proxy)
+        for through in (None, proxy):
+            outcomes = await _deliver(url, [HOOK] * 2, policy=AddressPolicy(), proxy=through, concurrency=1)
+            assert _codes(outcomes) == ["dependency_unavailable", "deferred"]
+        assert direct == proxied == []
+        await _deliver(url)
+        for target in (url, url.replace("http:", "https:")):
+            await _deliver(target, proxy=proxy.replace("//", "//ada:p%40ss@"))
+    assert len(direct) == 1
+    assert [one.line.split()[:2] for one in proxied] == [["POST", url + "/"], ["CONNECT", url.removeprefix("http://")]]
+    assert {one.headers["proxy-authorization"] for one in proxied} == {"Basic YWRhOnBAc3M="}
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"secrets": []},
+        {"secrets": ["whsec_hunter22"]},
+        {"secrets": ["hunter2é" * 8]},
+        {"authorization": "hunter2\r\nx: y"},
+        {"proxy": "ftp://ada:hunter2@proxy.invalid"},
+        {"concurrency": 0},
+    ],
+)
+def test_invalid_settings_are_named_but_not_quoted(options):
+    """They are refused at construction."""
+    with pytest.raises(InvalidSetting, match=next(iter(options))) as caught:
+        WebhookTransport("https://hooks.invalid/", **{"secrets": [NEW], **options})
+    assert "hunter2" not in str(caught.value)
