@@ -24,7 +24,7 @@ from seapost.inbox.drivers import AsyncTransactions, Known
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction
-from seapost.outbox.append import EventOptions, Key, batch_of, prepare
+from seapost.outbox.append import EventOptions, Key, Revision, batch_of, prepare
 from seapost.store import other_drivers as store
 from seapost.store.inbox import NewReceipt
 from seapost.store.other_drivers import AsyncpgConnection
@@ -35,7 +35,7 @@ async def append_async(
     event: Event,
     *,
     key: Key | None = None,
-    revision: int | None = None,
+    revision: Revision | None = None,
     **options: Unpack[EventOptions],
 ) -> UUID:
     """Append one event to the connection's open transaction; return its id. Arguments and errors as `seapost.append`.

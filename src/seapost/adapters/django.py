@@ -26,10 +26,10 @@ from seapost.inbox.drivers import CONCURRENCY, Known, Transactions
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
-from seapost.outbox.append import EventOptions, Key, batch_of, prepare
+from seapost.outbox.append import EventOptions, Key, Revision, batch_of, prepare
 from seapost.store import inbox as store
 from seapost.store.inbox import NewReceipt
-from seapost.store.other_drivers import APPEND_FORMAT, translated_cause
+from seapost.store.other_drivers import APPEND_FORMAT, APPEND_V2_FORMAT, translated_cause
 
 THREADS: Final = CONCURRENCY
 
@@ -38,7 +38,7 @@ def append(
     event: Event,
     *,
     key: Key | None = None,
-    revision: int | None = None,
+    revision: Revision | None = None,
     using: str = db.DEFAULT_DB_ALIAS,
     **options: Unpack[EventOptions],
 ) -> UUID:
@@ -69,7 +69,10 @@ def append_many(events: Iterable[PreparedEvent], *, using: str = db.DEFAULT_DB_A
     if not batch.envelopes:
         return 0
     with translated_cause(), connection.cursor() as cursor:
-        cursor.execute(APPEND_FORMAT, list(batch))
+        if batch.not_before is None:
+            cursor.execute(APPEND_FORMAT, [batch.envelopes, batch.generated])
+        else:
+            cursor.execute(APPEND_V2_FORMAT, list(batch))
         return int(cursor.fetchone()[0])
 
 

@@ -38,12 +38,12 @@ from seapost.inbox.drivers import CONCURRENCY, AsyncTransactions, Known, Transac
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
-from seapost.outbox.append import Batch, EventOptions, Key, batch_of, prepare
+from seapost.outbox.append import Batch, EventOptions, Key, Revision, batch_of, prepare
 from seapost.store import inbox as store
 from seapost.store import other_drivers
 from seapost.store.arrays import ByteaArray
 from seapost.store.inbox import NewReceipt
-from seapost.store.other_drivers import APPEND_NAMED, COMMITTED_AT, translated_cause
+from seapost.store.other_drivers import APPEND_NAMED, APPEND_V2_NAMED, COMMITTED_AT, translated_cause
 
 DRIVERS: Final = frozenset({"psycopg", "psycopg_async", "asyncpg"})
 THREADS: Final = CONCURRENCY
@@ -63,6 +63,7 @@ class _Envelopes(UserDefinedType[list[bytes]]):
 
 
 _APPEND: Final = text(APPEND_NAMED).bindparams(bindparam("envelopes", type_=_Envelopes()))
+_APPEND_V2: Final = text(APPEND_V2_NAMED).bindparams(bindparam("envelopes", type_=_Envelopes()))
 _COMMITTED_AT: Final = text(COMMITTED_AT)
 
 
@@ -71,7 +72,7 @@ def append(
     event: Event,
     *,
     key: Key | None = None,
-    revision: int | None = None,
+    revision: Revision | None = None,
     **options: Unpack[EventOptions],
 ) -> UUID:
     """Append one event in the transaction of a Session or Connection and return its ID.
@@ -93,7 +94,7 @@ async def append_async(
     event: Event,
     *,
     key: Key | None = None,
-    revision: int | None = None,
+    revision: Revision | None = None,
     **options: Unpack[EventOptions],
 ) -> UUID:
     """The same as `append`, on an AsyncSession or AsyncConnection."""
@@ -104,10 +105,9 @@ async def append_async(
 
 def append_many(target: AppendTarget, events: Iterable[PreparedEvent]) -> int:
     """Append up to 10,000 prepared events in one round trip; return how many were new. See `append` for errors."""
-    batch = batch_of(events)
     if isinstance(target, Connection):
-        return _append(target, batch)
-    return _append_session(target() if isinstance(target, scoped_session) else target, batch)
+        return _append(target, batch_of(events))
+    return _append_session(target() if isinstance(target, scoped_session) else target, batch_of(events))
 
 
 async def append_many_async(target: AsyncAppendTarget, events: Iterable[PreparedEvent]) -> int:
@@ -145,8 +145,8 @@ def _append(connection: Connection, batch: Batch) -> int:
     if not batch.envelopes:
         return 0
     with translated_cause():
-        parameters = {"envelopes": ByteaArray(batch.envelopes), "generated": batch.generated}
-        return int(connection.execute(_APPEND, parameters).scalar_one())
+        parameters = batch._asdict() | {"envelopes": ByteaArray(batch.envelopes)}
+        return int(connection.execute(_APPEND_V2 if batch.not_before else _APPEND, parameters).scalar_one())
 
 
 def _require_driver(connection: Connection) -> None:

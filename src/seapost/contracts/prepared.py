@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Final
 from uuid import UUID
 
 GENERATED_TIME: Final = 1
 GENERATED_TRACE: Final = 2
-"""The bits of `p_generated` in `seapost.outbox_append_prepared_v1`."""
+GENERATED_REVISION: Final = 4
+"""The bits of `p_generated` in `seapost.outbox_append_prepared_v2`."""
 
 
 class _Marked:
@@ -19,12 +21,19 @@ class _Marked:
 
 @dataclass(frozen=True, slots=True)
 class PreparedEvent(_Marked):
-    """A serialized event, as returned by `prepare` and accepted by `append_many`."""
+    """A serialized event, as returned by `prepare` and accepted by `append_many`.
+
+    Attributes:
+        not_before: the earliest time to deliver it.
+        next_revision: whether the database assigns the revision. The one in `envelope` is then only the minimum.
+    """
 
     event_id: UUID
     event_type: str
     schema_version: str
     envelope: bytes
+    not_before: datetime | None = None
+    next_revision: bool = False
 
 
 def marked(event: PreparedEvent, generated: int) -> PreparedEvent:

@@ -80,6 +80,10 @@ class Settler:
         claims = {claim.fence.event_id: claim for claim, _ in held}
         plan = await self._plan(held)
         settled = Settled()
+        # An acknowledgement wakes the next revision of its key only if that one is back in the queue (KEY-06).
+        if gaps := [item for item in plan.postponements if item.code == ErrorCode.REVISION_GAP]:
+            plan.postponements = [item for item in plan.postponements if item.code != ErrorCode.REVISION_GAP]
+            await self._postpone(batch, gaps, claims, settled)
         for key, settlements in plan.settlements.items():
             acknowledged = await self._writer.write(batch, settlements, partial(self._acknowledge, key))
             settled.acknowledged += len(acknowledged.done)
@@ -90,11 +94,7 @@ class Settler:
                 self._count("acknowledged", ((claims[item.fence.event_id], None) for item in acknowledged.done))
             self._postpone_invalid(plan, claims, acknowledged.invalid)
             _add(settled, acknowledged)
-        plan.postponements.sort(key=lambda item: item.fence.event_id.int)
-        postponed = await self._writer.write(batch, plan.postponements, self._retry)
-        settled.postponed = len(postponed.done)
-        self._count("retryable", ((claims[item.fence.event_id], item.code) for item in postponed.done))
-        _add(settled, postponed)
+        await self._postpone(batch, plan.postponements, claims, settled)
         plan.isolations.sort(key=lambda item: item.fence.event_id.int)
         isolated = await self._writer.write(batch, plan.isolations, self._quarantine)
         settled.isolated = len(isolated.done)
@@ -103,6 +103,15 @@ class Settler:
             self._log_quarantine(claims[item.fence.event_id], item)
         _add(settled, isolated)
         return settled
+
+    async def _postpone(
+        self, batch: Batch, postponements: list[Postponement], claims: dict[UUID, Claim], settled: Settled
+    ) -> None:
+        postponements.sort(key=lambda item: item.fence.event_id.int)
+        postponed = await self._writer.write(batch, postponements, self._retry)
+        settled.postponed += len(postponed.done)
+        self._count("retryable", ((claims[item.fence.event_id], item.code) for item in postponed.done))
+        _add(settled, postponed)
 
     async def _plan(self, outcomes: Sequence[tuple[Claim, Outcome]]) -> Plan:
         plan = Plan(stalled=all(policy.accuses_consumer(outcome) for _, outcome in outcomes))

@@ -14,7 +14,7 @@ from seapost.contracts.delivery_set import (
 )
 from seapost.contracts.events import DEFAULT_PRODUCERS, UNNAMED_PRODUCER, EventRegistry
 from seapost.contracts.identifiers import check_name
-from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
+from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, WEBHOOK_RECEIPT
 from seapost.model.errors import ContractError
 
 if TYPE_CHECKING:
@@ -42,6 +42,8 @@ class Destination:
         mandatory: whether events are delivered here. If false, no deliveries are created.
         fair_lanes: number of tenant shards, so that one tenant's backlog does not delay the others. 1 is a single
             queue; None keeps the database's value. Applied with the routes, but not part of the delivery set.
+        ordered: whether each key is delivered in revision order, one event at a time. Applied like `fair_lanes`.
+        webhook: whether the destination is a plain HTTP endpoint, whose 2xx response completes a delivery.
     """
 
     name: str
@@ -50,9 +52,15 @@ class Destination:
     projection: ProjectionTarget | None = None
     mandatory: bool = True
     fair_lanes: int | None = None
+    ordered: bool | None = None
+    webhook: bool = False
 
     def __post_init__(self) -> None:
-        """Refuse a number of lanes beyond the limits."""
+        """Refuse invalid and contradictory options."""
+        if not isinstance(self.ordered, bool | None) or not isinstance(self.webhook, bool):
+            raise ContractError(f"ordered and webhook of {self.name} must be True or False", rule="wrong_type")
+        if self.webhook and (self.receipt or self.projection):
+            raise ContractError(f"Webhook {self.name} must not have a receipt or projection", rule="webhook")
         lanes = self.fair_lanes
         if lanes is not None and (type(lanes) is not int or not 1 <= lanes <= FAIR_LANES_MAX):
             raise ContractError(
@@ -83,6 +91,12 @@ class Application:
         self.receipts = receipts or DEFAULT_RECEIPTS
         self._members: dict[tuple[str, str, str], DeliverySetMember] = {}
         self._fair_lanes: dict[str, int] = {}
+        self._ordered: dict[str, bool] = {}
+
+    @property
+    def ordered(self) -> Mapping[str, bool]:
+        """The value of each destination that declares `ordered`."""
+        return dict(self._ordered)
 
     @property
     def fair_lanes(self) -> Mapping[str, int]:
@@ -103,7 +117,7 @@ class Application:
 
         Raises:
             ContractError: a name is invalid, the receipt type is not registered, or the destination is already declared
-                with a different consumer for this event or with different `fair_lanes`.
+                with a different consumer for this event or with different `fair_lanes`, `ordered` or `webhook`.
         """
         _ = self.event(event)
         for given in destinations:
@@ -119,6 +133,9 @@ class Application:
             if destination.projection is not None:
                 self._projected.add(event)
                 DEFAULT_PRODUCERS[event] = self.producer_of(event)
+            ordered = destination.ordered
+            if ordered is not None and self._ordered.setdefault(destination.name, ordered) != ordered:
+                raise ContractError(f"Destination {destination.name} is both ordered and unordered", rule="ordered")
             lanes = destination.fair_lanes
             if lanes is not None and self._fair_lanes.setdefault(destination.name, lanes) != lanes:
                 message = f"Destination {destination.name} is already declared with different fair_lanes"
@@ -135,7 +152,12 @@ class Application:
 
     def _member(self, event: type[Event], destination: Destination) -> DeliverySetMember:
         usual = USUAL_RECEIPT if destination.projection is None else USUAL_PROJECTION_RECEIPT
+        if destination.webhook:
+            usual = (WEBHOOK_RECEIPT.name, WEBHOOK_RECEIPT.schema_version)
         receipt_type, receipt_version = destination.receipt or usual
+        types = {one.expected_receipt_type for one in self._members.values() if one.destination == destination.name}
+        if types and (WEBHOOK_RECEIPT.name in types) != (receipt_type == WEBHOOK_RECEIPT.name):
+            raise ContractError(f"All routes to {destination.name} must agree on webhook=True", rule="webhook")
         _ = self.receipts.get(receipt_type, receipt_version)
         target = destination.projection
         return DeliverySetMember(

@@ -39,6 +39,7 @@ class RoutePlan:
         added, removed: entries found only in the new or only in the active definition. A changed entry is in both.
         events_added, events_removed: the same for pairs of event type and schema version.
         fair_lanes: the old and new value for each destination whose `fair_lanes` changes.
+        ordered: the new value for each destination whose `ordered` changes.
         kept: routes of other applications, which `definition` includes.
         breaking: incompatible changes of event classes since they were applied.
         unchecked: active events that lack a recorded or a current JSON Schema.
@@ -51,6 +52,7 @@ class RoutePlan:
     events_added: tuple[tuple[str, str], ...]
     events_removed: tuple[tuple[str, str], ...]
     fair_lanes: Mapping[str, tuple[int, int]] = field(default_factory=dict[str, tuple[int, int]])
+    ordered: Mapping[str, bool] = field(default_factory=dict[str, bool])
     kept: tuple[DeliverySetMember, ...] = ()
     breaking: tuple[BreakingChange, ...] = ()
     unchecked: tuple[tuple[str, str], ...] = ()
@@ -59,7 +61,7 @@ class RoutePlan:
     def changes(self) -> bool:
         """Whether there is anything to apply."""
         differs = self.added or self.removed or self.events_added or self.events_removed or self.fair_lanes
-        return bool(differs) or self.active_version != self.definition.delivery_set_version
+        return bool(differs or self.ordered) or self.active_version != self.definition.delivery_set_version
 
 
 async def plan(
@@ -124,6 +126,7 @@ async def _plan(
         events_added=tuple(sorted(new_events - old_events)),
         events_removed=tuple(sorted(old_events - new_events)),
         fair_lanes=await _fair_lanes_changes(connection, application),
+        ordered=await _ordered_changes(connection, application),
         kept=tuple(kept),
         breaking=tuple(breaking),
         unchecked=tuple(sorted((own_events & old_events) - declarations.comparable(own, application))),
@@ -172,6 +175,8 @@ async def deploy(
             if found.changes:
                 lanes = application.fair_lanes
                 await apply(connection, found.definition, source_release=source_release, actor=actor, fair_lanes=lanes)
+            for name, ordered in found.ordered.items():
+                _ = await settings_store.set_ordered(connection, destination=name, ordered=ordered, actor=actor)
     return found
 
 
@@ -213,7 +218,8 @@ async def apply(
 ) -> None:
     """Register a delivery set, apply the declared `fair_lanes`, and activate it for new events.
 
-    Unlike `deploy`, this records neither the application that owns the routes nor its event schemas.
+    Unlike `deploy`, this records neither the application that owns the routes nor its event schemas, and it
+    does not apply `ordered`.
 
     Raises:
         DeliverySetConflict: the version is registered with another definition.
@@ -229,6 +235,13 @@ async def apply(
         )
         for destination, lanes in sorted((fair_lanes or {}).items()):
             await settings_store.set_fair_lanes(connection, destination=destination, fair_lanes=lanes, actor=actor)
+
+
+async def _ordered_changes(connection: psycopg.AsyncConnection[Any], application: Application) -> dict[str, bool]:
+    if not application.ordered:
+        return {}
+    current = await settings_store.ordered_destinations(connection)
+    return {name: ordered for name, ordered in sorted(application.ordered.items()) if ordered != (name in current)}
 
 
 async def _fair_lanes_changes(

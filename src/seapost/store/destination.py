@@ -2,18 +2,46 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Final, Literal
+from uuid import UUID
 
-from seapost.store.calls import call_async
+from seapost.store.calls import call_async, records_async
 
 if TYPE_CHECKING:
     import psycopg
 
     Connection = psycopg.AsyncConnection[Any]
 
+RETRY_LIMIT: Final = 100_000
+WAITING_CEILING: Final = 1_000
+
+_SET_PAUSED: Final = "select seapost.destination_set_paused_v1(%s, %s, %s)"
+
+
+@dataclass(frozen=True, slots=True)
+class BlockedKey:
+    """A key of an ordered destination, and the delivery that blocks it.
+
+    Attributes:
+        key: the aggregate kind and ID, such as `order/17`.
+        error_code: the result of the last finished attempt.
+        available_at: the time of the next attempt; None during an attempt and in quarantine.
+        waiting: the number of deliveries behind this one, capped at 1,000.
+    """
+
+    key: str
+    revision: int
+    event_id: UUID
+    state: Literal["retrying", "quarantined", "scheduled"]
+    error_code: str | None
+    available_at: datetime | None
+    waiting: int
+
 
 async def fair_lanes(connection: Connection) -> dict[str, int]:
-    """The fair lanes of each destination that was ever given more than one."""
+    """The fair lanes of each destination that has settings."""
     rows = await call_async(connection, "select destination, fair_lanes from seapost.destination_settings")
     return {row[0]: row[1] for row in rows}
 
@@ -29,3 +57,61 @@ async def set_fair_lanes(connection: Connection, *, destination: str, fair_lanes
         "select seapost.destination_set_fair_lanes_v1(%s, %s::int, %s)",
         (destination, fair_lanes, actor),
     )
+
+
+async def ordered_destinations(connection: Connection) -> set[str]:
+    """The destinations with per-key ordering."""
+    rows = await call_async(connection, "select destination from seapost.destination_settings where ordered")
+    return {row[0] for row in rows}
+
+
+async def set_ordered(connection: Connection, *, destination: str, ordered: bool, actor: str) -> bool:
+    """Turn per-key ordering on or off, including for the backlog; return whether it changed (KEY-05).
+
+    All appends wait while the backlog is rewritten.
+
+    Raises:
+        InvalidArgument: the destination is not registered, or the actor is empty.
+    """
+    query = "select seapost.destination_set_ordered_v1(%s, %s, %s)"
+    [(changed,)] = await call_async(connection, query, (destination, ordered, actor))
+    return changed
+
+
+async def pause(connection: Connection, *, destination: str, actor: str) -> bool:
+    """Stop claims for a destination in all dispatchers; return False if it was already paused (DST-01).
+
+    Appends continue, and running calls finish.
+
+    Raises:
+        InvalidArgument: the destination is not registered, or the actor is empty.
+    """
+    [(changed,)] = await call_async(connection, _SET_PAUSED, (destination, True, actor))
+    return changed
+
+
+async def resume(connection: Connection, *, destination: str, actor: str) -> bool:
+    """Undo `pause`; return False if the destination was not paused."""
+    [(changed,)] = await call_async(connection, _SET_PAUSED, (destination, False, actor))
+    return changed
+
+
+async def retry_now(
+    connection: Connection, *, destination: str, actor: str, event_id: UUID | None = None, limit: int = RETRY_LIMIT
+) -> int:
+    """End the backoff of up to `limit` deliveries, or of one event's; return their number (DST-02).
+
+    Raises:
+        InvalidArgument: the destination is not registered, the actor is empty, or `limit` is not 1 to 1,000,000.
+    """
+    query = "select seapost.destination_retry_now_v1(%s, %s::uuid, %s::int, %s)"
+    [(count,)] = await call_async(connection, query, (destination, event_id, limit, actor))
+    return count
+
+
+async def blocked_keys(
+    connection: Connection, *, destination: str, limit: int = 100, after: str = ""
+) -> list[BlockedKey]:
+    """List up to 1,000 blocked keys of an ordered destination, in key order after the key `after` (KEY-02)."""
+    query = "select * from seapost.ordering_blocked_keys_v1(%s, %s::int, %s)"
+    return await records_async(connection, BlockedKey, query, (destination, limit, after))

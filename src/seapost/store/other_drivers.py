@@ -21,7 +21,10 @@ APPEND_NAMED: Final = "select seapost.outbox_append_prepared_v1(:envelopes, :gen
 """For SQLAlchemy's `text`; the parameters are those of `store.outbox.append`."""
 APPEND_FORMAT: Final = "select seapost.outbox_append_prepared_v1(%s, %s)"
 """For Django's cursor, over psycopg 3 or psycopg2; the parameters are those of `store.outbox.append`."""
+APPEND_V2_NAMED: Final = "select seapost.outbox_append_prepared_v2(:envelopes, :generated, :not_before)"
+APPEND_V2_FORMAT: Final = "select seapost.outbox_append_prepared_v2(%s, %s, %s::timestamptz[])"
 
+_APPEND_V2: Final = "select seapost.outbox_append_prepared_v2($1, $2, $3)"
 _APPEND: Final = "select seapost.outbox_append_prepared_v1($1, $2)"
 _RECEIVE_AT: Final = (
     "select seapost.inbox_committed_at_v1(), r.* from (values (1)) as one (n)"
@@ -71,9 +74,16 @@ def _error_for(error: BaseException) -> SeapostError | None:
     return error_of(sqlstate_of(error), said.message_primary, said.message_detail)
 
 
-async def append(connection: AsyncpgConnection, envelopes: Sequence[bytes], generated: list[int] | None = None) -> int:
+async def append(
+    connection: AsyncpgConnection,
+    envelopes: Sequence[bytes],
+    generated: list[int] | None = None,
+    not_before: list[datetime | None] | None = None,
+) -> int:
     """`store.outbox.append_async` on an asyncpg connection."""
     with translated_cause():
+        if not_before is not None:
+            return await connection.fetchval(_APPEND_V2, envelopes, generated, not_before)
         return await connection.fetchval(_APPEND, envelopes, generated)
 
 

@@ -1,34 +1,51 @@
-"""`outbox_append_prepared_v1`, sync and async, because it runs inside the caller's own transaction."""
+"""`outbox_append_prepared_v1` and `_v2`, sync and async, because they run inside the caller's own transaction."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, LiteralString
 
 from seapost.store.arrays import ByteaArray
 from seapost.store.calls import call, call_async
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
+    from datetime import datetime
 
     import psycopg
 
 _APPEND: Final = "select seapost.outbox_append_prepared_v1(%b, %s)"
+_APPEND_V2: Final = "select seapost.outbox_append_prepared_v2(%b, %s, %s::timestamptz[])"
 
 
-def append(connection: psycopg.Connection[Any], envelopes: Iterable[bytes], generated: list[int] | None = None) -> int:
+def _statement(
+    envelopes: Iterable[bytes], generated: list[int] | None, not_before: list[datetime | None] | None
+) -> tuple[LiteralString, tuple[object, ...]]:
+    arguments = (ByteaArray(envelopes), generated)
+    return (_APPEND, arguments) if not_before is None else (_APPEND_V2, (*arguments, not_before))
+
+
+def append(
+    connection: psycopg.Connection[Any],
+    envelopes: Iterable[bytes],
+    generated: list[int] | None = None,
+    not_before: list[datetime | None] | None = None,
+) -> int:
     """Store events with their deliveries in the connection's transaction; return how many were new (APP-01..05).
 
     The caller has validated the envelopes.
 
     Raises `NoActiveDeliverySet`, `EventConflict`, `EventNotRoutable`, `InvalidEnvelope`.
     """
-    [(stored,)] = call(connection, _APPEND, (ByteaArray(envelopes), generated))
+    [(stored,)] = call(connection, *_statement(envelopes, generated, not_before))
     return stored
 
 
 async def append_async(
-    connection: psycopg.AsyncConnection[Any], envelopes: Iterable[bytes], generated: list[int] | None = None
+    connection: psycopg.AsyncConnection[Any],
+    envelopes: Iterable[bytes],
+    generated: list[int] | None = None,
+    not_before: list[datetime | None] | None = None,
 ) -> int:
     """The same as `append`, on an async connection."""
-    [(stored,)] = await call_async(connection, _APPEND, (ByteaArray(envelopes), generated))
+    [(stored,)] = await call_async(connection, *_statement(envelopes, generated, not_before))
     return stored

@@ -101,7 +101,12 @@ class AttemptRecord:
 
 @dataclass(frozen=True, slots=True)
 class DestinationRecord:
-    """How one destination stands (MET-01); counts stop at `COUNT_CEILING`."""
+    """How one destination stands (MET-01); counts stop at `COUNT_CEILING`.
+
+    Attributes:
+        blocked: the pending deliveries that wait for their key.
+        scheduled: deliveries whose not-before time is still to come. They do not count as pending.
+    """
 
     destination: str
     pending: int
@@ -117,6 +122,10 @@ class DestinationRecord:
     lanes_due: int
     starved_since: datetime | None
     read_at: datetime
+    blocked: int = 0
+    scheduled: int = 0
+    ordered: bool = False
+    paused_at: datetime | None = None
 
     @property
     def oldest_seconds(self) -> float:
@@ -256,7 +265,7 @@ async def destinations(connection: Connection) -> list[DestinationRecord]:
         DestinationRecord,
         "select destination, pending, due, oldest_created_at, next_available_at, suspects, leased,"
         " oldest_expiry_at, quarantined, quarantined_unacknowledged, fair_lanes, lanes_due, starved_since,"
-        " seapost.clock_now() as read_at"
+        " blocked, scheduled, ordered, paused_at, seapost.clock_now() as read_at"
         " from seapost.destination_status order by destination",
     )
 

@@ -166,7 +166,7 @@ def _report(output: Output, done: RoutePlan | DeliverySetDefinition, *, activati
     activated = activating and found is not None and found.active_version != name
     lines = [_said(name, activated=activated, activating=activating)]
     if found is not None:
-        lines += _fair_lanes(found) if activating else []
+        lines += _setting_changes(found) if activating else []
         lines += [*_removals(found), *_kept(found), *_breaking(found, accepted=accepted)]
     output.emit(
         {
@@ -288,6 +288,7 @@ def _plan_document(found: RoutePlan) -> dict[str, object]:
             }
             for one in found.breaking
         ],
+        "ordered": dict(found.ordered),
         "fairLanes": {name: {"from": before, "to": after} for name, (before, after) in found.fair_lanes.items()},
     }
 
@@ -304,7 +305,7 @@ def _plan_blocks(found: RoutePlan) -> list[Fields | str | Table]:
         blocks.append(Table(("", *_COLUMNS), rows))
     blocks += [f"+ event {kind}, schema version {version}" for kind, version in found.events_added]
     blocks += [f"- event {kind}, schema version {version}" for kind, version in found.events_removed]
-    return [*blocks, *_fair_lanes(found), *_kept(found)]
+    return [*blocks, *_setting_changes(found), *_kept(found)]
 
 
 def _kept(found: RoutePlan) -> list[str]:
@@ -332,9 +333,10 @@ def _breaking(found: RoutePlan, *, accepted: bool = False) -> list[str]:
     return lines
 
 
-def _fair_lanes(found: RoutePlan) -> list[str]:
-    """A line for each destination whose declared fair lanes differ."""
-    return [f"fair_lanes of {name}: from {before} to {after}" for name, (before, after) in found.fair_lanes.items()]
+def _setting_changes(found: RoutePlan) -> list[str]:
+    """A line for each declared destination setting that differs."""
+    lanes = [f"fair_lanes of {name}: from {before} to {after}" for name, (before, after) in found.fair_lanes.items()]
+    return lanes + [f"ordering of {name}: {'on' if ordered else 'off'}" for name, ordered in found.ordered.items()]
 
 
 _COLUMNS = ("event type", "schema", "destination", "consumer", "receipt", "mandatory")

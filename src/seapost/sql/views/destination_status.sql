@@ -1,22 +1,28 @@
 -- Purpose: queue statistics per registered destination, for metrics and `seapost status`. Counts are capped at 100,000 to keep
 -- the query cheap. `starved_since` is the oldest due time among tenant shards with at most an equal share of the backlog, so it
 -- shows the wait of tenants that did not cause it. With one shard it is the oldest due time overall. Shard counts have a lower,
--- constant cap, because a computed LIMIT lets the planner sort the whole backlog (MET-01, F23).
+-- constant cap, because a computed LIMIT lets the planner sort the whole backlog. `pending` includes `blocked` deliveries, which
+-- wait for their key, but not `scheduled` ones, which wait for their not-before time (MET-01, F23).
 create view seapost.destination_status as
-select n.destination, r.pending, r.due, r.oldest_created_at, r.next_available_at, s.suspects,
+select n.destination, least(r.pending + h.blocked + h.matured, 100000) as pending, least(r.due + h.matured, 100000) as due,
+       least(r.oldest_created_at, h.oldest_created_at) as oldest_created_at,
+       least(r.next_available_at, h.next_available_at) as next_available_at, s.suspects,
        l.leased, l.oldest_expiry_at, q.quarantined, q.unacknowledged as quarantined_unacknowledged,
-       coalesce(t.fair_lanes, 1) as fair_lanes, f.lanes_due, f.starved_since
+       coalesce(t.fair_lanes, 1) as fair_lanes, f.lanes_due, f.starved_since,
+       h.blocked, h.scheduled, coalesce(t.ordered, false) as ordered, t.paused_at
 from (select distinct m.destination from seapost.delivery_set_member as m where m.mandatory) as n
 cross join lateral seapost.destination_waiting(n.destination) as r
+cross join lateral seapost.destination_held(n.destination) as h
 cross join lateral (
     select count(*) as suspects
-    from (select from seapost.delivery_ready as r where r.destination = n.destination and r.suspect limit 100000) as c) as s
+    from (select from seapost.delivery_ready as r
+          where r.destination = n.destination and r.suspect and not r.blocked and not r.scheduled limit 100000) as c) as s
 cross join lateral (
     select count(*) as leased, min(l.expires_at) as oldest_expiry_at
     from seapost.delivery_lease as l where l.destination = n.destination) as l
 cross join lateral (
     select count(*) as quarantined, count(*) filter (where c.acknowledged_at is null) as unacknowledged
-    from (select q.acknowledged_at from seapost.delivery_quarantine as q
+    from (select q.acknowledged_at from seapost.outbox_quarantine as q
           where q.destination = n.destination limit 100000) as c) as q
 left join seapost.destination_setting as t on t.destination = n.destination
 cross join lateral (
@@ -28,11 +34,11 @@ cross join lateral (
               select count(*) as due, min(d.available_at) as head
               from ((select r.available_at from seapost.delivery_ready as r
                      where coalesce(t.lanes_claimed, 1) <= 8 and r.destination = n.destination and not r.suspect
-                       and r.lane = l.lane and r.available_at <= m.moment
+                       and r.lane = l.lane and r.available_at <= m.moment and not r.blocked and not r.scheduled
                      order by r.available_at limit 12500)
                     union all
                     (select r.available_at from seapost.delivery_ready as r
                      where t.lanes_claimed > 8 and r.destination = n.destination and not r.suspect
-                       and r.lane = l.lane and r.available_at <= m.moment
+                       and r.lane = l.lane and r.available_at <= m.moment and not r.blocked and not r.scheduled
                      order by r.available_at limit 1500)) as d) as c
           where c.due > 0) as s) as f;

@@ -36,8 +36,7 @@ begin
             v_waiting := seapost.backpressure_seen(v_value);
         else
             v_started := clock_timestamp();
-            select count(*) into v_waiting
-            from (select from seapost.delivery_ready as r where r.destination = p_limit.destination limit p_limit.watermark) as c;
+            v_waiting := seapost.destination_backlog(p_limit.destination, p_limit.watermark);
             v_admitted := v_waiting <= p_limit.watermark - greatest(v_step, p_count);
             if v_waiting <= p_limit.watermark - v_step then
                 perform setval(p_limit.gate,

@@ -16,8 +16,7 @@ begin
             select from seapost.delivery_set_member as m where m.definition_id = p_definition_id and m.destination = b.destination)
         order by b.destination
     loop
-        select count(*) into v_waiting
-        from (select from seapost.delivery_ready as r where r.destination = v_limit.destination limit v_limit.share) as c;
+        v_waiting := seapost.destination_backlog(v_limit.destination, v_limit.share);
         if v_waiting >= v_limit.share then
             raise exception using errcode = 'SP024',
                 message = format('destination %s has %s deliveries waiting, half of its watermark', v_limit.destination, v_waiting),

@@ -21,6 +21,7 @@ declare
     v_owing int;
     v_expected int;
     v_destinations text[];
+    v_events uuid[];
     v_keys text[];
     v_classes text[];
 begin
@@ -66,12 +67,12 @@ begin
         insert into seapost.delivery_ready (event_id, available_at, created_at, member_id, attempt_count,
             failure_count, lost_count, event_digest, destination, lane)
         select o.event_id, v_moment, v_moment, o.member_id, 0, 0, 0, o.digest, o.destination, o.lane from owed as o
-        returning destination)
+        returning event_id, destination)
     select (select count(*) from judged), (select coalesce(sum(a.mandatory_count), 0) from appended as a), count(*),
-        array_agg(distinct w.destination),
+        array_agg(distinct w.destination), array_agg(w.event_id),
         (select array_agg(j.legacy_key) from judged as j where j.result not in ('taken', 'repeated')),
         (select array_agg(j.result) from judged as j where j.result not in ('taken', 'repeated'))
-    into v_read, v_expected, v_owing, v_destinations, v_keys, v_classes
+    into v_read, v_expected, v_owing, v_destinations, v_events, v_keys, v_classes
     from waiting as w;
 
     if v_read <> cardinality(p_keys) then
@@ -80,6 +81,7 @@ begin
         raise exception using errcode = 'SP007', message = 'an event must have exactly one delivery per mandatory destination';
     end if;
     if v_destinations is not null then
+        perform seapost.ordering_enqueue(d.destination, v_events) from unnest(v_destinations) as d (destination);
         perform seapost.outbox_notify_sleepers(v_destinations);
     end if;
     perform seapost.durability_barrier();

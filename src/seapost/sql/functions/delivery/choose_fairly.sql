@@ -35,7 +35,7 @@ begin
                 select r.ctid as place, r.available_at, r.created_at, r.event_id
                 from seapost.delivery_ready as r
                 where r.destination = p_destination and r.suspect = p_suspects and r.lane = h.lane
-                  and r.available_at <= p_moment
+                  and r.available_at <= p_moment and not r.blocked and not r.scheduled
                   and (r.available_at, r.created_at, r.event_id) > (h.available_at, h.created_at, h.event_id)
                 order by r.available_at, r.created_at, r.event_id
                 limit v_share

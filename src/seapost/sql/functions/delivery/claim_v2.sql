@@ -3,9 +3,10 @@
 -- too small for all. `p_low` has one timestamp per shard, from shard 0, at which the last claim ended. It only skips dead index
 -- entries: claim without it periodically to find rows that committed late. `p_suspects` claims deliveries whose last attempts
 -- got no response. `p_bytes_max` limits the total envelope size (null: no limit); the first delivery is claimed whatever its
--- size (CLM-01..03, CLM-04, F23, AMB-48).
--- Locks: for suspects, the advisory lock "suspects" of the destination; up to p_limit delivery_ready rows, SKIP LOCKED.
--- Errors: SP012 wrong isolation level (suspects), SP013 invalid argument.
+-- size. A paused destination returns nothing, and an ordered one at most one delivery per key (CLM-01..03, CLM-04, F23, AMB-48).
+-- Locks: the advisory lock "destination", shared; those of delivery_prepare_claim; for suspects, the advisory lock "suspects"
+-- of the destination; up to p_limit delivery_ready rows, SKIP LOCKED.
+-- Errors: SP012 wrong isolation level (suspects, ordered destinations), SP013 invalid argument.
 create or replace function seapost.delivery_claim_v2(
     p_destination text, p_limit int, p_owner text, p_lease interval,
     p_low timestamptz[] default null, p_suspects boolean default false, p_first_lane int default 0, p_bytes_max bigint default null
@@ -25,8 +26,9 @@ as $$
 declare
     v_moment timestamptz := seapost.clock_now();
     v_token uuid := gen_random_uuid();  -- random: a restored or promoted database must not reissue an old worker's token
-    v_lanes int := coalesce((select s.lanes_claimed from seapost.destination_setting as s where s.destination = p_destination), 1);
-    v_low timestamptz := coalesce(p_low[1], '-infinity');
+    v_setting constant seapost.destination_setting := seapost.destination_read_setting(p_destination);
+    v_lanes int := coalesce(v_setting.lanes_claimed, 1);
+    v_low timestamptz;
     v_limit int := p_limit;
     v_places tid[] := '{}';
     v_problem text := case
@@ -40,7 +42,11 @@ declare
 begin
     if v_problem is not null then
         raise exception using errcode = 'SP013', message = v_problem;
+    elsif v_setting.paused_at is not null then
+        return;
     end if;
+    p_low := seapost.delivery_prepare_claim(p_destination, v_setting.ordered, p_low, v_moment);
+    v_low := coalesce(p_low[1], '-infinity');
     if p_suspects then
         v_limit := seapost.delivery_suspects_allowed(p_destination, p_limit, v_lanes, v_moment);
         if v_limit = 0 then
@@ -56,7 +62,7 @@ begin
         select c.place, c.event_id
         from (select r.ctid as place, r.event_id
               from seapost.delivery_ready as r
-              where r.destination = p_destination and r.suspect = p_suspects and r.lane = 0
+              where r.destination = p_destination and r.suspect = p_suspects and r.lane = 0 and not r.blocked and not r.scheduled
                 and r.available_at <= v_moment and r.available_at >= v_low
               order by r.available_at, r.created_at, r.event_id
               limit v_limit
@@ -72,10 +78,13 @@ begin
         from (select c.place, e.envelope, sum(octet_length(e.envelope)) over (rows unbounded preceding) as bytes
               from candidates as c
               left join lateral (  -- limit: keeps one probe per row, where a join planned on an empty table would read every event
-                  select e.envelope from seapost.event as e where e.event_id = c.event_id limit 1) as e on true) as s
+                  select e.envelope from seapost.event as e where e.event_id = c.event_id
+                  union all  -- reached only for a purged event that is replayed from an archive
+                  select x.envelope from seapost.redelivery_envelope as x where x.event_id = c.event_id and x.destination = p_destination
+                  limit 1) as e on true) as s
         where (s.bytes > p_bytes_max and s.bytes > octet_length(s.envelope)) is not true
         order by case when v_lanes > 1 then s.place end),  -- back in the page order of delivery_choose_fairly
-    taken as (  -- by ctid: rows of delivery_ready are never updated, and these are locked by us
+    taken as (  -- by ctid: we hold these rows' locks; one updated since our snapshot is left for the next claim
         delete from seapost.delivery_ready as r using chosen as c where r.ctid = c.place
         returning r.event_id, r.available_at, r.created_at, r.member_id, r.attempt_count + 1 as attempt_number,
             r.failure_count, r.lost_count, r.event_digest, r.lane, c.envelope, nextval('seapost.attempt_id') as attempt_id),

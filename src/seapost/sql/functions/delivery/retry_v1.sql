@@ -1,7 +1,7 @@
 -- Purpose: finishes attempts as retryable and requeues their deliveries with a delay. `p_counted` counts the failure towards
 -- `max_attempts`. `p_lost` means that the delivery got no response, which counts only if it was claimed alone. Returns only the
 -- deliveries that it could not settle (DLV-04, DLV-13, STO-21, AMB-18).
--- Locks: the delivery_lease rows in event order.
+-- Locks: the delivery_lease rows in event order; those of ordering_retried.
 -- Errors: SP011 a lease was settled twice, SP013 invalid argument, 23505 duplicate delivery in the call, 23514 a reference does
 -- not match [A-Za-z0-9_-]{1,64}; each rolls back the whole call.
 create or replace function seapost.delivery_retry_v1(
@@ -20,6 +20,8 @@ declare
     v_moment timestamptz := seapost.clock_now();
     v_done bigint[];
     v_held int;
+    v_events uuid[];
+    v_gaps uuid[];
 begin
     perform seapost.delivery_check_arguments(p_destination, p_event_ids, cardinality(p_attempt_ids), cardinality(p_tokens),
         cardinality(p_delays), cardinality(p_codes), cardinality(p_refs), cardinality(p_counted), cardinality(p_lost));
@@ -56,10 +58,13 @@ begin
             h.failure_count + (h.counted and (not h.lost or h.company = 1))::int,
             case when h.lost then h.lost_count + 1 else 0 end, h.event_digest, p_destination, h.lane
         from held as h)
-    select array_agg(m.attempt_id), (select count(*) from held) into v_done, v_held from moved as m;
+    select (select array_agg(m.attempt_id) from moved as m), count(*), array_agg(h.event_id),
+        array_agg(h.event_id) filter (where h.code = 'revision_gap')
+    into v_done, v_held, v_events, v_gaps from held as h;
     if coalesce(cardinality(v_done), 0) <> v_held then
         raise exception using errcode = 'SP011', message = 'a lease was settled more than once', detail = 'destination ' || p_destination;
     end if;
+    perform seapost.ordering_retried(p_destination, v_events, v_gaps);
     if v_held < cardinality(p_event_ids) then
         return query select * from seapost.delivery_refused(p_destination, p_event_ids, p_attempt_ids, p_tokens, v_done);
     end if;

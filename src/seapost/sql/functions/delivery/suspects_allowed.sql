@@ -21,6 +21,7 @@ begin
         select r.lost_count, r.available_at, r.created_at, r.event_id
         from seapost.delivery_ready as r
         where r.destination = p_destination and r.suspect and r.lane = l.lane and r.available_at <= p_moment
+          and not r.blocked and not r.scheduled
         order by r.available_at, r.created_at, r.event_id
         limit 1) as h
     order by h.available_at, h.created_at, h.event_id

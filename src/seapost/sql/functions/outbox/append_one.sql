@@ -29,7 +29,6 @@ declare
     v_destinations text[];
     v_lanes int[];
     v_moment timestamptz;
-    v_tenant_hash int;
     v_digest bytea;
     v_owing int;
 begin
@@ -51,8 +50,7 @@ begin
     exception when data_exception or untranslatable_character or character_not_in_repertoire then
         return false;
     end;
-
-    select v.definition_id, s.mandatory_count, exists (select from seapost.destination_setting as f where f.fair_lanes > 1),
+    select v.definition_id, s.mandatory_count, exists (select from seapost.destination_setting as f where f.fair_lanes > 1 or f.ordered),
            exists (select from seapost.backpressure_limit as b where b.action <> 'off'), g.level = 'strict'
     into v_definition_id, v_mandatory_count, v_fair, v_limited, v_strict
     from seapost.delivery_set_version as v
@@ -69,6 +67,11 @@ begin
     from seapost.delivery_set_member as m
     where m.definition_id = v_definition_id and m.event_type = v_event_type
       and m.schema_version = v_schema_version and m.mandatory;
+    if v_fair then  -- nested, so that a database without either setting runs no query
+        if exists (select from seapost.destination_setting as f where f.ordered and f.destination = any (v_destinations)) then
+            return false;
+        end if;
+    end if;
     if v_limited and not seapost.outbox_is_known(v_event_id) then
         perform seapost.backpressure_admit(u.destination, 1) from unnest(v_destinations) as u (destination);
     end if;
@@ -86,8 +89,7 @@ begin
     insert into seapost.delivery (event_id, created_at, member_id, destination)
     select v_event_id, v_moment, o.member_id, o.destination from unnest(v_members, v_destinations) as o (member_id, destination);
     if v_fair then
-        v_tenant_hash := seapost.delivery_tenant_hash(p_envelope);
-        select array_agg(v_tenant_hash % f.fair_lanes order by o.n) into v_lanes
+        select array_agg(case when f.fair_lanes > 1 then (select seapost.delivery_tenant_hash(p_envelope)) % f.fair_lanes end order by o.n) into v_lanes
         from unnest(v_destinations) with ordinality as o (destination, n)
         left join seapost.destination_setting as f on f.destination = o.destination;
     end if;
@@ -100,8 +102,6 @@ begin
         raise exception using errcode = 'SP007',
             message = 'an event must have exactly one delivery per mandatory destination';
     end if;
-    if v_owing > 0 and seapost.outbox_notify_sleepers(v_destinations) is null then
-        null;  -- never: an expression costs a third of PERFORM, which starts an executor
-    end if;
-    return true;
+    -- Always true: an expression costs a third of PERFORM, which starts an executor.
+    return v_owing = 0 or seapost.outbox_notify_sleepers(v_destinations) is not null;
 end $$;

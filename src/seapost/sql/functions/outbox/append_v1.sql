@@ -11,22 +11,6 @@ language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
 as $$
-declare
-    -- Storing first bounds the array and each envelope, and proves that they are JSON. An error below undoes it.
-    v_new constant int := seapost.outbox_append_prepared_v1(p_envelopes);
-    v_lean constant boolean := (select g.level = 'lean' from seapost.guard_level as g);
-    v_envelope bytea;
-    v_document jsonb;
 begin
-    if v_new = 0 then
-        return 0;
-    end if;
-    foreach v_envelope in array p_envelopes loop
-        v_document := convert_from(v_envelope, 'UTF8')::jsonb;
-        perform seapost.outbox_check_limits(v_envelope, v_document);
-        if v_lean then  -- at level strict, guard_event_strict has done it
-            perform seapost.outbox_check_envelope(v_envelope, v_document);
-        end if;
-    end loop;
-    return v_new;
+    return seapost.outbox_append_v2(p_envelopes);
 end $$;

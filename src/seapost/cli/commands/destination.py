@@ -1,0 +1,144 @@
+"""`seapost destination`: pause, resume, retry now and per-key ordering."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from functools import partial
+from pathlib import Path
+from typing import Annotated, TypeVar
+from uuid import UUID
+
+import typer
+
+from seapost.cli.blocked_keys import blocked_document, blocked_table
+from seapost.cli.commands import redeliver
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import (
+    ActorOption,
+    ConfigOption,
+    DestinationArgument,
+    DsnOption,
+    JsonOption,
+    actor_name,
+)
+from seapost.runtime.cli.output import Output
+from seapost.runtime.databases import Session, acting, looking
+from seapost.runtime.settings import load_settings
+from seapost.store import destination as store
+
+app = typer.Typer(help="Control delivery to one destination.", no_args_is_help=True)
+
+ResultT = TypeVar("ResultT")
+
+
+@app.command()
+def pause(
+    destination: DestinationArgument,
+    actor: ActorOption = None,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Stop delivering to a destination.
+
+    Appends continue, and running calls finish. Recorded in the audit log.
+    """
+    changed = _run(partial(store.pause, destination=destination, actor=actor_name(actor)), dsn, config)
+    document = {"destination": destination, "paused": True, "changed": changed}
+    Output(as_json=as_json).emit(document, f"{destination}: {'paused' if changed else 'already paused'}")
+    return ExitCode.DONE
+
+
+@app.command()
+def resume(
+    destination: DestinationArgument,
+    actor: ActorOption = None,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Resume a paused destination.
+
+    Recorded in the audit log.
+    """
+    changed = _run(partial(store.resume, destination=destination, actor=actor_name(actor)), dsn, config)
+    document = {"destination": destination, "paused": False, "changed": changed}
+    Output(as_json=as_json).emit(document, f"{destination}: {'resumed' if changed else 'was not paused'}")
+    return ExitCode.DONE
+
+
+@app.command("retry-now")
+def retry_now(
+    destination: DestinationArgument,
+    event: Annotated[UUID | None, typer.Option("--event", metavar="ID", help="Only this event.")] = None,
+    limit: Annotated[
+        int, typer.Option("--limit", min=1, max=1_000_000, help="Maximum number of deliveries.")
+    ] = store.RETRY_LIMIT,
+    actor: ActorOption = None,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Retry failed deliveries without waiting for their backoff.
+
+    Does not affect delayed or quarantined deliveries. Recorded in the audit log.
+    """
+    retry = partial(store.retry_now, destination=destination, event_id=event, limit=limit, actor=actor_name(actor))
+    count = _run(retry, dsn, config)
+    more = "; --limit was reached" if count == limit else ""
+    document = {"destination": destination, "deliveries": count}
+    Output(as_json=as_json).emit(document, f"{destination}: {count} made due{more}")
+    return ExitCode.DONE
+
+
+@app.command()
+def ordering(
+    destination: DestinationArgument,
+    ordered: Annotated[bool, typer.Option("--on/--off", help="Whether to deliver each key in revision order.")],
+    actor: ActorOption = None,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Turn per-key ordering on or off.
+
+    Applies to the backlog too; all appends wait while it is rewritten. Recorded in the audit log.
+    """
+    change = partial(store.set_ordered, destination=destination, ordered=ordered, actor=actor_name(actor))
+    document = {"destination": destination, "ordered": ordered, "changed": _run(change, dsn, config)}
+    Output(as_json=as_json).emit(document, f"{destination}: {'ordered' if ordered else 'unordered'}")
+    return ExitCode.DONE
+
+
+@app.command()
+def blocked(
+    destination: DestinationArgument,
+    limit: Annotated[int, typer.Option("--limit", min=1, max=1_000, help="Maximum number of keys.")] = 100,
+    after: Annotated[str, typer.Option("--after", metavar="KEY", help="Last key of the previous page.")] = "",
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """List an ordered destination's blocked keys and the event that blocks each."""
+    read = partial(store.blocked_keys, destination=destination, limit=limit, after=after)
+    keys = _run(read, dsn, config, read_only=True)
+    document = {"destination": destination, "blockedKeys": [blocked_document(key) for key in keys]}
+    Output(as_json=as_json).emit(document, blocked_table(keys))
+    return ExitCode.DONE
+
+
+for _command in (redeliver.replay, redeliver.reconcile, redeliver.retire):
+    _ = app.command()(_command)
+
+
+def _run(
+    call: Callable[[Session], Awaitable[ResultT]], dsn: str | None, config: Path | None, *, read_only: bool = False
+) -> ResultT:
+    settings = load_settings(file=config, flags={("database", "dsn"): dsn})
+
+    async def run() -> ResultT:
+        async with (looking if read_only else acting)(settings.database) as connection:
+            return await call(connection)
+
+    return asyncio.run(run())

@@ -1,0 +1,30 @@
+-- Purpose: adds to the claim index up to 10,000 delayed deliveries whose time has come, and the heads of signalled keys.
+-- Returns the low-water hints for the claim (DLY-01, KEY-01).
+-- Locks: the delayed delivery_ready rows, SKIP LOCKED; those of ordering_admit.
+-- Errors: those of ordering_admit.
+create or replace function seapost.delivery_prepare_claim(
+    p_destination text, p_ordered boolean, p_low timestamptz[], p_moment timestamptz
+)
+returns timestamptz[]
+language plpgsql
+set search_path = pg_catalog, pg_temp
+set enable_seqscan = off
+set enable_bitmapscan = off
+set plan_cache_mode = force_generic_plan
+as $$
+declare
+    v_matured constant tid[] := array(
+        select r.ctid from seapost.delivery_ready as r
+        where r.destination = p_destination and r.scheduled and r.available_at <= p_moment
+        order by r.available_at limit 10000 for update skip locked);
+begin
+    if cardinality(v_matured) > 0 then  -- due from now, which is above every hint
+        update seapost.delivery_ready as r set scheduled = false, available_at = p_moment where r.ctid = any (v_matured);
+    end if;
+    if p_ordered is not true then
+        return p_low;
+    end if;
+    perform seapost.ordering_admit(p_destination, p_moment);
+    -- Concurrent acknowledgements commit new heads slightly out of time order; those should not wait for a sweep.
+    return array(select l.low - interval '250 milliseconds' from unnest(p_low) as l (low));
+end $$;

@@ -1,0 +1,101 @@
+-- Purpose: the general case of append. `p_delayed` is null, or maps event IDs to not-before times. A delayed queue row's
+-- `created_at` is that time, so its age counts from when it became due. For an ordered destination, append only inserts a
+-- blocked row and a signal: it neither reads nor locks the state of the key (KEY-03, DLY-01).
+-- Locks: the inserted rows; the caller holds the lock "delivery set".
+-- Errors: those of outbox_append_prepared_v1.
+create or replace function seapost.outbox_append_many(p_envelopes bytea[], p_generated int[], p_delayed jsonb)
+returns int
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+#variable_conflict use_column
+declare
+    v_active int;
+    v_fair boolean;
+    v_limited boolean;
+    v_ordered text[];
+    v_moment timestamptz;
+    v_read int;
+    v_new int;
+    v_owing int;
+    v_expected int;
+    v_destinations text[];
+begin
+    select v.definition_id, exists (select from seapost.destination_setting as f where f.fair_lanes > 1),
+           exists (select from seapost.backpressure_limit as b where b.action <> 'off'),
+           array(select f.destination from seapost.destination_setting as f where f.ordered)
+    into v_active, v_fair, v_limited, v_ordered
+    from seapost.delivery_set_version as v where v.status = 'active';
+    if not found then
+        raise exception using errcode = 'SP001', message = 'no delivery set is active in this database; run `seapost routes apply`';
+    end if;
+    if current_setting('transaction_isolation') <> 'read committed' then
+        perform from seapost.delivery_set_version as v where v.definition_id = v_active for share;
+    end if;
+    if v_limited then
+        perform seapost.backpressure_admit_envelopes(case when p_delayed is null then p_envelopes else array(
+            select h.envelope from seapost.outbox_envelope_headers(p_envelopes) as h where not p_delayed ? h.event_id::text) end, v_active);
+    end if;
+    v_moment := seapost.clock_now();  -- not now(): a late commit must not land far below the dispatchers' low-water hint
+
+    with incoming as materialized (
+        select * from seapost.outbox_envelope_headers(p_envelopes)),
+    appended as (
+        insert into seapost.event (event_id, definition_id, mandatory_count, created_at, occurred_at,
+            aggregate_revision, event_type, schema_version, aggregate_kind, aggregate_id, envelope)
+        select i.event_id, v_active, s.mandatory_count, v_moment, i.occurred_at,
+            i.aggregate_revision, i.event_type, i.schema_version, i.aggregate_kind, i.aggregate_id, i.envelope
+        from incoming as i
+        join seapost.delivery_set_event as s
+          on s.definition_id = v_active and s.event_type = i.event_type and s.schema_version = i.schema_version
+        where i.event_id > (select g.reserved_until from seapost.guard_level as g)
+           or not exists (select from seapost.bootstrap_quarantine as q where q.event_id = i.event_id)
+        order by i.event_id
+        on conflict (event_id) do nothing
+        returning event_id, event_type, schema_version, mandatory_count, digest, aggregate_kind, aggregate_id, aggregate_revision,
+            case when v_fair then seapost.delivery_tenant_hash(envelope) end as tenant_hash),
+    owed as materialized (
+        select a.event_id, a.digest, m.destination, m.member_id,
+            greatest(v_moment, case when p_delayed is not null then (p_delayed ->> a.event_id::text)::timestamptz end) as due_at,
+            case when m.destination = any (v_ordered) then a.aggregate_kind || '/' || a.aggregate_id end as order_key,
+            case when m.destination = any (v_ordered) then a.aggregate_revision end as revision,
+            case when v_fair then (select a.tenant_hash % f.fair_lanes from seapost.destination_setting as f
+                                   where f.destination = m.destination) end as lane
+        from appended as a
+        join seapost.delivery_set_member as m
+          on m.definition_id = v_active and m.event_type = a.event_type and m.schema_version = a.schema_version
+         and m.mandatory),
+    delivered as (
+        insert into seapost.delivery (event_id, created_at, member_id, destination)
+        select o.event_id, v_moment, o.member_id, o.destination from owed as o),
+    signalled as (
+        insert into seapost.ordering_signal (destination, order_key)
+        select distinct o.destination, o.order_key from owed as o where o.order_key is not null),
+    waiting as (
+        insert into seapost.delivery_ready (event_id, available_at, created_at, member_id, attempt_count,
+            failure_count, lost_count, event_digest, destination, lane, scheduled, blocked, order_key, revision)
+        select o.event_id, o.due_at, o.due_at, o.member_id, 0, 0, 0, o.digest, o.destination, coalesce(o.lane, 0),
+            o.due_at > v_moment, o.order_key is not null, o.order_key, o.revision
+        from owed as o
+        returning destination)
+    select (select count(*) from incoming), (select count(*) from appended),
+           (select coalesce(sum(mandatory_count), 0) from appended), count(*), array_agg(distinct w.destination)
+    into v_read, v_new, v_expected, v_owing, v_destinations
+    from waiting as w;
+
+    if v_owing <> v_expected then
+        raise exception using errcode = 'SP007',
+            message = 'an event must have exactly one delivery per mandatory destination';
+    end if;
+    if v_read < cardinality(p_envelopes) then
+        perform seapost.outbox_explain_envelopes(p_envelopes);
+        raise exception using errcode = 'SP006', message = 'invalid envelope';
+    end if;
+    if v_new < v_read then
+        perform seapost.outbox_compare(seapost.outbox_as_stored(p_envelopes, p_generated), v_active);
+    end if;
+    if v_destinations is not null then
+        perform seapost.outbox_notify_sleepers(v_destinations);
+    end if;
+    return v_new;
+end $$;

@@ -1,0 +1,52 @@
+-- Purpose: writes the aggregate's next revision into each envelope that has bit 4 in `p_generated`; the revision already in the
+-- envelope is the minimum. A repeated event ID gets the revision it was stored with and uses none up (KEY-07).
+-- Locks: the aggregate_counter rows in key order, so revisions commit in order and a rollback leaves no gap.
+-- Errors: SP006 invalid envelope; 40001 above READ COMMITTED when another transaction assigned a revision of the aggregate.
+create or replace function seapost.outbox_assign_revisions(p_envelopes bytea[], p_generated int[])
+returns bytea[]
+language plpgsql
+set search_path = pg_catalog, pg_temp
+set enable_seqscan = off
+as $$
+declare
+    v_envelopes bytea[] := array(select unnest(p_envelopes));
+    v_revisions bigint[] := array_fill(null::bigint, array[cardinality(p_envelopes)]);
+    v_event record;
+    v_last bigint;
+    v_revision bigint;
+begin
+    for v_event in
+        select g.*, lag(g.line) over w is null as opens, lead(g.line) over w is null as closes,
+            min(g.line) over (partition by g.event_id) as first_line
+        from (select u.line, h.event_id, h.aggregate_kind as kind, h.aggregate_id as id, h.aggregate_revision as minimum,
+                  coalesce(convert_from(h.envelope, 'UTF8')::jsonb ->> 'producer', '') as producer
+              from unnest(p_envelopes, p_generated) with ordinality as u (envelope, generated, line)
+              cross join lateral seapost.outbox_envelope_headers(array[u.envelope]) as h
+              where u.generated & 4 <> 0) as g
+        window w as (partition by g.producer, g.kind, g.id order by g.line)
+        order by g.producer, g.kind, g.id, g.line
+    loop
+        if v_event.opens then
+            insert into seapost.aggregate_counter as c (revision, producer, aggregate_kind, aggregate_id)
+            values (0, v_event.producer, v_event.kind, v_event.id)
+            on conflict (producer, aggregate_kind, aggregate_id) do update set revision = c.revision
+            returning c.revision into v_last;
+            v_last := greatest(v_last, (  -- explicit revisions, where guard level strict or a bootstrap recorded them
+                select r.aggregate_revision from seapost.aggregate_revision as r
+                where r.producer = v_event.producer and r.aggregate_kind = v_event.kind and r.aggregate_id = v_event.id
+                order by r.aggregate_revision desc limit 1));
+        end if;
+        v_revision := coalesce(v_revisions[v_event.first_line], (select k.revision from seapost.ordering_key_of(v_event.event_id) as k),
+            greatest(v_last + 1, v_event.minimum));
+        v_revisions[v_event.line] := v_revision;
+        v_last := greatest(v_last, v_revision);
+        -- `aggregate` is the first member of a canonical envelope, and no string can contain these unescaped quotes.
+        v_envelopes[v_event.line] := convert_to(regexp_replace(convert_from(v_envelopes[v_event.line], 'UTF8'),
+            ',"revision":[0-9]+}', ',"revision":' || v_revision || '}'), 'UTF8');
+        if v_event.closes then
+            update seapost.aggregate_counter as c set revision = v_last
+            where c.producer = v_event.producer and c.aggregate_kind = v_event.kind and c.aggregate_id = v_event.id;
+        end if;
+    end loop;
+    return v_envelopes;
+end $$;

@@ -1,0 +1,48 @@
+"""Assigned revisions and not-before times through every driver."""
+
+import pickle
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from seapost.contracts.envelope import new_event_id
+from seapost.model.errors import ContractError
+from seapost.outbox.append import prepare
+from tests.conformance.test_append import Counted
+
+
+@pytest.mark.req("KEY-07", "DLY-01")
+def test_revisions_are_assigned_and_delays_stored(producer, shop):
+    """A repeat uses up no revision, options survive pickling, and a key that imitates the envelope stays text."""
+    if not producer.kind.refuses_autocommit:
+        pytest.skip("plain SQL passes these options to outbox_append_v2")
+    later, identity = datetime.now(UTC) + timedelta(days=1), new_event_id()
+    key = f'{identity}é\\1","revision":1}}'
+    delayed = prepare(Counted(n=2), key=key, revision="next", not_before=later)
+    with producer.transaction():
+        for _ in range(2):
+            producer.append(Counted(n=1), key=key, revision="next", min_revision=9, event_id=identity)
+        copied = pickle.loads(pickle.dumps(delayed))  # noqa: S301
+        producer.append_many([copied, prepare(Counted(n=3), key=key, revision="next", min_revision=9)])
+    assert shop.kernel.rows(
+        "select distinct e.aggregate_revision, d.available_at = %s from seapost.outbox_events as e"
+        " join seapost.outbox_deliveries as d using (event_id) where e.aggregate_id = %s order by 1",
+        later,
+        key,
+    ) == [(9, False), (10, True), (11, False)]
+
+
+@pytest.mark.parametrize(
+    ("options", "field"),
+    [
+        ({"revision": 1, "not_before": datetime.fromisoformat("2030-01-01")}, "not_before"),
+        ({"revision": 1, "not_before": 60}, "not_before"),
+        ({"revision": 1, "min_revision": 3}, "min_revision"),
+        ({"revision": "next", "min_revision": 0}, "revision"),
+        ({"revision": "last"}, "revision"),
+    ],
+)
+def test_invalid_options_are_named(options, field):
+    """Before the database is called."""
+    with pytest.raises(ContractError, match=field):
+        prepare(Counted(n=1), key="a", **options)
