@@ -187,6 +187,9 @@ bench-orbit: venv rivals ## Benchmark Orbit into build/bench/orbit.md; about 9 m
 bench-proof: venv ## Benchmark projection verification on a million events; 3 min (EVENTS=n, BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.completeness --events $(EVENTS)
 
+bench-ordering: venv ## Compare ordered with unordered delivery; fail below 0.7 times the rate (BENCH_DSN=...)
+	@$(BIN)/python -m benchmarks.ordering
+
 bench-cutover: venv ## Benchmark 100 projection cutovers under read load; 2 min (BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.cutover
 

@@ -78,6 +78,8 @@ nav:
       - guides/routing.md
       - guides/schema-evolution.md
       - guides/consumers.md
+      - guides/ordering.md
+      - guides/webhooks.md
       - guides/runtime.md
       - guides/projections.md
       - guides/testing.md

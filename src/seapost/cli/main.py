@@ -32,6 +32,7 @@ COMMANDS: Final = (
     "receipt",
     "quarantine",
     "redelivery",
+    "destination",
     "backpressure",
     "projection",
     "bootstrap",
