@@ -27,7 +27,7 @@ def test_an_import_is_exact_although_both_processes_are_killed(tmp_path, monkeyp
         with installation.config.open("a") as settings:
             settings.write("[work]\nbatch = 7\n")
         assert usage_import.check(installation, options, "small"), f"seed {SEED}"
-        assert installation.processes.kills == 2
+        assert installation.processes.members["up"].kills == 1
         assert installation.config.read_text().endswith("batch = 7\n")
         with (
             pytest.raises(InvalidSetting, match="already running"),
