@@ -19,10 +19,11 @@ from typing import TYPE_CHECKING, Any, Final
 import psycopg
 
 from oceanway.billing import admission as billing
-from oceanway.demo import staging, store_day, store_platform, waves
+from oceanway.client import Client
+from oceanway.demo import seller, staging, store_day, store_platform, waves
 from oceanway.demo.ledger import LedgerWriter, prices
 from oceanway.demo.operator import Operator
-from oceanway.demo.plan import CURRENCY, Day, plan
+from oceanway.demo.plan import CURRENCY, Day, PlannedRun, plan
 from oceanway.installation.layout import Database, Kind, process_of
 from oceanway.installation.settings import load_settings
 
@@ -47,6 +48,7 @@ class Arguments:
     Attributes:
         first: number of the first run; other than 0 where days follow each other on one platform.
         batch: runs that begin together.
+        api: send ordinary runs through the HTTP API that the environment names.
     """
 
     config: Path
@@ -56,6 +58,7 @@ class Arguments:
     seconds: float
     first: int = 0
     batch: int = BATCH
+    api: bool = False
 
 
 class Driver:
@@ -63,12 +66,19 @@ class Driver:
 
     Args:
         watch: sessions that only look.
+        client: meters the ordinary runs. The others have steps or faults that the API cannot express.
     """
 
     def __init__(
-        self, arguments: Arguments, ledger: LedgerWriter, sessions: waves.Sessions, watch: Mapping[Database, Session]
+        self,
+        arguments: Arguments,
+        ledger: LedgerWriter,
+        sessions: waves.Sessions,
+        watch: Mapping[Database, Session],
+        client: Client | None = None,
     ) -> None:
         self._arguments = arguments
+        self._client = client
         self._ledger = ledger
         self._sessions = sessions
         self._watch = watch
@@ -82,7 +92,10 @@ class Driver:
         arguments = self._arguments
         self._ledger.day(arguments.seed, arguments.runs, arguments.first)
         day = plan(arguments.seed, arguments.runs, arguments.first)
-        self._open_books(day)
+        if self._client is None:
+            self._open_books(day)
+        else:
+            seller.open_books(self._client, day)
         revised = self._play(day)
         self._finish(revised)
 
@@ -111,7 +124,7 @@ class Driver:
                 if not 0 <= place < len(batches):
                     continue
                 if number == 0:
-                    ready[place] = [staging.stage(run) for run in batches[place]]
+                    ready[place] = [staging.stage(run) for run in self._sell(batches[place])]
                     for run in ready[place]:
                         self._operator.knows(run)
                     self._held += [run for run in ready[place] if run.plan.is_held]
@@ -122,6 +135,15 @@ class Driver:
             if rest > 0:
                 _ = self._pause.wait(rest)
         return [run for runs in ready.values() for run in runs if run.plan.is_revised]
+
+    def _sell(self, runs: Sequence[PlannedRun]) -> Sequence[PlannedRun]:
+        """Send the ordinary runs through the client, and return the others."""
+        if self._client is None:
+            return runs
+        for run in runs:
+            if run.is_ordinary:
+                seller.sell(self._client, run)
+        return [run for run in runs if not run.is_ordinary]
 
     def _finish(self, waiting: list[StagedRun]) -> None:
         """Say the late words of each run once it is billed, end the cases, and leave when nothing is under way.
@@ -178,6 +200,7 @@ def main() -> None:
     _ = parser.add_argument("--seconds", type=float, required=True)
     _ = parser.add_argument("--first", type=int, default=0)
     _ = parser.add_argument("--batch", type=int, default=BATCH)
+    _ = parser.add_argument("--api", action="store_true")
     given = parser.parse_args()
     arguments = Arguments(**vars(given))
     settings = load_settings(arguments.config)
@@ -190,7 +213,8 @@ def main() -> None:
         sessions = waves.Sessions(**{database.value: connect(Kind.DRIVE, database) for database in Database})
         watch = {database: connect(Kind.AUDIT, database) for database in Database}
         ledger = stack.enter_context(LedgerWriter(arguments.ledger))
-        Driver(arguments, ledger, sessions, watch).run()
+        client = stack.enter_context(Client()) if arguments.api else None
+        Driver(arguments, ledger, sessions, watch, client).run()
 
 
 if __name__ == "__main__":

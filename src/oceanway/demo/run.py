@@ -1,4 +1,4 @@
-"""One day from set-up to evidence: the driver begins transactions, thirteen processes settle them, the auditor counts.
+"""One day from set-up to evidence: the driver begins transactions, fourteen processes settle them, the auditor counts.
 
 The run is over when the driver has ended, every blow has fallen, and nothing is under way any more: no delivery and no
 work waits. Where a work waits for a person, the figures have stood still for longer than any rest or lease.
@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, Self
 import psycopg
 from rich.console import Console
 
+from oceanway.api.keys import create_key
 from oceanway.demo import store_platform, supervise
 from oceanway.demo.audit import audit
 from oceanway.demo.chaos import Chaos, make_plan
@@ -23,6 +24,7 @@ from oceanway.demo.renewal import Renewal, Renewed
 from oceanway.demo.report import Evidence, Standing, View, show
 from oceanway.installation.layout import DISPATCHED, Database
 from seapost.harness.forking import ForkedProcess
+from seapost.harness.scratch import free_ports
 from seapost.harness.supervisor import DemoFailed, Supervisor, inherited_environment, last_lines
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.signals import interruptible
@@ -43,6 +45,7 @@ LOOK_SHARE_MAX: Final = 0.015
 STANDSTILL_SECONDS_MAX: Final = 25.0
 """Longer than any lease, backoff and rest of the processes."""
 PAUSE_SECONDS: Final = 0.05
+API: Final = "api"
 OBSERVER: Final = "oceanway-demo"
 LINGER: Final = supervise.Linger(delivery=0.3, work=0.5)
 """Nobody waits for a bill of this day."""
@@ -87,24 +90,25 @@ def run_demo(settings: DemoSettings, console: Console) -> Evidence:
     """
     console.print(
         f"[bold]{settings.runs:,} runs with seed {settings.seed}[/]; {settings.kills} kills across "
-        f"{len(supervise.WORKERS)} processes"
+        f"{len(supervise.WORKERS) + 1} processes"
     )
     with ExitStack() as stack:
         stack.enter_context(interruptible())
-        with console.status("setting up: PostgreSQL, five databases, thirteen processes"):
+        with console.status("setting up: PostgreSQL, five databases, fourteen processes"):
             folder = stack.enter_context(supervise.open_folder())
             processes = Supervisor(folder / supervise.PRIVATE, preload=supervise.PRELOAD)
             stack.enter_context(closing(processes))
             platform = stack.enter_context(supervise.open_platform(folder, settings.server_dsn, linger=LINGER))
             _ = stack.callback(processes.close)  # before the databases go
             started = time.monotonic()
+            credentials = _start_api(platform, processes)
             supervise.start(platform, processes)
-            driver = stack.enter_context(_driving(platform, settings))
+            driver = stack.enter_context(_driving(platform, settings, credentials))
         with _Day(settings, console, platform, processes, driver) as day:
             day.run()
             seconds = time.monotonic() - started
             renewed = day.renewed()
-        codes = supervise.stop(processes)
+        codes = processes.end([API]) | supervise.stop(processes)
         unclean = {name: code for name, code in codes.items() if code != 0}
         if unclean:
             console.print(f"[yellow]did not shut down cleanly: {unclean}[/]")
@@ -227,8 +231,17 @@ class _Day:
         return sorted(((name, count) for name, count in found if count), key=lambda pair: -pair[1])
 
 
+def _start_api(platform: Platform, processes: Supervisor) -> dict[str, str]:
+    """Start the HTTP API, and return the environment variables for its client."""
+    taken = set(platform.addresses.values())
+    port = next(port for port in free_ports(len(taken) + 1) if f"http://{supervise.HOST}:{port}" not in taken)
+    processes.start(API, *supervise.OCEANWAY, "api", "--port", str(port), "--config", str(platform.config))
+    with psycopg.connect(platform.dsns[Database.BILLING]) as connection:
+        return {"OCEANWAY_API_URL": f"http://{supervise.HOST}:{port}", "OCEANWAY_API_KEY": create_key(connection)}
+
+
 @contextmanager
-def _driving(platform: Platform, settings: DemoSettings) -> Generator[ForkedProcess]:
+def _driving(platform: Platform, settings: DemoSettings, credentials: dict[str, str]) -> Generator[ForkedProcess]:
     """The driver's process; ended with the run."""
     arguments: Mapping[str, object] = {
         "--config": platform.config,
@@ -237,8 +250,8 @@ def _driving(platform: Platform, settings: DemoSettings) -> Generator[ForkedProc
         "--seconds": DRIVE_SECONDS_MIN,
         "--ledger": platform.ledger,
     }
-    command = ["-m", "oceanway.demo.drive", *(str(one) for pair in arguments.items() for one in pair)]
-    driver = ForkedProcess.logging_to(platform.folder / "driver.log", command, inherited_environment())
+    command = ["-m", "oceanway.demo.drive", "--api", *(str(one) for pair in arguments.items() for one in pair)]
+    driver = ForkedProcess.logging_to(platform.folder / "driver.log", command, inherited_environment() | credentials)
     try:
         yield driver
     finally:
