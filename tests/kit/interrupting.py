@@ -40,7 +40,7 @@ def check_interruption(*arguments: str, started: str) -> None:
         process.send_signal(signal.SIGTERM)
         output, _ = process.communicate(timeout=60)
         assert process.returncode == INTERRUPTED, output
-        assert list(folder.iterdir()) == []
+        assert list(folder.iterdir()) == [], (list(folder.rglob("*"))[:10], output)
         assert not _processes_of(folder)
     finally:
         process.kill()

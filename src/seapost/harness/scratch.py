@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import random
+import shutil
 import socket
 import tempfile
+import time
 from collections.abc import Generator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -22,6 +24,7 @@ __all__ = ["free_port", "free_ports", "scratch_database", "scratch_folder", "scr
 PORTS: Final = range(15_000, 30_000)
 """Below the ephemeral range, so that no outgoing connection takes a port while its server restarts."""
 PORTS_TRIED_MAX: Final = 200
+REMOVALS_MAX: Final = 50
 
 
 def free_ports(count: int) -> list[int]:
@@ -44,10 +47,17 @@ def free_port() -> int:
 @contextmanager
 def scratch_folder(prefix: str) -> Generator[Path]:
     """A temporary directory that the database server's user can enter, with a `private` subdirectory for secrets."""
-    with tempfile.TemporaryDirectory(prefix=prefix, ignore_cleanup_errors=True) as name:
-        Path(name).chmod(0o755)
-        Path(name, "private").mkdir(mode=0o700)
-        yield Path(name)
+    folder = Path(tempfile.mkdtemp(prefix=prefix))
+    try:
+        folder.chmod(0o755)
+        (folder / "private").mkdir(mode=0o700)
+        yield folder
+    finally:
+        for _ in range(REMOVALS_MAX):  # the child of an interrupted initdb may still be creating files
+            shutil.rmtree(folder, ignore_errors=True)
+            if not folder.exists():
+                break
+            time.sleep(0.05)
 
 
 @contextmanager

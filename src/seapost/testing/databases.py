@@ -31,6 +31,10 @@ if TYPE_CHECKING:
 
 ACTOR: Final = "seapost.testing"
 DEFECTS_SHOWN: Final = 3
+_PLAN_QUICKLY: Final = """
+set local join_collapse_limit = 1; set local from_collapse_limit = 1;
+set local enable_mergejoin = off; set local max_parallel_workers_per_gather = 0"""
+"""On the few rows of a test, the audit spends its time in the planner."""
 
 
 @dataclass
@@ -95,17 +99,11 @@ class TestDatabase:
 
     async def _route(self, application: Application) -> None:
         async with await AsyncConnection.connect(self.dsn) as connection:
-            wanted = await routes.plan(connection, application)
-            await routes.apply(
-                connection,
-                wanted.definition,
-                source_release=application.name,
-                actor=ACTOR,
-                fair_lanes=application.fair_lanes,
-            )
+            _ = await routes.deploy(connection, application, source_release=application.name, actor=ACTOR)
 
     async def _defects(self) -> list[status.Defect]:
         async with await AsyncConnection.connect(self.dsn) as connection:
+            await connection.execute(_PLAN_QUICKLY)
             return await status.audit(connection, limit=DEFECTS_SHOWN)
 
 
