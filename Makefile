@@ -13,7 +13,8 @@ PIP := $(BIN)/python -m pip --disable-pip-version-check --quiet --quiet
 
 FLIGHTS ?= january
 SEED ?= 1
-WORKERS ?= 2
+# More workers than cores, because some tests wait for leases to expire.
+WORKERS ?= $(shell cores=$$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN); echo $$((cores < 8 ? cores + 1 : 8)))
 PYTEST_ARGS ?=
 MUTANTS ?=
 ROUNDS ?= 20
@@ -30,6 +31,17 @@ TESTED := $(shell find src tests examples benchmarks docs/spec -name '*.py' -o -
 
 # Database tests that another server cannot change: of files, of the demo, of servers that they start themselves.
 ABOUT_NO_SERVER := archive/test_places.py archive/test_verify.py examples test_embedded.py test_system_user.py testing
+
+# Each layer's main path; no fault injection, demos or documentation.
+QUICK_TESTS := tests/compat/test_surface.py tests/contract/test_tidy.py \
+	$(addprefix tests/unit/,contracts dispatcher inbox server transport) \
+	$(addprefix tests/db/,delivery/test_claim.py delivery/test_acknowledge.py runtime test_projection_rebuild.py) \
+	tests/conformance/test_sqlalchemy.py tests/oceanway/e2e/test_settlement_chain.py tests/orbit/e2e/test_conformance.py
+
+# The tests create thousands of databases and processes. Keep the former in memory if there are 4 GB from which programs
+# may run, and let the latter cache their bytecode and skip the search for pydantic plugins.
+MEMORY = $(shell findmnt -bno AVAIL,OPTIONS /dev/shm 2>/dev/null | awk 'END {if ($$1 > 4e9 && $$2 !~ /noexec/) print "/dev/shm"}')
+TEST_ENV = TMPDIR="$(or $(TMPDIR),$(MEMORY),/tmp)" PYTHONDONTWRITEBYTECODE= PYDANTIC_DISABLE_PLUGINS=__all__
 
 LOWEST := build/lowest
 # At least one real use of every library that users install.
@@ -108,7 +120,10 @@ orbit-crash: venv ## Crash PostgreSQL while workers confirm results, with and wi
 # The = matters: pytest takes a file that stands alone and exists for the only one to test.
 test: venv ## Run every test on an embedded PostgreSQL (WORKERS=n, PYTEST_ARGS=...)
 	@mkdir -p build
-	@$(BIN)/python -m pytest -n $(WORKERS) --trace-json=build/trace.json $(PYTEST_ARGS)
+	@$(TEST_ENV) $(BIN)/python -m pytest -n $(WORKERS) --trace-json=build/trace.json $(PYTEST_ARGS)
+
+test-quick: venv ## Run the main paths of all three packages, in about a minute
+	@$(TEST_ENV) $(BIN)/python -m pytest -n $(WORKERS) $(PYTEST_ARGS) $(QUICK_TESTS)
 
 test-lowest: $(LOWEST)/.installed ## Run a selection of the tests with the declared minimum of every dependency
 	@$(LOWEST)/bin/python -m pytest -n $(WORKERS) $(PYTEST_ARGS) $(LOWEST_TESTS)

@@ -20,6 +20,7 @@ import asyncio
 import inspect
 import os
 import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -33,8 +34,10 @@ from typing import Any, Final, LiteralString, Self, cast
 
 import psycopg
 
+from tests.kit.commands import forked
 from tests.kit.drivers.urls import url_of
 from tests.kit.eventually import eventually
+from tests.kit.forked import command
 from tests.kit.serving import free_port
 
 ROOT: Final = Path(__file__).resolve().parents[2]
@@ -45,6 +48,7 @@ STOP_SECONDS_MAX: Final = 45
 REPEAT_SECONDS_MAX: Final = 90.0
 
 _PORT: Final = re.compile(rf"\b(?:{'|'.join(PORTS_IN_TEXT)})\b")
+_PLAIN_COMMAND: Final = re.compile(r"""(?:seapost|orbit|oceanway) (?!demo|dev)[\w .,:=@/"'-]+(?: #.*)?""")
 _BLOCK: Final = re.compile(
     r"^(?P<indent> *)<!-- (?P<order>(?:run|file)[^>]*?) -->\n+"
     r"(?P=indent)```(?P<language>\w+)[^\n]*\n(?P<text>.*?)^(?P=indent)```$",
@@ -173,6 +177,15 @@ class PageRun:
             raise
 
     def _finish(self, text: str) -> tuple[int, str]:
+        lines = text.replace("\\\n", "").strip().splitlines()
+        if "PATH" not in self.variables and all(map(_PLAIN_COMMAND.fullmatch, lines)):  # needs no shell, so fork it
+            output = ""
+            for line in lines:
+                done = forked(command(*shlex.split(line, comments=True)), folder=self.folder, env=self.variables)
+                output += done.stdout + done.stderr
+                if done.code:
+                    return done.code, output
+            return 0, output
         with self._start(text) as process:
             output, _ = process.communicate(timeout=COMMAND_SECONDS_MAX)
             return process.returncode, output
