@@ -31,7 +31,11 @@ begin
             select e.event_id, octet_length(e.envelope) as size, coalesce(m.archive_id = p_archive_id,
                 e.created_at < v_archive.archived_before and (e.mandatory_count = 0
                     or exists (select from seapost.publication as p where p.event_id = e.event_id offset 0)
-                    or seapost.archive_is_finished(e.event_id))) as is_due
+                    or seapost.archive_is_finished(e.event_id))
+                and not exists (
+                    select from seapost.delivery_generation as g
+                    where g.event_id = e.event_id and (g.outcome is null
+                        or exists (select from seapost.outbox_quarantine as q where q.event_id = g.event_id offset 0)) offset 0)) as is_due
             from seapost.event as e
             left join lateral (select r.archive_id from seapost.archived_event as r where r.event_id = e.event_id offset 0) as m on true
             where e.event_id > p_after and e.event_id < v_border order by e.event_id limit p_limit),
