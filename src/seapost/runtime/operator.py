@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Final, Generic, Literal, TypeVar
 from uuid import UUID
@@ -14,6 +14,8 @@ from seapost.runtime.identity import actor_name
 from seapost.runtime.redelivery import Redelivery
 from seapost.runtime.settings import Settings, resolve_settings
 from seapost.store import delivery_set, quarantine, status
+from seapost.store import destination as controls
+from seapost.store.destination import BlockedKey
 from seapost.store.quarantine import LegacyRecord
 from seapost.store.status import (
     AttemptRecord,
@@ -26,6 +28,7 @@ from seapost.store.status import (
 )
 
 DEFECTS_MAX: Final = 100
+BLOCKED_KEYS_MAX: Final = 20
 PAGE_MAX: Final = 1_000
 
 ItemT = TypeVar("ItemT")
@@ -40,6 +43,7 @@ class Status:
         destinations: `pending`, `due`, `leased`, `quarantined`, `oldest_seconds` and more. Counts stop at 100,000.
         defects: up to 100 inconsistencies; None unless an audit was requested.
         set_aside: the number of quarantined rows of each imported legacy outbox.
+        blocked_keys: the first 20 blocked keys of each ordered destination.
     """
 
     database: str
@@ -49,6 +53,7 @@ class Status:
     destinations: Sequence[DestinationRecord]
     defects: Sequence[Defect] | None
     set_aside: Sequence[tuple[str, int]] = ()
+    blocked_keys: Mapping[str, Sequence[BlockedKey]] = field(default_factory=dict[str, Sequence[BlockedKey]])
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,6 +103,7 @@ class Operator:
             versions = await delivery_set.versions(connection)
             guards = await status.guards(connection)
             found = await status.destinations(connection)
+            found = [one for one in found if not destinations or one.destination in destinations]
             info = connection.info
             return Status(
                 database=f"{info.dbname} at {info.host or 'a local socket'}:{info.port}",
@@ -106,9 +112,43 @@ class Operator:
                     (one.delivery_set_version for one in versions if one.status == "active"), None
                 ),
                 guard_level=None if guards is None else guards.level,
-                destinations=[one for one in found if not destinations or one.destination in destinations],
+                destinations=found,
                 defects=await status.audit(connection, limit=DEFECTS_MAX) if audit else None,
                 set_aside=await quarantine.set_aside(connection),
+                blocked_keys={
+                    name: await controls.blocked_keys(connection, destination=name, limit=BLOCKED_KEYS_MAX)
+                    for name in (one.destination for one in found if one.ordered)
+                },
+            )
+
+    async def blocked_keys(self, destination: str, *, limit: int = 100, after: str = "") -> list[BlockedKey]:
+        """List an ordered destination's blocked keys in key order, starting after the key `after`."""
+        async with looking(self.settings.database) as connection:
+            return await controls.blocked_keys(connection, destination=destination, limit=_limit(limit), after=after)
+
+    async def set_ordered(self, destination: str, *, ordered: bool) -> bool:
+        """Turn per-key ordering on or off, including for the backlog; return whether it changed."""
+        async with acting(self.settings.database) as connection:
+            return await controls.set_ordered(connection, destination=destination, ordered=ordered, actor=self.actor)
+
+    async def pause(self, destination: str) -> bool:
+        """Stop delivering to a destination; return False if it was already paused. Running calls finish."""
+        async with acting(self.settings.database) as connection:
+            return await controls.pause(connection, destination=destination, actor=self.actor)
+
+    async def resume(self, destination: str) -> bool:
+        """Undo `pause`; return False if the destination was not paused."""
+        async with acting(self.settings.database) as connection:
+            return await controls.resume(connection, destination=destination, actor=self.actor)
+
+    async def retry_now(
+        self, destination: str, event_id: UUID | str | None = None, *, limit: int = controls.RETRY_LIMIT
+    ) -> int:
+        """End the backoff of up to `limit` failed deliveries, or of one event's; return their number."""
+        event_id = None if event_id is None else _uuid(event_id)
+        async with acting(self.settings.database) as connection:
+            return await controls.retry_now(
+                connection, destination=destination, event_id=event_id, limit=limit, actor=self.actor
             )
 
     async def event(self, event_id: UUID | str) -> EventDetails:

@@ -153,9 +153,10 @@ async def start(
     )
 
 
-async def room(connection: Connection, destinations: set[str]) -> int | None:
+async def room(connection: Connection, destinations: set[str], *, heads_only: bool = False) -> int | None:
     """How many deliveries may be queued for each destination; None without a backpressure limit."""
-    return (await call_async(connection, "select seapost.redelivery_room_v1(%s::text[])", (list(destinations),)))[0][0]
+    query = "select seapost.redelivery_room_v1(%s::text[], %s)"
+    return (await call_async(connection, query, (list(destinations), heads_only)))[0][0]
 
 
 async def step(

@@ -103,7 +103,8 @@ from (select r.event_id, r.destination, r.member_id, r.created_at, r.event_diges
 join seapost.delivery as d on d.event_id = p.event_id and d.destination = p.destination
 join seapost.event as e on e.event_id = p.event_id
 left join latest as g on g.event_id = p.event_id and g.destination = p.destination
-where (p.member_id, p.created_at, p.event_digest) is distinct from (d.member_id, d.created_at, e.digest)
+-- The queue row of a delayed delivery has its not-before time as created_at.
+where ((p.member_id, p.event_digest) is distinct from (d.member_id, e.digest) or p.created_at < d.created_at)
   and (p.member_id, p.created_at, p.event_digest) is distinct from (g.member_id, g.created_at, e.digest)
 union all
 select 'published too early or not at all', e.event_id, null

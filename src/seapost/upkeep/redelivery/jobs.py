@@ -166,7 +166,8 @@ async def _batch(connection: store.Connection, scan: Scan, job: RedeliveryJob, a
     """Process the next page, or as much of it as fits the byte limit and the room under backpressure limits."""
     last, found = await scan.page(job.last_event_id, size)
     selected = [one for one in found if one.is_selected]
-    room = None if job.kind == "retire" else await store.room(connection, {one.destination for one in selected})
+    destinations, heads_only = {one.destination for one in selected}, job.kind == "redeliver"
+    room = None if job.kind == "retire" else await store.room(connection, destinations, heads_only=heads_only)
     if room is not None and room <= 0:
         return
     event_ids: list[UUID] = []

@@ -28,9 +28,8 @@ declare
         where g.destination = p_destination and g.outcome is null and g.event_id = any (p_event_ids));
     v_members int[]; v_alone int[]; v_several int[];
     v_consumers text[]; v_projection_names text[]; v_projection_versions text[]; v_usual text[];
-    v_accepted bigint[];
-    v_shared uuid[];
-    v_done bigint[];
+    v_accepted bigint[]; v_done bigint[];
+    v_shared uuid[]; v_events uuid[];
     v_held int;
 begin
     if current_setting('transaction_isolation') <> 'read committed' then
@@ -82,7 +81,7 @@ begin
     moved as (  -- by key, never by ctid: a renewal updates these rows
         delete from seapost.delivery_lease as l
         where l.event_id = any (array(select h.event_id from held as h)) and l.destination = p_destination
-        returning l.attempt_id),
+        returning l.attempt_id, l.event_id),
     finished as (
         insert into seapost.delivery_attempt_finish (event_id, attempt_id, finished_at, outcome)
         select h.event_id, h.attempt_id, v_moment, 1 from held as h),
@@ -92,8 +91,8 @@ begin
     published as (
         insert into seapost.publication (event_id, published_at)
         select h.event_id, v_moment from held as h where h.member_id = any (v_alone) and not h.is_again)
-    select array_agg(m.attempt_id), (select count(*) from held), (select array_agg(h.place) from held as h where h.is_again)
-    into v_done, v_held, v_accepted from moved as m;
+    select array_agg(m.attempt_id), array_agg(m.event_id), (select count(*) from held), (select array_agg(h.place) from held as h where h.is_again)
+    into v_done, v_events, v_held, v_accepted from moved as m;
     if coalesce(cardinality(v_done), 0) <> v_held then
         raise exception using errcode = 'SP011', message = 'a lease was settled more than once', detail = 'destination ' || p_destination;
     end if;
@@ -103,6 +102,7 @@ begin
     if v_shared is not null then
         perform seapost.delivery_publish(v_shared);
     end if;
+    perform seapost.ordering_release(p_destination, v_events);
     if v_held < cardinality(p_event_ids) then
         return query select * from seapost.delivery_refused(p_destination, p_event_ids, p_attempt_ids, p_tokens, v_done);
     end if;

@@ -22,5 +22,7 @@ begin
             % f.fair_lanes else 0 end
     from unnest(p_event_ids, p_destinations, p_member_ids, p_digests) as u (event_id, destination, member_id, digest)
     left join seapost.destination_setting as f on f.destination = u.destination;
+    perform seapost.ordering_enqueue(u.destination, array_agg(u.event_id))
+    from unnest(p_event_ids, p_destinations) as u (event_id, destination) group by u.destination;
     perform seapost.outbox_notify_sleepers(array(select distinct unnest(p_destinations)));
 end $$;

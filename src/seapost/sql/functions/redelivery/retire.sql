@@ -26,5 +26,6 @@ begin
     update seapost.delivery_generation as g set outcome = 'retired', finished_at = v_moment
     where g.destination = v_destination and g.event_id = any (v_removed) and g.outcome is null;
     delete from seapost.redelivery_envelope as x where x.event_id = any (v_retired) and x.destination = v_destination;
+    perform seapost.ordering_release(v_destination, v_retired);
     return cardinality(v_retired);
 end $$;
