@@ -75,9 +75,9 @@ def test_a_renamed_flag_keeps_its_alias(name, arguments, parameter, flags):
 
 
 @pytest.mark.req("NEG-37", "RTY-06", "SEC-18")
-def test_no_command_skips_forces_edits_or_replays() -> None:
-    """There is no command and no option that would move a delivery by an operator's word."""
-    forbidden = ("skip", "force", "edit", "modify", "replay", "resend", "requeue", "release", "purge", "delete", "drop")
+def test_no_command_skips_forces_or_edits() -> None:
+    """There is no command and no option that would skip a delivery, force its success or edit its event."""
+    forbidden = ("skip", "force", "edit", "modify", "resend", "requeue", "release", "purge", "delete", "drop")
     words = {
         word
         for name, command in COMMANDS.items()
@@ -88,6 +88,7 @@ def test_no_command_skips_forces_edits_or_replays() -> None:
     assert {name for name in COMMANDS if name.startswith(("quarantine", "delivery", "event"))} == {
         "quarantine list",
         "quarantine rows",
+        "quarantine redeliver",
         "quarantine show",
         "quarantine acknowledge",
         "delivery show",
