@@ -8,10 +8,11 @@ from typing import Annotated
 
 import typer
 
+from seapost.cli.blocked_keys import blocked_document, blocked_table
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, JsonOption
 from seapost.runtime.cli.output import Block, Fields, Output, Table, rendered
-from seapost.runtime.operator import DEFECTS_MAX, Operator, Status
+from seapost.runtime.operator import BLOCKED_KEYS_MAX, DEFECTS_MAX, Operator, Status
 from seapost.runtime.settings import load_settings
 from seapost.store.status import COUNT_CEILING
 
@@ -88,6 +89,11 @@ def _document(picture: Picture) -> dict[str, object]:
                 "fairLanes": one.fair_lanes,
                 "lanesDue": one.lanes_due,
                 "starvedSeconds": round(one.starved_seconds, 3),
+                "scheduled": one.scheduled,
+                "pausedAt": one.paused_at,
+                "ordered": one.ordered,
+                "blocked": one.blocked,
+                "blockedKeys": [blocked_document(key) for key in picture.blocked_keys.get(one.destination, ())],
             }
             for one in picture.destinations
         ],
@@ -140,6 +146,7 @@ def _blocks(picture: Picture) -> list[Block]:
             ],
         ),
     ]
+    blocks += _held(picture)
     if picture.set_aside:
         blocks += [
             "",
@@ -156,6 +163,22 @@ def _blocks(picture: Picture) -> list[Block]:
             )
         more = f" (the first {DEFECTS_SHOWN})" if len(picture.defects) == DEFECTS_SHOWN else ""
         blocks.append(f"audit: {len(picture.defects)} defects{more}")
+    return blocks
+
+
+def _held(picture: Status) -> list[Block]:
+    """Why deliveries wait, for destinations that are paused, ordered or have delayed deliveries."""
+    blocks: list[Block] = []
+    for one in picture.destinations:
+        notes = [f"paused for {_duration((one.read_at - one.paused_at).total_seconds())}"] if one.paused_at else []
+        notes += [f"{_count(one.scheduled)} scheduled for later"] if one.scheduled else []
+        notes += [f"ordered, {_count(one.blocked)} waiting for their key"] if one.ordered else []
+        if notes:
+            blocks += ["", f"{one.destination}: {'; '.join(notes)}"]
+        if keys := picture.blocked_keys.get(one.destination):
+            blocks.append(blocked_table(keys))
+            if len(keys) == BLOCKED_KEYS_MAX:
+                blocks.append(f"`seapost destination blocked {one.destination}` lists more")
     return blocks
 
 
