@@ -111,6 +111,7 @@ def test_every_effect_exists_once_after_a_bug_a_restore_and_a_replay(shop, datab
         assert (job["processed"], job["preview"]["fromArchives"]) == (16, 11)
 
         code.write_text(SHOP + LEDGER)
+        shop.done("routes", "apply", "shop:application", "--consumer")
         shop.done("routes", "apply", "shop:application")
         job = recover(shop, "destination", "replay", "ledger", inbox="ledger")
         assert (job["processed"], job["preview"]["fromArchives"]) == (26, 21)

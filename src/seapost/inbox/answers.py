@@ -46,7 +46,7 @@ class Answers:
         )
 
     def _conflict(self, item: Accepted, known: KnownReceipt) -> Outcome:
-        reference = new_reference()
+        reference = new_reference() if known.event_digest else "receipt_expired"
         _log.error(
             LogEvent.DIGEST_CONFLICT,
             consumer=self.inbox.name,

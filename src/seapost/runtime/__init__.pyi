@@ -1,6 +1,7 @@
 from .databases import connect, database_url
 from .deploy import apply_routes, apply_routes_async, migrate
 from .logs import configure_logging
+from .maintenance import MaintenanceReport, maintain
 from .operator import DeliveryDetails, EventDetails, Operator, Page, Status
 from .redelivery import Redelivery, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
 from .serving import Receiver
@@ -10,7 +11,7 @@ from .worker import Worker
 __all__ = [
     "DeliveryDetails",
     "EventDetails",
-    "Operator",
+    "MaintenanceReport", "Operator",
     "Page",
     "Receiver",
     "Redelivery", "RedeliveryJob", "RedeliveryOptions", "RedeliveryPreview", "Selection", "Settings",
@@ -22,5 +23,5 @@ __all__ = [
     "connect",
     "database_url",
     "load_settings",
-    "migrate",
+    "maintain", "migrate",
 ]

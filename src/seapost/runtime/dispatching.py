@@ -43,6 +43,7 @@ class Work:
     receipts: ReceiptRegistry
     wait_seconds: float
     on_outcome: Observer | None = None
+    maintain: bool = False
 
 
 def plan_work(settings: Settings, *, names: Sequence[str], loaded: Sequence[Loaded], wait_seconds: float) -> Work:
@@ -122,6 +123,10 @@ async def opened_dispatcher(work: Work) -> AsyncGenerator[Dispatcher]:
             logging.get_logger("seapost.monitor").info(LogEvent.SERVER_STARTED, address=address)
             backlog = asyncio.create_task(show_backlog(pool, every_seconds=settings.monitor.backlog_seconds))
             stack.push_async_callback(_ended, backlog)
+        if work.maintain:
+            from seapost.runtime.maintenance import maintaining  # noqa: PLC0415 - loads archives and projections
+
+            await stack.enter_async_context(maintaining(settings))
         yield dispatcher
 
 

@@ -26,6 +26,7 @@ from seapost.store.status import (
     QuarantineKey,
     QuarantineRecord,
 )
+from seapost.upkeep.archive.lookup import find_archived
 
 DEFECTS_MAX: Final = 100
 BLOCKED_KEYS_MAX: Final = 20
@@ -58,10 +59,11 @@ class Status:
 
 @dataclass(frozen=True, slots=True)
 class EventDetails:
-    """A stored event, including its unmasked envelope, and its deliveries."""
+    """A stored event, including its unmasked envelope, and its deliveries. `archive` is set if it was purged."""
 
     event: EventRecord
     deliveries: Sequence[DeliveryRecord]
+    archive: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,20 +154,25 @@ class Operator:
             )
 
     async def event(self, event_id: UUID | str) -> EventDetails:
-        """Look up an event, or raise `UnknownEvent`."""
+        """Look up an event in the database or its archives, or raise `UnknownEvent`."""
         event_id = _uuid(event_id)
         async with looking(self.settings.database) as connection:
             event = await status.event(connection, event_id=event_id)
             if event is None:
+                if archived := await find_archived(connection, event_id):
+                    return EventDetails(archived.event, list(archived.deliveries.values()), archived.location)
                 raise UnknownEvent(f"There is no event {event_id} in this database.")
             return EventDetails(event, await status.deliveries(connection, event_id=event_id))
 
     async def delivery(self, event_id: UUID | str, destination: str, *, attempts: int = 50) -> DeliveryDetails:
-        """Look up a delivery, or raise `UnknownDelivery`."""
+        """Look up a delivery in the database or its archives, or raise `UnknownDelivery`."""
         event_id, attempts = _uuid(event_id), _limit(attempts, "attempts")
         async with looking(self.settings.database) as connection:
             delivery = await status.delivery(connection, event_id=event_id, destination=destination)
             if delivery is None:
+                archived = await find_archived(connection, event_id)
+                if archived is not None and destination in archived.deliveries:
+                    return DeliveryDetails(archived.deliveries[destination], archived.attempts[destination][-attempts:])
                 raise UnknownDelivery(f"There is no delivery of event {event_id} to {destination} in this database.")
             history = await status.attempts(connection, event_id=event_id, destination=destination, limit=attempts)
         return DeliveryDetails(delivery, history)

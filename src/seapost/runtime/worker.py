@@ -35,6 +35,7 @@ class Worker:
         wait_seconds: how long startup waits for the database.
         on_outcome: called in the event loop with each claim and its consumer's answer, before that is verified and
             stored. Exceptions are logged.
+        maintain: also run the `[maintenance]` policy, in a background thread.
     """
 
     def __init__(
@@ -45,6 +46,7 @@ class Worker:
         destinations: Sequence[str] = (),
         wait_seconds: float = 30.0,
         on_outcome: Observer | None = None,
+        maintain: bool = False,
     ) -> None:
         if isinstance(destinations, str):
             raise InvalidSetting("destinations: must be a list of names, not a string.")
@@ -53,6 +55,7 @@ class Worker:
         self._destinations = tuple(destinations)
         self._wait_seconds = wait_seconds
         self._on_outcome = on_outcome
+        self._maintain = maintain
         self._stack: AsyncExitStack | None = None
         self._running: tuple[Dispatcher, asyncio.Task[None]] | None = None
 
@@ -110,7 +113,7 @@ class Worker:
         work = dispatching.plan_work(
             settings, names=self._destinations, loaded=self._loaded, wait_seconds=self._wait_seconds
         )
-        return replace(work, on_outcome=self._on_outcome)
+        return replace(work, on_outcome=self._on_outcome, maintain=self._maintain)
 
 
 def _log_failure(task: asyncio.Task[None]) -> None:

@@ -60,6 +60,7 @@ class RouteRecord:
     event_type: str
     schema_version: str
     receipt_type: str
+    receipt_version: str
     consumer_name: str
     projection_name: str | None
     projection_version: str | None
@@ -182,7 +183,8 @@ async def routes(connection: Connection, destination: str) -> list[RouteRecord]:
         connection,
         RouteRecord,
         "select member_id, delivery_set_definition_digest as definition_digest, event_type, schema_version,"
-        " expected_receipt_type as receipt_type, consumer_name, projection_name, projection_version"
+        " expected_receipt_type as receipt_type, expected_receipt_schema_version as receipt_version,"
+        " consumer_name, projection_name, projection_version"
         " from seapost.delivery_set_members where destination = %s and mandatory",
         (destination,),
     )
@@ -199,12 +201,20 @@ async def compare(consumer: Connection, route: RouteRecord, found: Sequence[Cand
     return {row[0]: row[1] for row in rows}
 
 
-async def archive_file(connection: Connection, archive_id: int | None, event_id: UUID) -> tuple[str, str, str] | None:
-    """The archive's location and manifest digest, and the name of the file that holds an event."""
-    rows = await call_async(
+async def archive_files(
+    connection: Connection, event_id: UUID, archive_id: int | None = None
+) -> list[tuple[str, str, str]]:
+    """The archive's location, its manifest digest and the name of each file whose range includes an event."""
+    return await call_async(
         connection,
         "select location, manifest_sha256, name from seapost.archive_files"
-        " where archive_id = %s and %s between first_event_id and last_event_id",
+        " where archive_id = coalesce(%s::int, archive_id) and %s between first_event_id and last_event_id"
+        " order by archive_id",
         (archive_id, event_id),
     )
-    return rows[0] if rows else None
+
+
+async def delivery_set_version(connection: Connection, digest: str) -> str:
+    """The version of the delivery set with this digest."""
+    query = "select delivery_set_version from seapost.delivery_set_versions where delivery_set_definition_digest = %s"
+    return (await call_async(connection, query, (digest,)))[0][0]

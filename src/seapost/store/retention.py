@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from uuid import UUID
 
+from seapost.database.pool import refuse_pooler
 from seapost.store.calls import call, records_async
 
 if TYPE_CHECKING:
@@ -171,6 +172,7 @@ def set_(
 
 def lead(connection: Connection) -> bool:
     """Become the one session that runs retention here; False when another one does."""
+    refuse_pooler(connection.info.backend_pid, call(connection, "select pg_backend_pid()")[0][0])
     [(answer,)] = call(connection, _LEAD)
     return answer
 

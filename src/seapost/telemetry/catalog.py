@@ -230,6 +230,8 @@ class LogEvent(StrEnum):
     INBOX_UNAVAILABLE = "inbox.unavailable"
     ROUTE_REMOVED = "routes.removed"
     BREAKING_CHANGE = "routes.breaking_change"
+    MAINTENANCE_FINISHED = "maintenance.finished"
+    MAINTENANCE_FAILED = "maintenance.failed"
     SERVER_STARTED = "server.started"
     SERVER_STOPPED = "server.stopped"
     EXIT_FORCED = "process.exit_forced"

@@ -43,6 +43,7 @@ def dispatch(
     as_json: JsonOption = False,
     log_level: LogLevelOption = None,
     loop: LoopOption = Loop.AUTO,
+    maintain: Annotated[bool, typer.Option("--maintain", help="Also run `seapost maintain` periodically.")] = False,
 ) -> ExitCode:
     """Run the dispatcher, which delivers outbox events to consumers.
 
@@ -65,6 +66,9 @@ def dispatch(
     )
     runtime.configure_logging(settings.log.level)
     apps = [one.application or one.inboxes for one in map(load, application or ())]
-    report = runtime.Worker(*apps, settings=settings, destinations=destination or (), wait_seconds=wait).run(loop=loop)
+    worker = runtime.Worker(
+        *apps, settings=settings, destinations=destination or (), wait_seconds=wait, maintain=maintain
+    )
+    report = worker.run(loop=loop)
     Output(as_json=as_json).emit(report, str(report["summary"]))
     return ExitCode.DONE if report["drained"] else ExitCode.NOT_DRAINED

@@ -39,11 +39,12 @@ def show(
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
     found = asyncio.run(Operator(settings=settings).event(event_id))
     event, deliveries = found.event, found.deliveries
-    document = _document(event)
+    archive: dict[str, object] = {} if found.archive is None else {"archive": found.archive}
+    document = _document(event) | archive
     if payload:
         document["payload"] = masked(json.loads(event.event_envelope)["payload"], settings.display.masked_fields)
     blocks = [
-        Fields(_fields(event)),
+        Fields({**_fields(event), **archive}),
         "",
         Table(
             ("destination", "status", "attempts", "available", "delivered", "last error"),

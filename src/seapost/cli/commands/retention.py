@@ -29,7 +29,8 @@ from seapost.runtime.cli.options import (
     actor_name,
 )
 from seapost.runtime.cli.output import Block, Output, Table
-from seapost.runtime.databases import direct_dsn_of, dsn_of
+from seapost.runtime.databases import dsn_of
+from seapost.runtime.maintenance import session_dsn
 from seapost.runtime.settings import load_settings
 from seapost.store import retention as store
 from seapost.store.retention import Held, SourceStatus
@@ -372,7 +373,7 @@ def _connected(
     section = "consumer" if consumer else "database"
     settings = load_settings(file=config, flags={(section, "dsn"): dsn})
     database = settings.consumer if consumer else settings.database
-    address = direct_dsn_of(database, section) if direct and dsn is None else dsn_of(database, section)
+    address = session_dsn(database, section) if direct and dsn is None else dsn_of(database, section)
     timeouts = RoleTimeouts(0, database.lock_timeout_seconds, database.idle_in_transaction_timeout_seconds)
     options = SessionOptions(
         timeouts if direct else database.timeouts, database.role, database.behind_pooler and not direct

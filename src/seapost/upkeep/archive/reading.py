@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from seapost.contracts.archive import ArchiveFile, ArchiveManifest
 from seapost.model.errors import ArchiveUnreadable, ContractError
 from seapost.upkeep.archive.lines import DEFINITIONS, MANIFEST, decompressed, parts_of
+from seapost.upkeep.archive.places import open_place
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -74,6 +75,14 @@ def lines_of(place: Place, file: ArchiveFile) -> Iterator[bytes]:
         yield line
     if count != file.lines:
         raise ArchiveUnreadable(f"{file.name} has {count} lines, not {file.lines}.")
+
+
+def sealed_events(location: str, manifest_sha256: str, name: str) -> Iterator[tuple[bytes, bytes]]:
+    """The envelopes and histories in one file of the archive that was sealed with this manifest digest."""
+    archive = Archive(open_place(location))
+    if archive.manifest_sha256 != manifest_sha256:
+        raise ArchiveUnreadable(f"{location} does not match the sealed archive.")
+    return (parts_of(line) for file in archive.event_files if file.name == name for line in archive.lines(file))
 
 
 def places_at(root: Place) -> Sequence[Place]:

@@ -8,9 +8,7 @@ from typing import Final
 
 from seapost.model.errors import ArchiveUnreadable
 from seapost.store import redelivery as store
-from seapost.upkeep.archive.lines import parts_of
-from seapost.upkeep.archive.places import open_place
-from seapost.upkeep.archive.reading import Archive
+from seapost.upkeep.archive.reading import sealed_events
 
 FILES_MAX: Final = 3
 """Files kept in memory. Archives overlap, because an event that was unfinished at one export goes into a later one."""
@@ -33,8 +31,8 @@ class ArchivedEvents:
         """
         lines = self._files.pop(event.archive_id, {})
         if event.event_digest not in lines:
-            file = await store.archive_file(self._connection, event.archive_id, event.event_id)
-            lines = {} if file is None else await asyncio.to_thread(_load, *file)
+            files = await store.archive_files(self._connection, event.event_id, event.archive_id)
+            lines = await asyncio.to_thread(_load, *files[0]) if files else {}
             if event.event_digest not in lines:
                 raise ArchiveUnreadable(f"Event {event.event_id} is not in its archive.")
         self._files[event.archive_id] = lines
@@ -44,8 +42,5 @@ class ArchivedEvents:
 
 
 def _load(location: str, manifest_sha256: str, name: str) -> _Lines:
-    archive = Archive(open_place(location))
-    if archive.manifest_sha256 != manifest_sha256:
-        raise ArchiveUnreadable(f"{location} does not match the sealed archive.")
-    parts = (parts_of(line) for file in archive.event_files if file.name == name for line in archive.lines(file))
+    parts = sealed_events(location, manifest_sha256, name)
     return {sha256(envelope).digest(): (envelope, facts) for envelope, facts in parts}

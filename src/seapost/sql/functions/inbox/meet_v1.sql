@@ -1,5 +1,6 @@
 -- Purpose: locks events for the consumer's transaction and returns the original receipts of duplicates, like inbox_receive_v1.
 -- Events absent from the result are new: apply them and call inbox_record_v1 in the same transaction (DLV-14, DLV-20).
+-- An event without a receipt at or below the consumer's horizon is a 'conflict' with an empty digest (RET-10).
 -- Locks: an advisory lock per consumer and event, in key order, to the end of the transaction. A concurrent duplicate waits for
 -- the commit and then sees the receipt, because a separate statement reads it.
 -- Errors: SP013 invalid argument.
@@ -20,11 +21,12 @@ begin
           from unnest(p_event_ids) as e order by key) as k;
     return query
     select g.event_id, case when i.event_digest = g.event_digest then 'duplicate' else 'conflict' end,
-        i.receipt_ref, i.receipt_candidate, i.committed_at, i.event_digest
+        coalesce(i.receipt_ref, ''), coalesce(i.receipt_candidate, ''), coalesce(i.committed_at, now()), coalesce(i.event_digest, '')
     from unnest(p_event_ids, p_event_digests) as g (event_id, event_digest)
-    cross join lateral (  -- limit: keeps one probe per event, where a join planned on an empty table would read it whole
+    left join lateral (  -- limit: keeps one probe per event, where a join planned on an empty table would read it whole
         select i.* from seapost.inbox_receipt as i
-        where i.consumer = p_consumer and i.event_id = g.event_id limit 1) as i;
+        where i.consumer = p_consumer and i.event_id = g.event_id limit 1) as i on true
+    where i.event_id is not null or g.event_id <= (select h.event_id from seapost.inbox_horizon as h where h.consumer = p_consumer);
     if found then
         perform seapost.durability_barrier();
     end if;

@@ -1,6 +1,7 @@
 -- Purpose: writes a receipt for each new event in the consumer's transaction, and returns the original receipts of duplicates.
 -- Events absent from the result are new and must be applied in the same transaction. 'conflict' means that the event ID is
 -- stored with different content; nothing is written for it (DLV-14, DLV-20).
+-- An event without a receipt at or below the consumer's horizon is a 'conflict' with an empty digest (RET-10).
 -- Locks: the inserted receipts, in event order; a concurrent duplicate waits for the commit.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.inbox_receive_v1(
@@ -25,6 +26,9 @@ begin
         select g.event_id, now(), g.event_digest, p_consumer, g.receipt_ref, g.receipt_candidate
         from unnest(p_event_ids, p_event_digests, p_receipt_refs, p_receipt_candidates)
             as g (event_id, event_digest, receipt_ref, receipt_candidate)
+        where (g.event_id <= (select h.event_id from seapost.inbox_horizon as h where h.consumer = p_consumer)) is not true
+          and not exists (  -- in the horizon's snapshot: ON CONFLICT would miss a receipt that has just expired
+              select from seapost.inbox_receipt as k where k.consumer = p_consumer and k.event_id = g.event_id offset 0)
         order by g.event_id
         on conflict (consumer, event_id) do nothing
         returning event_id)
@@ -36,11 +40,11 @@ begin
         perform seapost.durability_barrier();
         return query
         select g.event_id, case when i.event_digest = g.event_digest then 'duplicate' else 'conflict' end,
-            i.receipt_ref, i.receipt_candidate, i.committed_at, i.event_digest
+            coalesce(i.receipt_ref, ''), coalesce(i.receipt_candidate, ''), coalesce(i.committed_at, now()), coalesce(i.event_digest, '')
         from unnest(p_event_ids, p_event_digests) as g (event_id, event_digest)
-        cross join lateral (  -- limit: keeps one probe per event, where a join planned on an empty table would read it whole
+        left join lateral (  -- limit: keeps one probe per event, where a join planned on an empty table would read it whole
             select i.* from seapost.inbox_receipt as i
-            where i.consumer = p_consumer and i.event_id = g.event_id limit 1) as i
+            where i.consumer = p_consumer and i.event_id = g.event_id limit 1) as i on true
         where g.event_id <> all (coalesce(v_new, '{}'));
     end if;
 end $$;

@@ -2,7 +2,7 @@
 -- redelivery_candidates_v1 applies the selection to them, so a narrow filter does not make one statement read the whole
 -- history.
 -- Locks: none.
--- Errors: SP013 invalid argument, SP071 the routes do not allow this kind of job.
+-- Errors: SP013 invalid argument, SP071 the routes or the retention horizon do not allow the job.
 create or replace function seapost.redelivery_page_v1(
     p_kind text, p_selection jsonb, p_as_of timestamptz, p_after uuid, p_limit int
 )
@@ -15,12 +15,19 @@ set enable_seqscan = off
 set jit = off
 as $$
 declare
+    v_horizon constant uuid := (select h.event_id from seapost.outbox_horizon as h);
     v_low uuid;
     v_high uuid;
 begin
     perform seapost.redelivery_check_selection(p_kind, p_selection);
     if (p_limit between 1 and 10000) is not true or p_after is null then
         raise exception using errcode = 'SP013', message = 'the batch size must be 1 to 10000, and p_after not null';
+    end if;
+    v_low := greatest(seapost.archive_border(greatest((p_selection ->> 'since')::timestamptz, 'epoch')),
+        (select u.id::uuid from jsonb_array_elements_text(p_selection -> 'eventIds') as u (id) order by 1 limit 1));
+    if p_kind in ('replay', 'reconcile') and v_low <= v_horizon and p_after < v_horizon then
+        raise exception using errcode = 'SP071', message = format('cannot %s events older than the retention horizon; select since %s or later',
+            p_kind, seapost.archive_moment(seapost.retention_moment(v_horizon) + interval '1 second'));
     end if;
     if p_selection ? 'eventIds' then
         return array(select distinct u.id::uuid from jsonb_array_elements_text(p_selection -> 'eventIds') as u (id)
@@ -32,7 +39,6 @@ begin
             (select distinct w.event_id from seapost.delivery_queue as w where p_kind = 'retire' and w.event_id > p_after order by 1 limit p_limit)
             order by 1 limit p_limit);
     end if;
-    v_low := seapost.archive_border(greatest((p_selection ->> 'since')::timestamptz, 'epoch'));
     v_high := seapost.archive_border(greatest(coalesce(p_selection ->> 'until', '9999-12-31')::timestamptz, 'epoch'));
     return array(
         (select e.event_id from seapost.event as e

@@ -1,6 +1,6 @@
 -- Purpose: deletes the next receipts of a permanently retired projection version, oldest first, and returns the count. A
 -- receipt is deleted only after its event was purged to an approved archive. Receipts of consumers other than projections are
--- never deleted (RET-10, RET-11, AMB-42).
+-- left to retention_expire_receipts_v1 (RET-10, RET-11, AMB-42).
 -- Locks: the version row; the receipts it deletes.
 -- Errors: SP013 invalid argument; SP063 the receipts cannot be deleted, with the reason.
 create or replace function seapost.retention_receipts_v1(p_name text, p_version text, p_limit int, p_actor text)

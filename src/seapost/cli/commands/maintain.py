@@ -1,0 +1,54 @@
+"""`seapost maintain`: one pass of the maintenance policy."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import Annotated
+
+import typer
+from pydantic.alias_generators import to_camel
+
+from seapost.runtime import maintenance
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption
+from seapost.runtime.cli.output import Output, Table
+from seapost.runtime.settings import load_settings
+from seapost.runtime.signals import interruptible
+
+
+def maintain(
+    archive_to: Annotated[
+        str | None, typer.Option("--archive-to", metavar="URL", help="Directory or s3:// URL for archives.")
+    ] = None,
+    keep_days: Annotated[int | None, typer.Option("--keep-days", help="Days to keep events in the database.")] = None,
+    actor: ActorOption = None,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Create partitions, then archive, verify, drill and purge as the maintenance settings say.
+
+    Covers the outbox and consumer databases. Safe to interrupt and to run concurrently. Exits with 8 if a step failed.
+    """
+    settings = load_settings(
+        file=config,
+        flags={
+            ("database", "dsn"): dsn,
+            ("maintenance", "archive_to"): archive_to,
+            ("maintenance", "keep_days"): keep_days,
+        },
+    )
+    output = Output(as_json=as_json)
+    with interruptible(), output.progress("maintaining"):
+        reports = maintenance.maintain(settings=settings, actor=actor).items()
+    problems = [f"{name}: {problem}" for name, one in reports for problem in one.problems]
+    output.emit(
+        {name: {to_camel(key): value for key, value in asdict(one).items()} for name, one in reports},
+        Table(
+            ("database", "archived", "archives drilled", "purged", "forgotten", "receipts expired"),
+            [(name, r.archived, r.drilled, r.purged, r.forgotten, r.receipts_expired) for name, r in reports],
+        ),
+        *(f"{name}: skipped, because another run is in progress" for name, one in reports if one.skipped),
+        *problems,
+    )
+    return ExitCode.PARTIAL if problems else ExitCode.DONE

@@ -1,0 +1,126 @@
+"""Runs the `[maintenance]` policy, once or in the background of a worker."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import AsyncGenerator, Callable, Generator
+from contextlib import asynccontextmanager, contextmanager
+from dataclasses import asdict
+from typing import Any, Final
+from uuid import UUID
+
+from psycopg import Connection
+
+from seapost.database.pool import RoleTimeouts, check_dsn, part_dsn
+from seapost.database.sessions import SessionOptions, connect
+from seapost.model.errors import InvalidSetting
+from seapost.runtime.databases import direct_dsn_of
+from seapost.runtime.identity import actor_name
+from seapost.runtime.settings import DatabaseSettings, Settings, resolve_settings
+from seapost.store import horizons
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
+from seapost.upkeep.archive.places import open_place
+from seapost.upkeep.maintenance import Maintenance, MaintenanceReport, Policy
+
+__all__ = ["MaintenanceReport", "maintain", "maintaining", "session_dsn"]
+
+_TIMEOUTS: Final = RoleTimeouts(600.0, 1.0, 60.0)  # sealing an archive reads all of its rows
+_log = get_logger("seapost.maintenance")
+
+
+class _Stopped(Exception):
+    """The worker is shutting down."""
+
+
+def maintain(
+    dsn: str | None = None, *, settings: Settings | None = None, actor: str | None = None
+) -> dict[str, MaintenanceReport]:
+    """Create partitions, then archive, verify, drill, purge and expire as the `[maintenance]` settings say.
+
+    Blocks until the pass has ended. Safe to interrupt and to run from several hosts.
+
+    Returns:
+        A report for `"database"`, and for `"consumer"` if that is another database. Check their `problems`.
+
+    Raises:
+        InvalidSetting: the policy is incomplete, or a database is behind a pooler and has no `direct_dsn`.
+    """
+    return _Pass(resolve_settings(dsn, settings), actor_name(actor)).run(lambda _: None)
+
+
+@asynccontextmanager
+async def maintaining(settings: Settings) -> AsyncGenerator[None]:
+    """Run a pass in a thread now and at each interval. Leaving the block stops it after its current batch."""
+    work, stop = _Pass(settings, "maintenance"), threading.Event()
+
+    def checkpoint(_: object) -> None:
+        if stop.is_set():
+            raise _Stopped
+
+    def repeat() -> None:
+        while not stop.is_set():
+            try:
+                for section, report in work.run(checkpoint).items():
+                    if report.problems:
+                        _log.error(LogEvent.MAINTENANCE_FAILED, section=section, reason="; ".join(report.problems))
+                    else:
+                        _log.info(LogEvent.MAINTENANCE_FINISHED, section=section, **asdict(report))
+            except _Stopped:
+                return
+            except Exception as error:  # noqa: BLE001 - delivery goes on, and the next pass tries again
+                _log.error(LogEvent.MAINTENANCE_FAILED, exc_info=error)
+            _ = stop.wait(settings.maintenance.every_seconds)
+
+    thread = threading.Thread(target=repeat, name="seapost-maintenance", daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        await asyncio.to_thread(thread.join, settings.dispatcher.give_back_seconds)
+
+
+def session_dsn(database: DatabaseSettings, section: str) -> str:
+    """The connection string for work under a session lock, which a transaction pooler would pass to other clients."""
+    if database.behind_pooler and database.direct_dsn is None:
+        raise InvalidSetting(f"{section}.direct_dsn: must be set behind a pooler; retention holds a session lock.")
+    return direct_dsn_of(database, section)
+
+
+class _Pass:
+    """A validated policy and its databases."""
+
+    def __init__(self, settings: Settings, actor: str) -> None:
+        given = settings.maintenance
+        if given.archive_to is None:
+            raise InvalidSetting("maintenance.archive_to: must be set to a directory or an s3:// URL.")
+        if given.horizon_days is not None and given.horizon_days <= (given.keep_days or 0):
+            raise InvalidSetting("maintenance.horizon_days: must exceed maintenance.keep_days.")
+        drill_dsn = None if given.drill_dsn is None else check_dsn(given.drill_dsn.get_secret_value())
+        root = open_place(given.archive_to)
+        self._policy = Policy(root, given.keep_days, given.partition_days, given.horizon_days, drill_dsn)
+        self._actor, self._role = actor, given.role
+        self._databases: dict[str, str] = {}
+        if settings.is_one_database or settings.database.dsn or settings.database.embedded:
+            self._databases["database"] = session_dsn(settings.database, "database")
+        if not settings.is_one_database:
+            self._databases["consumer"] = session_dsn(settings.consumer, "consumer")
+
+    def run(self, checkpoint: Callable[[object], None]) -> dict[str, MaintenanceReport]:
+        reports: dict[str, MaintenanceReport] = {}
+        owed: dict[str, UUID] = {}
+        for section, dsn in self._databases.items():
+            with self._connected(dsn) as connection:
+                if self._policy.horizon_days is not None:
+                    owed |= {name: min(one, owed.get(name, one)) for name, one in horizons.owed(connection).items()}
+                work = Maintenance(connection, self._policy, actor=self._actor, checkpoint=checkpoint)
+                reports[section] = work.run(owed)
+        return reports
+
+    @contextmanager
+    def _connected(self, dsn: str) -> Generator[Connection[Any]]:
+        with connect(part_dsn(dsn, "retention"), SessionOptions(_TIMEOUTS, self._role), autocommit=True) as connection:
+            yield connection
+            _ = connection.execute("select pg_advisory_unlock_all()")  # closing releases the lock only a moment later

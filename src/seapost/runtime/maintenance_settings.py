@@ -1,0 +1,32 @@
+"""The `[maintenance]` section of the settings."""
+
+from __future__ import annotations
+
+from pydantic import BaseModel, ConfigDict, Field, SecretStr
+
+
+class MaintenanceSettings(BaseModel):
+    """The policy of `seapost maintain` and `seapost dispatch --maintain`."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+    archive_to: str | None = Field(
+        default=None, min_length=1, description="Directory or `s3://` URL for archives. Required."
+    )
+    keep_days: int | None = Field(
+        default=None, ge=1, le=36_600, description="Days to keep events. If unset, the stored value, at first 90."
+    )
+    partition_days: int | None = Field(
+        default=None, ge=1, le=366, description="Days per partition. If unset, the stored value, at first 30."
+    )
+    horizon_days: int | None = Field(
+        default=None,
+        ge=2,
+        le=36_600,
+        description="Age at which receipts expire and events can no longer be replayed. Never, if unset.",
+    )
+    drill_dsn: SecretStr | None = Field(
+        default=None, description="A server on which drills create temporary databases. If unset, an embedded one."
+    )
+    role: str | None = Field(default=None, description="Role to set, if the login does not inherit `seapost_keeper`.")
+    every_seconds: float = Field(default=3_600.0, ge=1, le=604_800, description="Interval between a worker's passes.")

@@ -1,0 +1,11 @@
+-- Purpose: whether retention_expire_history_v1 is deleting rows in this transaction. No consumer has the empty name.
+-- Locks: none.
+-- Errors: none.
+create or replace function seapost.guard_is_expiring()
+returns boolean
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+    return exists (select from seapost.receipt_release as r where r.consumer = '' and r.transaction_id = pg_current_xact_id_if_assigned());
+end $$;

@@ -1,0 +1,50 @@
+-- Purpose: examines the next 5,000 purged events older than `p_days`, deletes their index rows, generations and resolved
+-- quarantine records, and raises the outbox horizon. Their archives stay registered. It does nothing in a database with
+-- projections, whose proofs need the index. `last_seen` is the next cursor, or null at the end (RET-12).
+-- Locks: the advisory lock "projection register"; as retention_expiry; the rows deleted; the horizon row.
+-- Errors: as retention_expiry.
+create or replace function seapost.retention_expire_history_v1(
+    p_days int, p_after uuid, p_actor text, out deleted bigint, out last_seen uuid
+)
+returns record
+language plpgsql
+security definer
+set search_path = pg_catalog, pg_temp
+set enable_seqscan = off
+set jit = off
+as $$
+declare
+    v_expiry timestamptz;
+    v_border uuid;
+    v_ids uuid[];
+begin
+    deleted := 0;
+    perform pg_advisory_xact_lock(hashtextextended('seapost.projection.register', 0));
+    v_expiry := seapost.retention_expiry(p_days, p_actor);
+    if v_expiry is null or exists (select from seapost.projection_version) then
+        return;
+    end if;
+    select least(f.floor, seapost.archive_border(v_expiry)) into v_border from seapost.source_floor as f where f.source_kind = 'event';
+    v_ids := array(select a.event_id from seapost.archived_event as a where a.event_id > p_after and a.event_id < v_border order by 1 limit 5000);
+    last_seen := v_ids[5000];
+    v_ids := array(
+        select u.id from unnest(v_ids) as u (id)
+        where not exists (select from seapost.event as e where e.event_id = u.id offset 0)
+          and not exists (select from seapost.bootstrap_row as b where b.event_id = u.id)
+          and not exists (select from seapost.redelivery_envelope as x where x.event_id = u.id offset 0)
+          and not exists (select from seapost.delivery_attempt_start as s where s.event_id = u.id offset 0)
+          and not exists (select from seapost.delivery_generation as g where g.event_id = u.id and g.finished_at >= v_expiry offset 0)
+        order by u.id);
+    deleted := cardinality(v_ids);
+    if deleted = 0 then
+        return;
+    end if;
+    insert into seapost.receipt_release (consumer, transaction_id) values ('', pg_current_xact_id());
+    delete from seapost.delivery_quarantine as q where q.event_id = any (v_ids);
+    delete from seapost.delivery_generation as g where g.event_id = any (v_ids);
+    delete from seapost.archived_event as a where a.event_id = any (v_ids);
+    delete from seapost.receipt_release as r where r.consumer = '';
+    insert into seapost.outbox_horizon as h (event_id) values (v_ids[deleted])
+    on conflict (only_row) do update set event_id = greatest(h.event_id, excluded.event_id);
+    perform seapost.audit_append(p_actor, 'retention.expire_history', format('%s events up to %s', deleted, v_ids[deleted]), null);
+end $$;

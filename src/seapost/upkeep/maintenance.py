@@ -1,0 +1,176 @@
+"""One pass of unattended maintenance over one database. Every step can be interrupted, and resumes in the next pass."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from datetime import UTC, timedelta
+from functools import partial
+from hashlib import sha256
+from typing import Any, Final
+from uuid import UUID
+
+from psycopg import Connection, sql
+from psycopg.conninfo import make_conninfo
+
+from seapost.contracts.archive import SourceKind
+from seapost.database.sessions import connect
+from seapost.model.errors import SeapostError
+from seapost.store import archive as archives
+from seapost.store import horizons, retention
+from seapost.telemetry.metrics import release
+from seapost.upkeep.archive.drill import Drill, throw_away_server
+from seapost.upkeep.archive.export import KINDS, Export
+from seapost.upkeep.archive.places import Place, open_place
+from seapost.upkeep.archive.reading import Archive
+from seapost.upkeep.retention import Retention, RetentionSettings
+
+LOCK_WAIT_SECONDS: Final = 10.0
+
+
+@dataclass(frozen=True, slots=True)
+class Policy:
+    """The `[maintenance]` settings for one database."""
+
+    root: Place
+    keep_days: int | None
+    partition_days: int | None
+    horizon_days: int | None
+    drill_dsn: str | None = field(repr=False)
+
+
+@dataclass(slots=True)
+class MaintenanceReport:
+    """What one pass did in one database.
+
+    Attributes:
+        skipped: another session was already doing maintenance.
+        archived, purged: numbers of events.
+        drilled: archives that were verified, restored and approved.
+        forgotten: purged events whose remaining rows were deleted at the horizon.
+        problems: why steps failed. The next pass tries them again.
+    """
+
+    skipped: bool = False
+    archived: int = 0
+    drilled: int = 0
+    purged: int = 0
+    forgotten: int = 0
+    receipts_expired: int = 0
+    problems: list[str] = field(default_factory=list[str])
+
+
+class Maintenance:
+    """Applies a policy on a direct connection in autocommit mode.
+
+    Args:
+        checkpoint: called between batches; raising from it stops the pass.
+    """
+
+    def __init__(
+        self, connection: Connection[Any], policy: Policy, *, actor: str, checkpoint: Callable[[object], None]
+    ) -> None:
+        self._connection = connection
+        self._policy = policy
+        self._actor = actor
+        self._checkpoint = checkpoint
+        self._report = MaintenanceReport()
+        settings = RetentionSettings(patience_seconds=LOCK_WAIT_SECONDS)
+        self._retention = Retention(connection, actor=actor, settings=settings, told=checkpoint)
+
+    def run(self, owed: Mapping[str, UUID]) -> MaintenanceReport:
+        """Run every step. No consumer's horizon reaches its event in `owed`."""
+        if not self._retention.lead():
+            return MaintenanceReport(skipped=True)
+        self._store_policy()
+        steps = [self._retention.extend, *(partial(self._purge, kind) for kind in KINDS), partial(self._expire, owed)]
+        for step in steps:
+            self._checkpoint(None)
+            try:
+                step()
+            except (SeapostError, OSError) as error:
+                self._report.problems.append(str(error))
+        return self._report
+
+    def _store_policy(self) -> None:
+        stored = retention.settings(self._connection)
+        keep_days = self._policy.keep_days or stored.keep_days
+        partition_days = self._policy.partition_days or stored.partition_days
+        if (keep_days, partition_days) != (stored.keep_days, stored.partition_days):
+            retention.set_(
+                self._connection,
+                partition_days=partition_days,
+                ahead_count=stored.ahead_count,
+                keep_days=keep_days,
+                receipt_days=max(stored.receipt_days, keep_days + 1),
+                actor=self._actor,
+            )
+
+    def _purge(self, kind: SourceKind) -> None:
+        if any(one.source_kind == kind and one.due_border for one in retention.status(self._connection)):
+            self._archive(kind)
+        while (removal := self._retention.remove(kind)) is not None:
+            self._report.purged += removal.left
+            self._checkpoint(None)
+
+    def _archive(self, kind: SourceKind) -> None:
+        connection, root = self._connection, self._policy.root
+        # Whole days, so that a purge that stays blocked does not cause an archive per pass.
+        today = horizons.now(connection).astimezone(UTC).replace(hour=0, minute=0, second=0, microsecond=0)
+        before = today - timedelta(days=retention.settings(connection).keep_days)
+        export = Export(connection, root, kind=kind, before=before, actor=self._actor, progress=self._checkpoint)
+        self._report.archived += sum(sealed.events for sealed in export.run())
+        for record in archives.archives(connection):
+            is_ours = record.source_kind == kind and record.location == f"{root.location}/{record.source_id}"
+            if is_ours and record.sealed_at is not None and record.approved_at is None:
+                self._drill(Archive(open_place(record.location)))
+
+    def _drill(self, archive: Archive) -> None:
+        """Verify and restore an archive. The database accepts the approval only for a drill that passed."""
+        server = self._policy.drill_dsn
+        with throw_away_server() if server is None else _scratch_database(server, archive) as dsn:
+            drill = Drill([archive], dsn, actor=self._actor, runtime=f"seapost {release()}", progress=self._checkpoint)
+            evidence = drill.run().canonical()
+        archive.place.write(f"drill-{sha256(evidence).hexdigest()[:16]}.json", evidence)
+        source_id = archive.manifest.source_id
+        archives.approve(self._connection, source_id=source_id, evidence=evidence, approved_by=self._actor)
+        self._report.drilled += 1
+
+    def _expire(self, owed: Mapping[str, UUID]) -> None:
+        connection, days, actor = self._connection, self._policy.horizon_days, self._actor
+        if days is None:
+            return
+        self._report.forgotten += self._batches(partial(horizons.expire_history, connection, days=days, actor=actor))
+        for name in horizons.consumers(connection):
+            self._report.receipts_expired += self._batches(
+                partial(
+                    horizons.expire_receipts, connection, consumer=name, before=owed.get(name), days=days, actor=actor
+                )
+            )
+
+    def _batches(self, batch: Callable[[UUID], tuple[int, UUID | None]]) -> int:
+        total, after = 0, UUID(int=0)
+        while after is not None:
+            self._checkpoint(None)
+            count, after = batch(after)
+            total += count
+        return total
+
+
+@contextmanager
+def _scratch_database(server: str, archive: Archive) -> Generator[str]:
+    """An empty database named after the archive, so that a retry replaces what a killed drill left."""
+    name = f"seapost_drill_{archive.manifest_sha256[:24]}"
+
+    def execute(statement: sql.SQL) -> None:
+        with connect(server, autocommit=True) as connection:
+            _ = connection.execute(statement.format(sql.Identifier(name)))
+
+    drop = sql.SQL("drop database if exists {}")
+    execute(drop)
+    execute(sql.SQL("create database {} template template0 encoding 'UTF8'"))
+    try:
+        yield make_conninfo(server, dbname=name)
+    finally:
+        execute(drop)
