@@ -178,6 +178,10 @@ EXECUTE: dict[str, set[str]] = {
         "projection_current",
     },
     "keeper": {
+        "retention_consumers_v1",
+        "retention_expire_history_v1",
+        "retention_expire_receipts_v1",
+        "retention_owed_v1",
         "bootstrap_begin_v1",
         "bootstrap_compare_v1",
         "bootstrap_finish_v1",
@@ -208,6 +212,8 @@ EXECUTE: dict[str, set[str]] = {
 
 # Functions that run with the rights of whoever calls them; the calling function has the rights already.
 INVOKER_FUNCTIONS = {
+    "guard_is_expiring",
+    "retention_expiry",
     "archive_is_finished",
     "archive_redeliveries",
     "archive_restore_redeliveries",

@@ -36,6 +36,7 @@ COMMANDS: Final = (
     "backpressure",
     "projection",
     "bootstrap",
+    "maintain",
     "archive",
     "retention",
     "contracts",
