@@ -134,7 +134,9 @@ async def _receivings(stack: AsyncExitStack, dsn: str, inboxes: list[Inbox], siz
             if needs_sync_pool(inbox):
                 threads = stack.enter_context(open_sync_pool(dsn, part="inbox-threads", size_max=size))
             pools[inbox.destination] = pool, threads
-        receivings.append(await stack.enter_async_context(Receiving(inbox, *pools[inbox.destination])))
+        # A version of the read model has one lock, so concurrent transactions would only conflict and be repeated.
+        receiving = Receiving(inbox, *pools[inbox.destination], concurrency=1 if inbox.projection else None)
+        receivings.append(await stack.enter_async_context(receiving))
     return receivings
 
 
