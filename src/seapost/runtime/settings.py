@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
 from typing import Annotated, Any, ClassVar, Final, Literal
@@ -21,6 +21,7 @@ from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.layers import MANY, Given, Layer, Place, SettingField, fields_of
 from seapost.runtime.loader import find_file, read_layers, validate_section
+from seapost.runtime.maintenance_settings import MaintenanceSettings
 
 DEFAULT_FILE: Final = Path("seapost.toml")
 FILE_VARIABLE: Final = "SEAPOST_CONFIG"
@@ -231,6 +232,7 @@ class Settings:
     monitor: MonitorSettings
     display: DisplaySettings
     log: LogSettings
+    maintenance: MaintenanceSettings = field(default_factory=MaintenanceSettings)
 
     @property
     def is_one_database(self) -> bool:
@@ -247,6 +249,7 @@ SECTIONS: Final[Mapping[str, type[Any]]] = {
     "monitor": MonitorSettings,
     "display": DisplaySettings,
     "log": LogSettings,
+    "maintenance": MaintenanceSettings,
 }
 _DESTINATIONS: Final[Place] = ("destinations", MANY)
 
@@ -306,6 +309,7 @@ def load_settings(
         monitor=validate_section(MonitorSettings, ("monitor",), layer),
         display=validate_section(DisplaySettings, ("display",), layer),
         log=validate_section(LogSettings, ("log",), layer),
+        maintenance=validate_section(MaintenanceSettings, ("maintenance",), layer),
     )
 
 
