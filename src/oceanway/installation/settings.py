@@ -7,17 +7,17 @@ The file is the one that OCEANWAY_CONFIG names, `oceanway.toml` otherwise. A ref
 from __future__ import annotations
 
 import os
-import tomllib
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Annotated, Any, ClassVar, Final
 
 from psycopg import conninfo
-from pydantic import BaseModel, ConfigDict, Field, SecretStr, ValidationError
+from pydantic import BaseModel, ConfigDict, Field, SecretStr
 
 from oceanway.installation.layout import LOGIN_PREFIX, SERVED, Database, Process
 from seapost.database.pool import check_dsn
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.loader import find_file, load_model
 
 DEFAULT_FILE: Final = Path("oceanway.toml")
 FILE_VARIABLE: Final = "OCEANWAY_CONFIG"
@@ -200,53 +200,8 @@ def load_settings(file: Path | None = None, environment: Mapping[str, str] | Non
         InvalidSetting: with the place of the first mistake.
     """
     variables = os.environ if environment is None else environment
-    named = file or (Path(variables[FILE_VARIABLE]) if variables.get(FILE_VARIABLE) else None)
-    path = (named or DEFAULT_FILE).absolute()
-    document = _read(path, required=named is not None)
-    for place, value in _from_environment(variables):
-        document.setdefault(place[0], {})[place[1]] = value
-    try:
-        settings = Settings.model_validate(document)
-    except ValidationError as error:
-        first = error.errors(include_url=False, include_context=False, include_input=False)[0]
-        place = ".".join(str(part) for part in first["loc"])
-        raise InvalidSetting(f"{place}: {first['msg']}") from None
-    folder = path.parent / settings.trust.folder
+    path = find_file(file, variables.get(FILE_VARIABLE), DEFAULT_FILE)
+    own = {name: value for name, value in variables.items() if name not in NOT_SETTINGS}
+    settings = load_model(Settings, prefix=PREFIX, file=path, environment=own)
+    folder = (path or DEFAULT_FILE).absolute().parent / settings.trust.folder
     return settings.model_copy(update={"trust": settings.trust.model_copy(update={"folder": folder})})
-
-
-def _read(path: Path, *, required: bool) -> dict[str, dict[str, Any]]:
-    try:
-        document = tomllib.loads(path.read_text(encoding="utf-8"))
-    except FileNotFoundError:
-        if required:
-            raise InvalidSetting(f"{path}: the settings file does not exist.") from None
-        return {}
-    except (OSError, UnicodeDecodeError, tomllib.TOMLDecodeError):
-        raise InvalidSetting(f"{path}: must be a readable, valid TOML file.") from None
-    for section, content in document.items():
-        if not isinstance(content, dict):
-            raise InvalidSetting(f"{section}: must be a TOML table.")
-    return document
-
-
-def _from_environment(variables: Mapping[str, str]) -> list[tuple[tuple[str, str], str]]:
-    known = {
-        f"{PREFIX}{section}_{name}".upper(): (section, name)
-        for section, field in Settings.model_fields.items()
-        for name in _names_of(field.annotation)
-    }
-    found: list[tuple[tuple[str, str], str]] = []
-    for variable, value in variables.items():
-        if not variable.startswith(PREFIX) or variable in NOT_SETTINGS:
-            continue
-        if variable not in known:
-            raise InvalidSetting(f"{variable}: unknown setting.")
-        found.append((known[variable], value))
-    return found
-
-
-def _names_of(section: object) -> list[str]:
-    assert isinstance(section, type)  # noqa: S101 - every section is a class
-    assert issubclass(section, BaseModel)  # noqa: S101 - as above
-    return list(section.model_fields)

@@ -1,4 +1,4 @@
-"""Reads the settings of all three packages from flags, environment variables and a TOML file.
+"""Reads settings from flags, environment variables and a TOML file.
 
 Each value keeps its source, so that an error can name it. Errors never quote a value, which may be a secret.
 """
@@ -12,13 +12,38 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, TypeVar, cast
 
-from pydantic import TypeAdapter, ValidationError
+from pydantic import BaseModel, TypeAdapter, ValidationError
 from pydantic_settings import BaseSettings, InitSettingsSource, SettingsConfigDict, TomlConfigSettingsSource
 
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.layers import MANY, Given, Layer, Place, SettingField, Shape
+from seapost.runtime.layers import MANY, Given, Layer, Place, SettingField, Shape, fields_of
+
+__all__ = ["find_file", "load_model"]
 
 SectionT = TypeVar("SectionT")
+ModelT = TypeVar("ModelT", bound=BaseModel)
+
+
+def load_model(model: type[ModelT], *, prefix: str, file: Path | None, environment: Mapping[str, str]) -> ModelT:
+    """Load a model whose fields are sections from `<prefix><SECTION>_<NAME>` variables and a TOML file.
+
+    Values, including relative paths, reach the model as they were written.
+
+    Raises:
+        InvalidSetting: a setting is invalid, or a key or a variable with the prefix is unknown.
+    """
+    sections: dict[str, Any] = {name: field.annotation for name, field in model.model_fields.items()}
+    known = [
+        replace(field, prefix=prefix, shape=Shape.ONE)
+        for name, one in sections.items()
+        for field in fields_of((name,), one)
+    ]
+    expected = {field.variable for field in known}
+    for variable in environment:
+        if variable.startswith(prefix) and variable not in expected:
+            raise InvalidSetting(f"{variable}: unknown setting{_hint(variable, expected) or '.'}")
+    layer = read_layers(known, file=file, environment=environment)
+    return model(**{name: validate_section(one, (name,), layer) for name, one in sections.items()})
 
 
 def find_file(given: Path | None, variable: str | None, default: Path) -> Path | None:

@@ -64,7 +64,7 @@ def test_no_secret_is_in_a_representation(file: Path) -> None:
         ("[work]\nbatches = 1\n", "work.batches"),
         ("[work]\nbatch = 0\n", "work.batch"),
         ("work = 1\n", "work"),
-        ("nonsense", "valid TOML file"),
+        ("nonsense", "not valid TOML"),
     ],
 )
 def test_a_mistake_in_the_file_is_named_by_its_place(tmp_path: Path, text: str, place: str) -> None:
@@ -77,7 +77,7 @@ def test_a_mistake_in_the_file_is_named_by_its_place(tmp_path: Path, text: str, 
 
 def test_a_missing_file_an_unknown_variable_and_a_missing_database_are_mistakes(tmp_path: Path) -> None:
     """A file that was named must be there; a variable must name a setting; a database must be known when it is used."""
-    with pytest.raises(InvalidSetting, match="settings file does not exist"):
+    with pytest.raises(InvalidSetting, match=r"other\.toml cannot be read"):
         _ = load_settings(tmp_path / "other.toml", {})
     with pytest.raises(InvalidSetting, match="OCEANWAY_WORK_BACH"):
         _ = load_settings(None, {"OCEANWAY_WORK_BACH": "1"})
