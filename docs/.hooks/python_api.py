@@ -16,7 +16,7 @@ from typing import Final
 MODULES: Final[dict[str, tuple[str, ...] | None]] = {
     "seapost": None,
     "seapost.runtime": None,
-    "seapost.outbox.append": ("EventOptions",),
+    "seapost.outbox": None,
     "seapost.adapters.sqlalchemy": (
         "append",
         "append_async",
@@ -27,16 +27,13 @@ MODULES: Final[dict[str, tuple[str, ...] | None]] = {
     ),
     "seapost.adapters.asyncpg": ("append_async", "append_many_async", "AsyncpgTransactions"),
     "seapost.adapters.django": ("append", "append_many", "DjangoTransactions"),
-    "seapost.contracts.receipts": ("Receipt", "ProjectionReceipt"),
-    "seapost.contracts.receipt_registry": ("kernel_receipts",),
-    "seapost.database.durability": ("DurableConnection", "AsyncDurableConnection", "confirmed_commit"),
-    "seapost.database.embedded": ("EmbeddedServer",),
-    "seapost.projections.folded": ("Folded",),
-    "seapost.projections.reading": ("switching_view",),
-    "seapost.projections.sense": ("CheckResult",),
-    "seapost.upkeep.bootstrap.legacy": ("LegacyOutbox", "LegacyFields"),
+    "seapost.contracts": ("Receipt", "ProjectionReceipt", "kernel_receipts"),
+    "seapost.database": ("DurableConnection", "AsyncDurableConnection", "confirmed_commit", "EmbeddedServer"),
+    "seapost.projections": ("Folded", "switching_view", "CheckResult", "apply_observations"),
+    "seapost.upkeep": ("LegacyOutbox", "LegacyFields"),
     "seapost.testing": None,
     "orbit.sdk": None,
+    "oceanway.client": None,
 }
 """The documented names of each module; None stands for its `__all__`."""
 
@@ -52,6 +49,8 @@ def python_api() -> Iterator[str]:
     yield "# Python API"
     yield ""
     yield "Generated from docstrings. [Errors](errors.md) lists every Seapost exception with its SQLSTATE."
+    yield "Import exceptions from `seapost.errors`. Each package directly below `seapost` declares its public names in"
+    yield "`__all__`. Those not described here are lower-level parts for services such as Orbit and OceanWay."
     yield "\n<!-- fmt:off -->"  # ruff formats code blocks in Markdown
     for path in MODULES:
         yield f"\n## {path}"

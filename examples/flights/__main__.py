@@ -10,8 +10,8 @@ from rich.console import Console
 
 from examples.flights.run import run
 from examples.flights.settings import DemoSettings, InvalidChoice
-from seapost.harness.flights import DataMissing
-from seapost.model.errors import SeapostError
+from seapost.errors import SeapostError
+from seapost.harness import DataMissing
 from seapost.runtime.signals import interruptible
 
 EXIT_BROKEN: Final = 1

@@ -19,8 +19,7 @@ from uuid import UUID
 
 from examples.flights.databases import OBSERVER, SOURCE, Databases
 from examples.flights.events import MILEAGE, PUNCTUALITY
-from seapost.harness.chaos import ChaosLoop, Deadline, Fault, Steps, schedule, until
-from seapost.harness.supervisor import Supervisor
+from seapost.harness import ChaosLoop, Deadline, Fault, Steps, Supervisor, schedule, until
 
 IN_FLIGHT_SECONDS_MAX: Final = 4.0
 IN_FLIGHT_MIN: Final = 20

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from seapost.harness.flights import FLIGHTS_MAX, open_flights
+from seapost.harness import FLIGHTS_MAX, open_flights
 
 JANUARY: Final = "january"
 YEAR: Final = "all"

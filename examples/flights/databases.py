@@ -17,7 +17,7 @@ import psycopg
 from psycopg import conninfo, sql
 
 from examples.flights.events import MILEAGE, PUNCTUALITY, application
-from seapost.database.installer import migrate
+from seapost.database import migrate
 from seapost.outbox import routes
 
 SOURCE: Final = "source"

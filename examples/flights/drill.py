@@ -23,12 +23,9 @@ from examples.flights.consumers import mileage, punctuality
 from examples.flights.databases import ACTOR, OBSERVER, SOURCE, TABLES, Databases
 from examples.flights.facts import read_mileage, read_punctuality
 from examples.flights.interrupts import held_back
-from seapost.database.embedded import EmbeddedServer
-from seapost.projections.folded import Folded
-from seapost.upkeep.archive.drill import Drill
-from seapost.upkeep.archive.export import Export
-from seapost.upkeep.archive.places import Folder
-from seapost.upkeep.archive.reading import Archive, places_at
+from seapost.database import EmbeddedServer
+from seapost.projections import Folded
+from seapost.upkeep import Archive, Drill, Export, Folder, places_at
 
 _DIGESTS: Final[LiteralString] = """
 select event_id, '', digest from seapost.event

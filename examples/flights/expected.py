@@ -14,7 +14,7 @@ from typing import Final
 
 from examples.flights.data import Selection
 from examples.flights.tables import NO_TAILNUM, Mileage, Punctuality, Tables
-from seapost.harness.flights import open_flights
+from seapost.harness import open_flights
 
 ABSENT: Final = ("NA", "")
 ON_TIME_MINUTES_MAX: Final = 15

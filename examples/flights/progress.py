@@ -9,7 +9,7 @@ from typing import Final
 import psycopg
 from rich.console import Console
 
-from seapost.harness.progress import LiveProgress
+from seapost.harness import LiveProgress
 
 LOOK_SECONDS: Final = 0.25
 LOOK_SHARE_MAX: Final = 0.05

@@ -14,7 +14,7 @@ from examples.flights.evidence import Evidence
 from examples.flights.expected import Expected
 from examples.flights.facts import Facts
 from examples.flights.tables import Mileage, Punctuality
-from seapost.harness.chaos import Incident
+from seapost.harness import Incident
 
 INCIDENTS_SHOWN_MAX: Final = 40
 AIRCRAFT_SHOWN: Final = 5

@@ -27,9 +27,8 @@ from examples.flights.progress import ProgressView, Standing
 from examples.flights.report import ProcessRecord, Run, show
 from examples.flights.settings import LEASE_SECONDS, DemoSettings, measure_for
 from examples.flights.workers import CONSUMERS, DISPATCHERS, PAUSE_SECONDS, PRELOAD, PRODUCER, Workers
-from seapost.database.embedded import EmbeddedServer
-from seapost.harness.chaos import Deadline
-from seapost.harness.supervisor import DemoFailed, Supervisor
+from seapost.database import EmbeddedServer
+from seapost.harness import Deadline, DemoFailed, Supervisor
 
 SERVER_SETTINGS: Final = {"log_min_messages": "fatal", "max_connections": "60"}
 STANDSTILL_SECONDS_MAX: Final = 45.0

@@ -19,9 +19,7 @@ from examples.flights.databases import SOURCE, Databases
 from examples.flights.events import MILEAGE, PUNCTUALITY
 from examples.flights.producer import ProducerSettings
 from examples.flights.settings import BATCH_SIZE, CALL_SECONDS_MAX, LEASE_SECONDS
-from seapost.harness.chaos import Deadline
-from seapost.harness.scratch import free_ports
-from seapost.harness.supervisor import DemoFailed, Supervisor
+from seapost.harness import Deadline, DemoFailed, Supervisor, free_ports
 
 DISPATCHERS: Final = ("dispatcher-1", "dispatcher-2")
 CONSUMERS: Final = (PUNCTUALITY, MILEAGE)

@@ -16,7 +16,7 @@ from typing import Any, Final
 import psycopg
 
 import seapost
-from seapost.database.embedded import EmbeddedServer
+from seapost.database import EmbeddedServer
 from seapost.runtime import Operator, Settings, Worker, apply_routes, load_settings, migrate
 
 ORDERS: Final = 50

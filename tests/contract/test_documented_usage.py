@@ -10,6 +10,7 @@ import subprocess
 import sys
 import textwrap
 import tomllib
+from fnmatch import fnmatch
 from functools import cache
 
 import pytest
@@ -149,6 +150,23 @@ def test_help_does_not_import_the_server_stack(name):
     assert (done.stderr, "Usage" in done.stdout) == ("", True)
 
 
+@cache
+def _is_public(module):
+    contracts = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["tool"]["importlinter"][
+        "contracts"
+    ]
+    [allowed] = (one["ignore_imports"] for one in contracts if one["id"] == "public")
+    return not fnmatch(module, "seapost.*.*") or any(fnmatch(module, line.split()[-1]) for line in allowed)
+
+
+@pytest.mark.parametrize("stub", sorted(ROOT.glob("src/**/__init__.pyi")), ids=relative)
+def test_declared_names_load(stub):
+    """A lazily loaded name exists, and no submodule hides it."""
+    package = pkgutil.resolve_name(".".join(stub.relative_to(ROOT / "src").parent.parts))
+    assert all(hasattr(package, name) for name in package.__all__)
+    assert set(package.__all__) & {path.stem for path in stub.parent.iterdir()} == set()
+
+
 @each_page
 def test_python_examples_use_real_names(page):
     """Examples that are not executed still parse, and the project names they use exist."""
@@ -158,6 +176,7 @@ def test_python_examples_use_real_names(page):
         for node in ast.walk(ast.parse(textwrap.dedent(body))):
             match node:
                 case ast.ImportFrom(module=str(module)) if module.split(".")[0] in _programs():
+                    assert _is_public(module), module
                     assert all(pkgutil.resolve_name(f"{module}.{alias.name}") for alias in node.names)
                 case ast.Attribute(value=ast.Name(id="seapost")):
                     assert pkgutil.resolve_name(f"seapost.{node.attr}")

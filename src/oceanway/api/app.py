@@ -10,8 +10,8 @@ from starlette.exceptions import HTTPException
 from oceanway.api.keys import find_key
 from oceanway.api.problems import MEDIA_TYPE, REJECTIONS, problem, problem_of
 from oceanway.api.routes import router
-from seapost.database.pool import SyncPool
-from seapost.server.problems import TITLES, Refusal
+from seapost.database import SyncPool
+from seapost.server import TITLES, Refusal
 
 
 def create_app(pool: SyncPool) -> FastAPI:

@@ -36,8 +36,8 @@ from oceanway.execution import transactions as execution
 from oceanway.gateway import documents as evidence
 from oceanway.gateway import transactions as gateway
 from oceanway.installation.layout import Database
-from seapost.contracts.identifiers import write_timestamp
-from seapost.database.pool import SyncPool
+from seapost.contracts import write_timestamp
+from seapost.database import SyncPool
 from seapost.telemetry.logging import get_logger
 
 DATABASES: Final = (Database.BILLING, Database.CORE, Database.GATEWAY, Database.EXECUTION)

@@ -20,7 +20,7 @@ from oceanway.contracts import money, usage
 from oceanway.contracts.errors import InvalidValue, NotCovered, NotFound, OwnerConflict
 from oceanway.contracts.subject import RunFields
 from oceanway.core.transactions import admission_manifest
-from seapost.contracts.identifiers import write_timestamp
+from seapost.contracts import write_timestamp
 
 WORKSPACE: Final = "oceanway.api"
 STEP: Final = "call"

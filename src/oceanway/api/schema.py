@@ -5,7 +5,7 @@ from __future__ import annotations
 from importlib.resources import files
 
 from oceanway.billing.schema import OWNER
-from seapost.database.installer import SqlTree
+from seapost.database import SqlTree
 
 
 def api_tree() -> SqlTree:

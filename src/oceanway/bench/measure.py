@@ -24,9 +24,8 @@ from oceanway.bench.single import Calls
 from oceanway.demo import store_platform, supervise
 from oceanway.demo.plan import PlannedRun, plan
 from oceanway.installation.layout import Database
-from seapost.harness.percentiles import percentile
-from seapost.harness.supervisor import DemoFailed, Supervisor, inherited_environment
-from seapost.model.errors import InvalidSetting
+from seapost.errors import InvalidSetting
+from seapost.harness import DemoFailed, Supervisor, inherited_environment, percentile
 from seapost.runtime.signals import interruptible
 
 if TYPE_CHECKING:

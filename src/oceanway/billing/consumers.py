@@ -9,7 +9,7 @@ from oceanway.billing.finalization.coordinator import build_coordinator_inbox
 
 if TYPE_CHECKING:
     from oceanway.reads.client import Reader
-    from seapost.inbox.deciding import DecidingInbox
+    from seapost import DecidingInbox
 
 
 def build_inboxes(reader: Reader) -> list[DecidingInbox]:

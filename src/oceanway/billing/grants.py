@@ -14,14 +14,14 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import jwt
 
-from seapost.model.errors import ContractError, InvalidToken
-from seapost.transport.token import ALGORITHM, LEEWAY_SECONDS, key_id
+from seapost.errors import ContractError, InvalidToken
+from seapost.transport import ALGORITHM, LEEWAY_SECONDS, key_id
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 
-    from seapost.contracts.content_addressed import ContentAddressed
-    from seapost.transport.token import TokenSigner, TokenVerifier
+    from seapost.contracts import ContentAddressed
+    from seapost.transport import TokenSigner, TokenVerifier
 
 G = TypeVar("G", bound="ContentAddressed")
 

@@ -34,14 +34,14 @@ from oceanway.contracts.reads_billing import (
     ResolutionFound,
 )
 from oceanway.contracts.receipts.coordinator import BillingFinalizationCoordinatorConsumerReceipt
-from seapost.inbox.deciding import read_decided
-from seapost.store.durability import durable_read
+from seapost import read_decided
+from seapost.store import durable_read
 
 if TYPE_CHECKING:
     from oceanway.contracts.reads import ReadOperation
     from oceanway.reads.call import Caller
     from oceanway.reads.server import Serving
-    from seapost.database.pool import SyncPool
+    from seapost.database import SyncPool
 
 
 def register(serving: Serving, pool: SyncPool) -> None:

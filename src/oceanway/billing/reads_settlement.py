@@ -33,14 +33,14 @@ from oceanway.contracts.reads_billing import (
     StepTransition,
 )
 from oceanway.contracts.receipts.catch_up import BillingSettlementCatchUpConsumerReceipt
-from seapost.inbox.deciding import read_decided
-from seapost.store.durability import durable_read
+from seapost import read_decided
+from seapost.store import durable_read
 
 if TYPE_CHECKING:
     from oceanway.billing.store_settlement import ChainLink
     from oceanway.reads.call import Caller
     from oceanway.reads.server import Serving
-    from seapost.database.pool import SyncPool
+    from seapost.database import SyncPool
 
 _IDENTITY: Final = (*SUBJECT.values(), *PLACE.values(), "settlement_economic_identity")
 

@@ -13,12 +13,12 @@ from psycopg.rows import class_row
 from psycopg.types.json import Jsonb
 
 from oceanway.contracts.errors import translating
-from seapost.store.arrays import ByteaArray, Int8Array
+from seapost.store import ByteaArray, Int8Array
 
 if TYPE_CHECKING:
     from psycopg import Connection
 
-    from seapost.contracts.examination import JSONValue
+    from seapost.contracts import JSONValue
 
 Json = Mapping[str, Any]
 """A document that PostgreSQL put together."""

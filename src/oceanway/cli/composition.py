@@ -16,7 +16,7 @@ from oceanway.gateway.schema import gateway_tree
 from oceanway.installation.layout import DESTINATIONS, OWNERS, Database
 from oceanway.metering.schema import metering_tree
 from oceanway.operations.schema import operations_tree
-from seapost.model.delivery_set import ProjectionTarget
+from seapost import ProjectionTarget
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -25,12 +25,8 @@ if TYPE_CHECKING:
     from oceanway.reads.client import Reader
     from oceanway.reads.server import Serving
     from oceanway.works.loop import Step
-    from seapost.contracts.events import Event
-    from seapost.contracts.receipt_registry import ReceiptRegistry
-    from seapost.database.installer import SqlTree
-    from seapost.database.pool import SyncPool
-    from seapost.inbox.inbox import Inbox
-    from seapost.outbox.application import Application
+    from seapost import Application, Event, Inbox, ReceiptRegistry
+    from seapost.database import SqlTree, SyncPool
 
 CONSUMERS: Final = frozenset(DESTINATIONS.values())
 """The services that consume events."""

@@ -15,18 +15,15 @@ from oceanway.cli.health import READY_SECONDS_MAX
 from oceanway.cli.monitoring import Backlog, exported
 from oceanway.installation.keys import load_signer
 from oceanway.installation.layout import DESTINATIONS, DISPATCHED, Kind, process_of
-from seapost.database.pool import open_pool
-from seapost.dispatcher.destination import Destination
-from seapost.dispatcher.dispatcher import Dispatcher
-from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings, pool_size
+from seapost.database import open_pool
+from seapost.dispatcher import Destination, DestinationSettings, Dispatcher, DispatcherSettings, pool_size
 from seapost.runtime.signals import stop_orders
-from seapost.transport.address import AddressPolicy
-from seapost.transport.http import HttpLimits, HttpTransport
+from seapost.transport import AddressPolicy, HttpLimits, HttpTransport
 
 if TYPE_CHECKING:
     from oceanway.installation.layout import Database, Process
     from oceanway.installation.settings import Settings
-    from seapost.transport.token import TokenSigner
+    from seapost.transport import TokenSigner
 
 
 async def run(settings: Settings, database: Database, *, metrics_port: int | None = None) -> dict[str, object]:

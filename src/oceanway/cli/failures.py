@@ -6,8 +6,8 @@ import psycopg
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.installation.errors import ReleaseIncomplete
-from seapost.runtime.cli import failures
-from seapost.runtime.cli.failures import Failure
+from seapost.runtime.cli import Failure
+from seapost.runtime.cli import failure_of as kernel_failure_of
 
 
 def failure_of(error: BaseException) -> Failure:
@@ -27,7 +27,7 @@ def failure_of(error: BaseException) -> Failure:
         case BaseExceptionGroup():
             return failure_of(error.exceptions[0])  # a group exists only around its first cause
         case _:
-            kernel = failures.failure_of(error)
+            kernel = kernel_failure_of(error)
             known = {int(code) for code in ExitCode}
             code = ExitCode(kernel.code) if int(kernel.code) in known else ExitCode.FAILED
             return Failure(code, kernel.kind, kernel.message)

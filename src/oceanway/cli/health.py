@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Final
 import psycopg
 from starlette.responses import Response
 
-from seapost.server.problems import problem
+from seapost.server import problem
 
 if TYPE_CHECKING:
     from starlette.types import Receive, Scope, Send
 
-    from seapost.database.pool import SyncPool
+    from seapost.database import SyncPool
 
 READY_SECONDS_MAX: Final = 3.0
 

@@ -27,7 +27,7 @@ from oceanway.cli.starting import wait_for_release
 from oceanway.installation.layout import WORKS, Database, Kind, process_of
 from oceanway.installation.settings import Settings
 from oceanway.works.loop import Pace, WorkLoop, run_loops
-from seapost.database.pool import SyncPool, open_sync_pool
+from seapost.database import SyncPool, open_sync_pool
 from seapost.runtime.http import HttpServer
 from seapost.runtime.signals import stop_orders
 

@@ -19,8 +19,8 @@ from oceanway.installation.layout import LOGIN_PREFIX, OWNERS, Database
 from oceanway.installation.logins import ensure_logins, other_installation
 from oceanway.installation.release import VERSION, current_view, version_of
 from oceanway.installation.settings import LOGIN_PREFIX_LENGTH_MAX, load_settings
-from seapost.database.pool import SECRET_PARAMETERS
-from seapost.model.errors import InvalidSetting
+from seapost.database import SECRET_PARAMETERS
+from seapost.errors import InvalidSetting
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence

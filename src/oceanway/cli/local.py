@@ -20,9 +20,8 @@ from oceanway.client.transport import CREDENTIALS_FILE
 from oceanway.installation.databases import named_dsn
 from oceanway.installation.layout import SERVED, Database, Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
-from seapost.database.embedded import EmbeddedServer
-from seapost.database.sessions import connect
-from seapost.model.errors import InvalidSetting
+from seapost.database import EmbeddedServer, connect
+from seapost.errors import InvalidSetting
 from seapost.runtime.http import listen, url_of
 
 BEGIN: Final = "# `oceanway up` rewrites this block at every start. Add your own settings below it.\n"

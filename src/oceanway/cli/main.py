@@ -14,8 +14,7 @@ import typer
 from oceanway.cli.commands import bench, cases, demo, gate, init, keys, processes, prove, status, timeline, up, usage
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.failures import failure_of
-from seapost.runtime.cli.output import write_stdout
-from seapost.runtime.cli.program import leave, run_program
+from seapost.runtime.cli import leave, run_program, write_stdout
 
 app = typer.Typer(
     name="oceanway",

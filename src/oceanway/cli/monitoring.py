@@ -26,8 +26,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Sequence
 
     from oceanway.installation.settings import Settings
-    from seapost.database.pool import AsyncPool
-    from seapost.dispatcher.pulse import Turn
+    from seapost.database import AsyncPool
+    from seapost.dispatcher import Turn
 
 RETRY_SECONDS: Final = 0.25
 REPORTS_MISSED_MAX: Final = 3

@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from seapost.runtime.cli.options import JsonOption
+from seapost.runtime.cli import JsonOption
 
 __all__ = ["ConfigOption", "JsonOption", "WaitOption"]
 

@@ -12,9 +12,9 @@ from oceanway.cli.composition import receipts, release
 from oceanway.contracts.base import Contract
 from oceanway.metering import consumer, worker
 from oceanway.operations import projector
-from seapost.server import receiver
+from seapost.server import create_app
 
-MODULES = (catch_up, consumer, consumers, finalization, hosting, main, projector, receiver, worker)
+MODULES = (catch_up, consumer, consumers, finalization, hosting, main, projector, create_app, worker)
 
 
 def _prepare() -> None:

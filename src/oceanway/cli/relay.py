@@ -18,7 +18,7 @@ from pydantic import Field
 from oceanway.contracts.base import Contract
 from oceanway.contracts.reads import ReadOperation
 from oceanway.installation.layout import OWNERS, PROCESSES, Database
-from seapost.contracts.fields import Identifier
+from seapost.contracts import Identifier
 from seapost.telemetry import metrics
 
 if TYPE_CHECKING:

@@ -23,9 +23,9 @@ from oceanway.installation.release import projected_versions
 from oceanway.reads.endpoint import ReadsEndpoint
 from oceanway.reads.http import HttpReader
 from oceanway.reads.server import Serving
-from seapost.database.pool import AsyncPool, SyncPool, open_pool, open_sync_pool
-from seapost.inbox.receive import Receiving, needs_sync_pool
-from seapost.model.errors import InvalidSetting
+from seapost.database import AsyncPool, SyncPool, open_pool, open_sync_pool
+from seapost.errors import InvalidSetting
+from seapost.inbox import Receiving, needs_sync_pool
 from seapost.runtime.http import HttpServer, listen
 from seapost.runtime.signals import StopOrders, stop_orders
 from seapost.telemetry import metrics
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 
     from oceanway.installation.layout import Process
     from oceanway.installation.settings import Settings
-    from seapost.inbox.inbox import Inbox
+    from seapost import Inbox
 
 
 class OwnerApplication:
@@ -141,7 +141,7 @@ async def _receivings(stack: AsyncExitStack, dsn: str, inboxes: list[Inbox], siz
 
 
 def _receiver(settings: Settings, receivings: list[Receiving]) -> ASGIApp:
-    from seapost.server.receiver import create_app  # noqa: PLC0415 - half of the program's start
+    from seapost.server import create_app  # noqa: PLC0415 - half of the program's start
 
     dispatchers = load_verifier(settings.trust.folder, issuer=settings.trust.issuer, kinds=frozenset({Kind.DISPATCH}))
     return create_app(receivings, verifier=dispatchers)

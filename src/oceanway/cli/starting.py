@@ -10,15 +10,14 @@ from typing import TYPE_CHECKING, Final
 import psycopg
 
 from oceanway.installation.release import check_release
-from seapost.database.pool import part_dsn
-from seapost.database.sessions import connect
-from seapost.runtime.cli.output import write_stderr
+from seapost.database import connect, part_dsn
+from seapost.runtime.cli import write_stderr
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from seapost.contracts import events
-    from seapost.outbox.application import Application
+    from seapost import Application
+    from seapost import Event as OutboxEvent
 
 DELAY_SECONDS_MIN: Final = 0.05
 DELAY_SECONDS_MAX: Final = 2.0
@@ -27,7 +26,7 @@ DELAY_SECONDS_MAX: Final = 2.0
 def wait_for_release(
     dsn: str,
     application: Application,
-    written: Sequence[type[events.Event]],
+    written: Sequence[type[OutboxEvent]],
     *,
     wait_seconds: float,
     stop: Event,

@@ -17,7 +17,7 @@ from oceanway.installation.keys import load_signer
 from oceanway.installation.layout import Kind, process_of
 from oceanway.reads.http import HttpReader
 from oceanway.works.loop import Pace, WorkLoop, run_loops
-from seapost.database.pool import open_sync_pool
+from seapost.database import open_sync_pool
 
 if TYPE_CHECKING:
     from types import FrameType

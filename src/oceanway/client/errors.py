@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from seapost.model.errors import SeapostError
+from seapost.errors import SeapostError
 
 
 class ApiError(SeapostError):

@@ -19,7 +19,7 @@ from pydantic import BaseModel, ValidationError
 
 from oceanway.client.errors import BY_STATUS, ApiError, InvalidRequest, Unavailable
 from oceanway.client.models import Problem
-from seapost.model.errors import InvalidSetting
+from seapost.errors import InvalidSetting
 
 CREDENTIALS_FILE: Final = Path(".oceanway/client.json")
 """Written by `oceanway up`."""

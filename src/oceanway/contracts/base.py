@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final
 from pydantic import ConfigDict
 from pydantic.alias_generators import to_camel
 
-from seapost.contracts import contract
+from seapost.contracts import Contract as KernelContract
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 _COMPLETING: Final = RLock()
 
 
-class Contract(contract.Contract):
+class Contract(KernelContract):
     """A published document or a part of one: closed, frozen, strict, snake_case in Python, camelCase on the wire."""
 
     model_config: ClassVar[ConfigDict] = ConfigDict(defer_build=True)

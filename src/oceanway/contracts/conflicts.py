@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from oceanway.contracts.base import Contract
 from oceanway.contracts.reasons import ConflictKind, ConflictReason
-from seapost.contracts.fields import Algorithm, Digest, Timestamp
+from seapost.contracts import Algorithm, Digest, Timestamp
 
 
 class ConflictFields(Contract):

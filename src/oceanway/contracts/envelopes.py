@@ -23,8 +23,9 @@ from oceanway.contracts.events import (
 from oceanway.contracts.facts.gateway import EvidenceChain
 from oceanway.contracts.identity import det
 from oceanway.contracts.subject import TenantFields
-from seapost.contracts.envelope import Correlation, PreparedEvent, Tenant, build_envelope
-from seapost.model.errors import ContractError
+from seapost import Correlation, PreparedEvent, Tenant
+from seapost.contracts import build_envelope
+from seapost.errors import ContractError
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -9,7 +9,7 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, ClassVar, Final
 
-from seapost.model.errors import ContractError, SeapostError
+from seapost.errors import ContractError, SeapostError
 
 if TYPE_CHECKING:
     from collections.abc import Generator

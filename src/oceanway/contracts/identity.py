@@ -9,14 +9,12 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any
 
-from seapost.contracts.canonical import encode
-from seapost.contracts.content_addressed import Quad
-from seapost.contracts.digest import ALGORITHM, sha256_hex
+from seapost.contracts import ALGORITHM, Quad, encode, sha256_hex
 
 if TYPE_CHECKING:
     from pydantic import BaseModel
 
-    from seapost.contracts.examination import JSONValue
+    from seapost.contracts import JSONValue
 
 __all__ = ["ALGORITHM", "Quad", "Quint", "det", "digest_of", "quad_fields", "quad_of", "quint_fields", "quint_of"]
 

@@ -10,8 +10,8 @@ from decimal import Context, Decimal, Inexact, InvalidOperation, localcontext
 from typing import TYPE_CHECKING, Final
 
 from oceanway.contracts.errors import InvalidValue
-from seapost.contracts.identifiers import check_identifier
-from seapost.model.errors import ContractError
+from seapost.contracts import check_identifier
+from seapost.errors import ContractError
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic import AfterValidator
 from pydantic_core import PydanticCustomError
 
-from seapost.model.errors import ContractError
+from seapost.errors import ContractError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -6,7 +6,7 @@ A content-addressed class inherits its own quad from here too, so that a name is
 from __future__ import annotations
 
 from oceanway.contracts.base import Contract
-from seapost.contracts.fields import Algorithm, Digest, Identifier, Version
+from seapost.contracts import Algorithm, Digest, Identifier, Version
 
 
 class RunAdmissionManifestQuad(Contract):

@@ -9,7 +9,7 @@ from pydantic import Field
 from oceanway.contracts.base import Contract
 from oceanway.contracts.fields import StateVersion
 from oceanway.contracts.quads import CostAvailabilityQuad, CurrentAvailabilityQuad, SettlementInputSnapshotQuad
-from seapost.contracts.fields import Algorithm, Digest, Identifier, Revision, Version
+from seapost.contracts import Algorithm, Digest, Identifier, Revision, Version
 
 
 class Absent(Contract):

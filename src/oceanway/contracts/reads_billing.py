@@ -41,7 +41,7 @@ from oceanway.contracts.receipts.coordinator import (
     SourceExecutionClosure,
     SourceFinalizationReconciliationResolution,
 )
-from seapost.contracts.fields import Algorithm, Digest, EventId, Identifier, Revision
+from seapost.contracts import Algorithm, Digest, EventId, Identifier, Revision
 
 _OPERATIONS: Final = frozenset({"serve.operations"})
 _COMMANDS: Final = frozenset({"drive.core", "drive.billing"})

@@ -24,7 +24,7 @@ from oceanway.contracts.quads import (
 from oceanway.contracts.quints import CurrentAvailabilityQuint
 from oceanway.contracts.reads import Conflicting, EventBinding, NotFound, ReadOperation
 from oceanway.contracts.subject import AttemptFields, RunFields
-from seapost.contracts.fields import Identifier
+from seapost.contracts import Identifier
 
 _METERING: Final = frozenset({"serve.metering", "work.metering"})
 

@@ -23,7 +23,7 @@ from oceanway.contracts.quads import (
 )
 from oceanway.contracts.quints import CurrentAvailabilityQuint
 from oceanway.contracts.reads import AggregateBinding, EventBinding, NotFound, ReadOperation
-from seapost.contracts.fields import Identifier
+from seapost.contracts import Identifier
 
 _WORKER: Final = frozenset({"work.metering"})
 

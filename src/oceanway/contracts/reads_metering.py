@@ -22,7 +22,7 @@ from oceanway.contracts.receipts.metering import (
     SourceExecutionEligibility,
     SourceGatewayAvailability,
 )
-from seapost.contracts.fields import Algorithm, Digest, EventId, Identifier
+from seapost.contracts import Algorithm, Digest, EventId, Identifier
 
 
 class SettlementInputQuestion(SettlementDimensionFields, SettlementInputQuint):

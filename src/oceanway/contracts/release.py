@@ -15,15 +15,14 @@ from oceanway.contracts.events import (
     SettlementInputCurrentChanged,
 )
 from oceanway.contracts.receipts.registry import RECEIPTS
-from seapost.contracts.delivery_set import RequiredProjectionTarget
-from seapost.model.delivery_set import ProjectionTarget
-from seapost.model.errors import ContractError
-from seapost.outbox.application import Application, Destination
+from seapost import Application, Destination, ProjectionTarget
+from seapost.contracts import RequiredProjectionTarget
+from seapost.errors import ContractError
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember
+    from seapost.contracts import DeliverySetDefinition, DeliverySetMember
 
 PROJECTION: Final = ("operations", "1")
 """Name and version of the first projection (REF-05)."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Literal
 
 from oceanway.contracts.base import Contract
-from seapost.contracts.envelope import Tenant
-from seapost.contracts.fields import Identifier
+from seapost import Tenant
+from seapost.contracts import Identifier
 
 
 class TenantFields(Contract):

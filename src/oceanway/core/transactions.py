@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from psycopg import Connection
 
-    from seapost.contracts.envelope import PreparedEvent
+    from seapost import PreparedEvent
 
 
 @dataclass(frozen=True, slots=True)

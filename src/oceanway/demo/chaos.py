@@ -11,10 +11,11 @@ import time
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Final
 
-from seapost.harness.chaos import KILL, ChaosLoop, Deadline, Fault, Steps, schedule
+from seapost.harness import KILL, ChaosLoop, Deadline, Fault, Steps, schedule
+from seapost.harness import Incident as Incident  # noqa: PLC0414 - released under this path
 
 if TYPE_CHECKING:
-    from seapost.harness.supervisor import Supervisor
+    from seapost.harness import Supervisor
 
 HOLDER: Final = "holder"
 """Stands in a plan for whoever holds leases at that moment."""

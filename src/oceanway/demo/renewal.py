@@ -25,19 +25,16 @@ from oceanway.installation.release import activate_release, register_release, ve
 from oceanway.installation.settings import load_settings
 from oceanway.operations.projector import new_projection
 from oceanway.operations.versions import SERVER, rebuilt
-from seapost.database.pool import open_sync_pool
-from seapost.projections.completeness import prove
-from seapost.projections.cutover import Cutover, CutoverSettings, finish_if_followed
-from seapost.projections.feed import Feed
-from seapost.projections.rebuild import Rebuild, RebuildSettings
+from seapost.database import open_sync_pool
+from seapost.projections import Cutover, CutoverSettings, Feed, Rebuild, RebuildSettings, finish_if_followed, prove
 from seapost.store import projection_cutover, projection_feed
 
 if TYPE_CHECKING:
     from oceanway.demo.supervise import Platform
-    from seapost.database.pool import SyncPool
-    from seapost.harness.supervisor import Supervisor
-    from seapost.projections.projection import Projection
-    from seapost.projections.rebuild import RebuildReport
+    from seapost import Projection
+    from seapost.database import SyncPool
+    from seapost.harness import Supervisor
+    from seapost.projections import RebuildReport
 
 ACTOR: Final = "oceanway.demo"
 NEXT: Final = "2"

@@ -9,12 +9,11 @@ from typing import TYPE_CHECKING, Final, Protocol
 from rich.console import Console
 from rich.table import Table
 
-from seapost.harness.progress import LiveProgress
+from seapost.harness import LiveProgress
 
 if TYPE_CHECKING:
     from oceanway.demo.renewal import Renewed
-    from seapost.harness.chaos import Incident
-    from seapost.harness.supervisor import Supervisor
+    from seapost.harness import Incident, Supervisor
 
 DEFECTS_SHOWN: Final = 20
 

@@ -23,10 +23,8 @@ from oceanway.demo.chaos import Chaos, make_plan
 from oceanway.demo.renewal import Renewal, Renewed
 from oceanway.demo.report import Evidence, Standing, View, show
 from oceanway.installation.layout import DISPATCHED, Database
-from seapost.harness.forking import ForkedProcess
-from seapost.harness.scratch import free_ports
-from seapost.harness.supervisor import DemoFailed, Supervisor, inherited_environment, last_lines
-from seapost.model.errors import InvalidSetting
+from seapost.errors import InvalidSetting
+from seapost.harness import DemoFailed, ForkedProcess, Supervisor, free_ports, inherited_environment, last_lines
 from seapost.runtime.signals import interruptible
 
 if TYPE_CHECKING:

@@ -22,9 +22,8 @@ from psycopg import sql
 from oceanway.billing.finalization.gate import ROUTES, CommandChain, open_gate
 from oceanway.installation.databases import named_dsn
 from oceanway.installation.layout import PROCESSES, SERVED, Database, Kind
-from seapost.database.embedded import EmbeddedServer
-from seapost.harness.scratch import free_ports, scratch_folder
-from seapost.harness.supervisor import DemoFailed, Supervisor, inherited_environment
+from seapost.database import EmbeddedServer
+from seapost.harness import DemoFailed, Supervisor, free_ports, inherited_environment, scratch_folder
 
 if TYPE_CHECKING:
     from oceanway.installation.layout import Process

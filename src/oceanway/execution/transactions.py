@@ -29,7 +29,7 @@ if TYPE_CHECKING:
         ExecutionEligibilityConflictFact,
         RunExecutionFinalizationConflictFact,
     )
-    from seapost.contracts.envelope import PreparedEvent
+    from seapost import PreparedEvent
 
 
 @dataclass(frozen=True, slots=True)

@@ -44,16 +44,15 @@ from oceanway.contracts.reads_gateway import (
     SourceEventQuestion,
 )
 from oceanway.gateway import store
-from seapost.contracts.canonical import encode
-from seapost.contracts.identifiers import write_timestamp
-from seapost.store.durability import durable_read
+from seapost.contracts import encode, write_timestamp
+from seapost.store import durable_read
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
     from oceanway.reads.call import Caller
     from oceanway.reads.server import Serving
-    from seapost.database.pool import SyncPool
+    from seapost.database import SyncPool
 
     Document = Mapping[str, Any]
 

@@ -6,8 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from oceanway.contracts.errors import translating
 from oceanway.contracts.identity import Quint
-from seapost.store.arrays import ByteaArray, TextArray
-from seapost.store.calls import call
+from seapost.store import ByteaArray, TextArray, call
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

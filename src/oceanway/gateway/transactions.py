@@ -28,7 +28,7 @@ if TYPE_CHECKING:
         ProviderEvidenceKind,
     )
     from oceanway.gateway.documents import Statement
-    from seapost.contracts.envelope import PreparedEvent
+    from seapost import PreparedEvent
 
     Chain = tuple[str, str, str, str]
 

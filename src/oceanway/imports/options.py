@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from seapost.model.errors import SeapostError
+from seapost.errors import SeapostError
 
 
 class UnreadableFile(SeapostError):

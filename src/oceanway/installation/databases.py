@@ -11,13 +11,10 @@ from psycopg import conninfo
 from oceanway.installation import store
 from oceanway.installation.layout import DESTINATIONS
 from oceanway.installation.release import VERSION, activate_release, register_projections
-from seapost.database.installer import GuardLevel, SqlTree, migrate
-from seapost.database.pool import check_dsn
-from seapost.database.sessions import connect
+from seapost.database import GuardLevel, SqlTree, check_dsn, connect, migrate
 
 if TYPE_CHECKING:
-    from seapost.model.delivery_set import ProjectionTarget
-    from seapost.outbox.application import Application
+    from seapost import Application, ProjectionTarget
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from seapost.model.errors import SeapostError
+from seapost.errors import SeapostError
 
 
 class ReleaseIncomplete(SeapostError):

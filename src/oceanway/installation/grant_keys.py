@@ -9,9 +9,9 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from oceanway.installation.keys import PRIVATE, PUBLIC, WorkloadVerifier
 from oceanway.installation.layout import COMMAND_GATEWAY, Kind
-from seapost.model.errors import InvalidSetting
+from seapost.errors import InvalidSetting
 from seapost.runtime.keys import ensure_pair
-from seapost.transport.token import load_public_key
+from seapost.transport import load_public_key
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -16,9 +16,9 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from jwt.utils import base64url_decode
 
 from oceanway.installation.layout import PROCESSES, Kind
-from seapost.model.errors import InvalidSetting, InvalidToken
+from seapost.errors import InvalidSetting, InvalidToken
 from seapost.runtime.keys import ensure_pair
-from seapost.transport.token import TokenClaims, TokenSigner, TokenVerifier, key_id, load_private_key, load_public_key
+from seapost.transport import TokenClaims, TokenSigner, TokenVerifier, key_id, load_private_key, load_public_key
 
 PRIVATE: Final = "keys"
 HEADS_KEPT_MAX: Final = 64

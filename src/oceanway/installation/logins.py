@@ -16,8 +16,7 @@ from psycopg import conninfo
 from oceanway.installation import store
 from oceanway.installation.layout import LOGIN_PREFIX, PROCESSES, Database, Kind, Process
 from oceanway.installation.settings import password_file
-from seapost.database.pool import check_dsn
-from seapost.database.sessions import connect
+from seapost.database import check_dsn, connect
 
 if TYPE_CHECKING:
     from psycopg import Connection

@@ -16,17 +16,14 @@ from psycopg import Connection
 from oceanway.contracts.release import PROJECTION
 from oceanway.installation import store
 from oceanway.installation.errors import ReleaseIncomplete
-from seapost.contracts.delivery_set import DeliverySetDefinition, RequiredProjectionTarget
-from seapost.database.pool import part_dsn
-from seapost.database.sessions import connect, connect_async
+from seapost.contracts import DeliverySetDefinition, RequiredProjectionTarget
+from seapost.database import connect, connect_async, part_dsn
 from seapost.outbox import routes
 from seapost.store import projection_cutover, projections
 
 if TYPE_CHECKING:
-    from seapost.contracts.delivery_set import DeliverySetMember
-    from seapost.contracts.events import Event
-    from seapost.model.delivery_set import ProjectionTarget
-    from seapost.outbox.application import Application
+    from seapost import Application, Event, ProjectionTarget
+    from seapost.contracts import DeliverySetMember
 
 VERSION: Final = "1"
 ACTOR: Final = "oceanway.installation"

@@ -15,8 +15,8 @@ from psycopg import conninfo
 from pydantic import BaseModel, ConfigDict, Field, SecretStr
 
 from oceanway.installation.layout import LOGIN_PREFIX, SERVED, Database, Process
-from seapost.database.pool import check_dsn
-from seapost.model.errors import InvalidSetting
+from seapost.database import check_dsn
+from seapost.errors import InvalidSetting
 from seapost.runtime.loader import find_file, load_model
 
 DEFAULT_FILE: Final = Path("oceanway.toml")

@@ -19,7 +19,7 @@ from oceanway.metering.lane_round import LaneRound, refusing
 from oceanway.metering.manifests import KnownManifest, Manifests
 from oceanway.metering.receipts import frozen_lane, receipt_of
 from oceanway.works.isolation import isolating
-from seapost.inbox.deciding import Arrived, DecidingInbox
+from seapost import Arrived, DecidingInbox
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -27,9 +27,8 @@ if TYPE_CHECKING:
     from psycopg import Connection
 
     from oceanway.reads.client import Reader
-    from seapost.contracts.events import Event
-    from seapost.contracts.receipts import Receipt
-    from seapost.inbox.deciding import Deciding
+    from seapost import Deciding, Event
+    from seapost.contracts import Receipt
 
 CONSUMER: Final = "metering_input_processor_consumer"
 DESTINATION: Final = "metering_input_processor"

@@ -13,10 +13,7 @@ import orjson
 from pydantic import ValidationError
 
 from oceanway.contracts.identity import ALGORITHM, Quad
-from seapost.contracts.canonical import encode
-from seapost.contracts.content_addressed import ContentAddressed
-from seapost.contracts.contract import refusal
-from seapost.contracts.digest import sha256_hex
+from seapost.contracts import ContentAddressed, encode, refusal, sha256_hex
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

@@ -15,10 +15,10 @@ from oceanway.contracts.errors import OwnerConflict, Stale
 from oceanway.metering import lanes, store
 from oceanway.metering.documents import Document, read
 from oceanway.metering.manifests import KnownManifest
-from seapost.contracts.canonical import encode
-from seapost.inbox.deciding import Round
-from seapost.model.errors import Reject, Retry
-from seapost.model.outcome import ErrorCode
+from seapost.contracts import encode
+from seapost.errors import Reject, Retry
+from seapost.inbox import Round
+from seapost.model import ErrorCode
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from psycopg import Connection
 
     from oceanway.metering.lanes import Advance, Source
-    from seapost.inbox.deciding import Arrived
+    from seapost import Arrived
 
 
 @dataclass(slots=True)

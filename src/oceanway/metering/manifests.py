@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Any, Final
 from oceanway.metering.documents import ATTEMPT, QUAD, Document, part
 from oceanway.metering.lanes import COST_SOURCE
 from oceanway.metering.owners import Owners
-from seapost.contracts.canonical import encode
-from seapost.model.errors import Reject, Retry
-from seapost.model.outcome import ErrorCode
+from seapost.contracts import encode
+from seapost.errors import Reject, Retry
+from seapost.model import ErrorCode
 
 if TYPE_CHECKING:
     from oceanway.reads.client import Reader
-    from seapost.inbox.deciding import Arrived
+    from seapost import Arrived
 
 KEPT_MAX: Final = 4096
 """Manifests kept in memory; the least recently used one goes first."""

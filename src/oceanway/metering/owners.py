@@ -37,15 +37,14 @@ from oceanway.contracts.reads_gateway import (
 from oceanway.metering.documents import ATTEMPT, QUAD, QUINT, Document, Sealed, part, quad
 from oceanway.metering.outcomes import Later, LocalConflict, OwnerConflicting, Task, Validation
 from oceanway.metering.provider_cost import ROUTE
-from seapost.contracts.canonical import encode
-from seapost.contracts.digest import ALGORITHM, sha256_hex
-from seapost.model.errors import DigestMismatch, Reject, Retry
-from seapost.model.outcome import ErrorCode
+from seapost.contracts import ALGORITHM, encode, sha256_hex
+from seapost.errors import DigestMismatch, Reject, Retry
+from seapost.model import ErrorCode
 
 if TYPE_CHECKING:
     from oceanway.reads.client import Reader
-    from seapost.contracts.content_addressed import ContentAddressed
-    from seapost.inbox.deciding import Arrived
+    from seapost import Arrived
+    from seapost.contracts import ContentAddressed
 
 Refused = Later | LocalConflict | OwnerConflicting
 

@@ -29,18 +29,16 @@ from oceanway.contracts.receipts.metering import MeteringInputProcessorConsumerR
 from oceanway.metering import store_reads
 from oceanway.metering.consumer import new_inbox
 from oceanway.metering.documents import ATTEMPT, QUAD, Document, Sealed, part, quad, read, seal
-from seapost.contracts.canonical import encode
-from seapost.contracts.digest import ALGORITHM
-from seapost.contracts.identifiers import write_timestamp
-from seapost.inbox.deciding import read_decided
-from seapost.store.durability import durable_read
+from seapost import read_decided
+from seapost.contracts import ALGORITHM, encode, write_timestamp
+from seapost.store import durable_read
 
 if TYPE_CHECKING:
     from oceanway.contracts.reads import ReadOperation
     from oceanway.reads.call import Caller
     from oceanway.reads.server import Serving
-    from seapost.database.pool import SyncPool
-    from seapost.inbox.deciding import DecidingInbox
+    from seapost import DecidingInbox
+    from seapost.database import SyncPool
 
 _DIMENSION: Final = (*ATTEMPT, "chargeDimensionKey", "settlementDimensionId")
 _QUINT: Final = (*(f"settlementInputSnapshot{name}" for name in QUAD), "settlementInputStateVersion")

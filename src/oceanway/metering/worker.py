@@ -35,12 +35,12 @@ from oceanway.metering.owners import Owners, Refused
 from oceanway.metering.store import Backoff
 from oceanway.reads.errors import OwnerUnreadable
 from oceanway.works.isolation import is_connection_lost, isolated
-from seapost.contracts.identifiers import write_timestamp
+from seapost.contracts import write_timestamp
 from seapost.telemetry.logging import get_logger
 
 if TYPE_CHECKING:
     from oceanway.reads.client import Reader
-    from seapost.database.pool import SyncPool
+    from seapost.database import SyncPool
 
 ValueT = TypeVar("ValueT")
 

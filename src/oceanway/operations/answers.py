@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from psycopg import Connection
 
-    from seapost.contracts.content_addressed import Quad
+    from seapost.contracts import Quad
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,8 +18,8 @@ import jwt
 
 from oceanway.contracts.errors import Incomplete, OwnerConflict
 from oceanway.operations import store_decisions as store
-from seapost.contracts.content_addressed import ContentAddressed
-from seapost.transport.token import ALGORITHM, key_id
+from seapost.contracts import ContentAddressed
+from seapost.transport import ALGORITHM, key_id
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey

@@ -29,9 +29,8 @@ from oceanway.contracts.identity import Quad, det, quad_fields, quad_of
 from oceanway.operations import chain as chains
 from oceanway.operations import store_decisions, store_queries
 from oceanway.operations.chain import Chain, moment_of
-from seapost.contracts.canonical import check_canonical
-from seapost.contracts.identifiers import write_timestamp
-from seapost.store.durability import barrier
+from seapost.contracts import check_canonical, write_timestamp
+from seapost.store import barrier
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -25,11 +25,17 @@ from oceanway.contracts.quads_billing import LateSettlementCommandQuad
 from oceanway.operations import chain as chains
 from oceanway.operations import store_decisions, store_queries
 from oceanway.operations.chain import Chain, moment_of
-from seapost.contracts.canonical import check_canonical
-from seapost.contracts.content_addressed import ContentAddressed
-from seapost.contracts.fields import Algorithm, Digest, Identifier, Timestamp, Version
-from seapost.contracts.identifiers import write_timestamp
-from seapost.store.durability import barrier
+from seapost.contracts import (
+    Algorithm,
+    ContentAddressed,
+    Digest,
+    Identifier,
+    Timestamp,
+    Version,
+    check_canonical,
+    write_timestamp,
+)
+from seapost.store import barrier
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey

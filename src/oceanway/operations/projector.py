@@ -30,15 +30,15 @@ from oceanway.operations import store_projection as store
 from oceanway.operations import store_queries
 from oceanway.operations.projector_cases import CaseHandlers
 from oceanway.operations.refusals import refuse, refusing
-from seapost.projections.projection import Projection
-from seapost.projections.sense import Sense
+from seapost import Projection
+from seapost.projections import Sense
 
 if TYPE_CHECKING:
     from psycopg import Connection
 
     from oceanway.reads.client import Reader
-    from seapost.inbox.deciding import Deciding
-    from seapost.projections.sense import SemanticCheck
+    from seapost import Deciding
+    from seapost.projections import SemanticCheck
 
 CONSUMER: Final = "operations_projector"
 DESTINATION: Final = "core_operations"

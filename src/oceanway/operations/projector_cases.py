@@ -23,8 +23,8 @@ from oceanway.operations import store_projection as store
 from oceanway.operations.answers import Answered
 from oceanway.operations.cases import Request, Resolution, decide
 from oceanway.operations.refusals import refuse, refusing
-from seapost.model.errors import Reject, Retry
-from seapost.model.outcome import ErrorCode
+from seapost.errors import Reject, Retry
+from seapost.model import ErrorCode
 
 if TYPE_CHECKING:
     from psycopg import Connection
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
         FinalizationReconciliationResolutionAppliedEvent,
     )
     from oceanway.reads.client import Reader
-    from seapost.inbox.deciding import Arrived, Deciding
+    from seapost import Arrived, Deciding
 
 Verify = Callable[[Any, A, Any], Quad]
 """Requires what was found to fit the event; returns the identity of the object that was found."""

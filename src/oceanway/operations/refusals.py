@@ -6,8 +6,8 @@ from collections.abc import Generator
 from contextlib import contextmanager
 
 from oceanway.contracts.errors import OwnerConflict
-from seapost.model.errors import Reject
-from seapost.model.outcome import ErrorCode
+from seapost.errors import Reject
+from seapost.model import ErrorCode
 
 
 def refuse(reason: str) -> Reject:

@@ -5,8 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final, Literal
 
 from oceanway.contracts.errors import translating
-from seapost.store.arrays import Int8Array, TextArray
-from seapost.store.calls import call
+from seapost.store import Int8Array, TextArray, call
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

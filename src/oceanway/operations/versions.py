@@ -19,16 +19,14 @@ from oceanway.installation.layout import Kind, process_of
 from oceanway.installation.settings import load_settings
 from oceanway.operations.answers import KeptAnswers
 from oceanway.operations.projector import build_projection
-from seapost.database.pool import part_dsn
-from seapost.database.sessions import connect
+from seapost.database import connect, part_dsn
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from psycopg import Connection
 
-    from seapost.outbox.application import Application
-    from seapost.projections.projection import Projection
+    from seapost import Application, Projection
 
 SERVER: Final = process_of(Kind.SERVE, PROJECTION[0])
 """Whose login may fold events into the view, and can append none (F39)."""

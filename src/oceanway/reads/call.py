@@ -15,10 +15,9 @@ from pydantic import Field, ValidationError
 
 from oceanway.contracts.base import Contract
 from oceanway.contracts.reads import ReadOperation
-from seapost.contracts.canonical import Limits, parse, write_plain
-from seapost.contracts.contract import refusal
-from seapost.model.errors import ContractError
-from seapost.transport.token import TOKEN_LENGTH_MAX, Bindings, TokenSigner
+from seapost.contracts import Limits, parse, refusal, write_plain
+from seapost.errors import ContractError
+from seapost.transport import TOKEN_LENGTH_MAX, Bindings, TokenSigner
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -16,10 +16,9 @@ from starlette.responses import Response
 
 from oceanway.reads.call import MEDIA_TYPE, PATH, REQUEST_BYTES_MAX
 from oceanway.reads.errors import CallRefused
-from seapost.database.sqlstates import is_unavailable
-from seapost.model.errors import InvalidSetting, Retry
-from seapost.server.body import read_body
-from seapost.server.problems import Refusal, problem
+from seapost.database import is_unavailable
+from seapost.errors import InvalidSetting, Retry
+from seapost.server import Refusal, problem, read_body
 from seapost.telemetry.logging import get_logger, new_reference
 
 if TYPE_CHECKING:

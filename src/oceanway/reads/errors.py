@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from seapost.model.errors import Retry
-from seapost.model.outcome import ErrorCode
+from seapost.errors import Retry
+from seapost.model import ErrorCode
 
 ITEM_STATUSES: Final = frozenset({400, 413, 500})
 """HTTP statuses that one item of a call can cause."""

@@ -17,9 +17,8 @@ from oceanway.contracts.reads import ReadOperation
 from oceanway.reads.call import ITEMS_MAX, MEDIA_TYPE, PATH, RESPONSE_BYTES_MAX, encode_request
 from oceanway.reads.client import answers_of, parts_of
 from oceanway.reads.errors import ITEM_STATUSES, OwnerUnreadable, ReadRefused
-from seapost.model.errors import InvalidSetting
-from seapost.transport.causes import network_cause
-from seapost.transport.token import TokenSigner
+from seapost.errors import InvalidSetting
+from seapost.transport import TokenSigner, network_cause
 
 A = TypeVar("A", bound=Contract)
 R = TypeVar("R", bound=Contract)

@@ -16,8 +16,8 @@ from oceanway.contracts.base import Contract
 from oceanway.contracts.reads import ReadOperation
 from oceanway.reads.call import SCOPE, Caller, ReadRequest, call_bindings, decode_request, encode_response
 from oceanway.reads.errors import CallRefused
-from seapost.model.errors import ContractError, InvalidSetting, InvalidToken
-from seapost.transport.token import TokenVerifier
+from seapost.errors import ContractError, InvalidSetting, InvalidToken
+from seapost.transport import TokenVerifier
 
 A = TypeVar("A", bound=Contract)
 R = TypeVar("R", bound=Contract)

@@ -29,7 +29,7 @@ from oceanway.gateway.documents import Statement
 from oceanway.installation.layout import Database, Kind
 from oceanway.upkeep import store
 from oceanway.works.isolation import is_connection_lost
-from seapost.contracts.identifiers import write_timestamp
+from seapost.contracts import write_timestamp
 from seapost.telemetry.logging import get_logger
 
 if TYPE_CHECKING:

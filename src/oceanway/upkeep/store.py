@@ -7,8 +7,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from psycopg.rows import dict_row
 
 from oceanway.installation.layout import Database, Kind, process_of
-from seapost.database.pool import RoleTimeouts, part_dsn
-from seapost.database.sessions import SessionOptions, connect
+from seapost.database import RoleTimeouts, SessionOptions, connect, part_dsn
 
 if TYPE_CHECKING:
     from datetime import datetime, timedelta

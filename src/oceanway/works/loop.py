@@ -15,8 +15,8 @@ from dataclasses import dataclass
 from threading import Event, Thread
 from typing import Final
 
-from seapost.dispatcher.pulse import Pulse
-from seapost.model.errors import InvalidSetting, Retry
+from seapost.dispatcher import Pulse
+from seapost.errors import InvalidSetting, Retry
 from seapost.telemetry.logging import get_logger
 
 JITTER: Final = 0.25

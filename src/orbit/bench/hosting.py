@@ -11,8 +11,8 @@ import psycopg
 from psycopg import AsyncConnection, conninfo
 
 from orbit.store.schema import orbit_tree
-from seapost.database.installer import migrate
-from seapost.harness.scratch import scratch_database, scratch_server
+from seapost.database import migrate
+from seapost.harness import scratch_database, scratch_server
 from seapost.runtime.signals import interruptible
 
 ROOMY: Final[Mapping[str, str]] = MappingProxyType(

@@ -13,8 +13,8 @@ from typing import Final
 import httpx
 
 from orbit.tasks.fence import CommitMode
-from seapost.harness.scratch import free_port
-from seapost.model.errors import SeapostError
+from seapost.errors import SeapostError
+from seapost.harness import free_port
 
 START_SECONDS_MAX: Final = 30.0
 STOP_SECONDS_MAX: Final = 20.0

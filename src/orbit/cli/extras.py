@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import importlib.util
 
-from seapost.model.errors import InvalidSetting
+from seapost.errors import InvalidSetting
 
 
 def require(command: str, extra: str, *modules: str) -> None:

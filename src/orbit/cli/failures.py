@@ -14,9 +14,9 @@ from orbit.cli.exit_codes import ExitCode
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.store.migrations import MigrationRefused
-from seapost.runtime.cli import failures
-from seapost.runtime.cli.exit_codes import ExitCode as KernelExitCode
-from seapost.runtime.cli.failures import Failure
+from seapost.runtime.cli import ExitCode as KernelExitCode
+from seapost.runtime.cli import Failure
+from seapost.runtime.cli import failure_of as kernel_failure_of
 
 _OF_KERNEL: Final[dict[KernelExitCode, ExitCode]] = {
     KernelExitCode.USAGE: ExitCode.USAGE,
@@ -44,7 +44,7 @@ def failure_of(error: BaseException) -> Failure:
         case BaseExceptionGroup():
             return failure_of(error.exceptions[0])  # a group exists only around its first cause
         case _:
-            kernel = failures.failure_of(error)
+            kernel = kernel_failure_of(error)
             code = _OF_KERNEL.get(KernelExitCode(kernel.code), ExitCode.FAILED)
             return Failure(code, kernel.kind, kernel.message)
 

@@ -8,10 +8,9 @@ from typing import Annotated, Final
 
 import typer
 
-from seapost.database.pool import check_dsn
-from seapost.database.urls import fallback_dsn
-from seapost.model.errors import InvalidSetting
-from seapost.runtime.cli.options import JsonOption
+from seapost.database import check_dsn, fallback_dsn
+from seapost.errors import InvalidSetting
+from seapost.runtime.cli import JsonOption
 
 __all__ = [
     "DATABASE_VARIABLE",

@@ -17,7 +17,7 @@ from psycopg import AsyncConnection
 from orbit.demo.flights import Fate, Flight, fate_of, result_text_of
 from orbit.model.codes import ErrorCode
 from orbit.model.states import EffectPolicy, Resolution
-from seapost.harness.supervisor import DemoFailed
+from seapost.harness import DemoFailed
 
 PAUSE_SECONDS: Final = 0.2
 LOOK_SECONDS: Final = 0.3

@@ -17,9 +17,8 @@ from orbit.demo.flights import NEW_YORK, NEWARK, QUEUES
 from orbit.model.states import Action
 from orbit.store.database import Database
 from orbit.store.schema import orbit_tree
-from seapost.database.embedded import EmbeddedServer
-from seapost.database.installer import migrate
-from seapost.harness.scratch import free_port
+from seapost.database import EmbeddedServer, migrate
+from seapost.harness import free_port
 
 NAMESPACE: Final = "demo"
 APPLICATION: Final = "flights"

@@ -10,8 +10,7 @@ from rich.table import Table
 from orbit.demo.evidence import Evidence
 from orbit.demo.platform import ROLES
 from orbit.history.verdict import Verdict
-from seapost.harness.chaos import Incident
-from seapost.harness.supervisor import Supervisor
+from seapost.harness import Incident, Supervisor
 
 
 def show(

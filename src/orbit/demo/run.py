@@ -28,11 +28,8 @@ from orbit.history.exporting import export_history
 from orbit.history.reading import read_history
 from orbit.history.verdict import Verdict
 from orbit.sdk import AsyncManagementClient
-from seapost.harness.chaos import Incident
-from seapost.harness.flights import FLIGHTS_MAX
-from seapost.harness.scratch import scratch_folder
-from seapost.harness.supervisor import DemoFailed, Supervisor
-from seapost.model.errors import InvalidSetting
+from seapost.errors import InvalidSetting
+from seapost.harness import FLIGHTS_MAX, DemoFailed, Incident, Supervisor, scratch_folder
 from seapost.runtime.signals import interruptible
 
 FLIGHTS_DEFAULT: Final = 800

@@ -9,7 +9,7 @@ from psycopg import AsyncConnection
 from rich.console import Console
 
 from orbit.demo.platform import ROLES, Role
-from seapost.harness.progress import LiveProgress
+from seapost.harness import LiveProgress
 
 _TASKS: Final = """
 select count(*) filter (where t.state in ('succeeded', 'failed', 'cancelled')), count(*),

@@ -12,7 +12,7 @@ from orbit.journal.audit_export import write_batch
 from orbit.model.errors import OrbitError
 from orbit.store import retention as store
 from orbit.store.database import Database
-from seapost.model.errors import InvalidSetting
+from seapost.errors import InvalidSetting
 
 ACKED_SECONDS_DEFAULT: Final = 3600
 BATCH_MIN: Final = 500

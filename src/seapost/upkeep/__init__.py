@@ -1,1 +1,5 @@
 """Database maintenance: legacy outbox import, archives and retention."""
+
+import lazy_loader
+
+__getattr__, __dir__, __all__ = lazy_loader.attach_stub(__name__, __file__)  # pyright: ignore[reportUnknownVariableType]

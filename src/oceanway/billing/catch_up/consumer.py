@@ -43,9 +43,9 @@ from oceanway.contracts.receipts.catch_up import (
     OutcomeWatermarkAdvanced,
 )
 from oceanway.contracts.receipts.registry import RECEIPTS
-from seapost.inbox.deciding import Arrived, Deciding, DecidingInbox
-from seapost.model.errors import Reject, Retry
-from seapost.model.outcome import ErrorCode
+from seapost import Arrived, Deciding, DecidingInbox
+from seapost.errors import Reject, Retry
+from seapost.model import ErrorCode
 
 if TYPE_CHECKING:
     from psycopg import Connection

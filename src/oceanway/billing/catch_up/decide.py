@@ -19,11 +19,11 @@ from typing import TYPE_CHECKING, Any, Final, Literal
 
 from oceanway.billing.catch_up.works import PLACE, SUBJECT
 from oceanway.contracts.quints import SettlementInputQuint
-from seapost.model.outcome import ErrorCode
+from seapost.model import ErrorCode
 
 if TYPE_CHECKING:
     from oceanway.contracts.events.metering import SettlementInputCurrentChanged
-    from seapost.inbox.received import Received
+    from seapost import Received
 
 Json = Mapping[str, Any]
 

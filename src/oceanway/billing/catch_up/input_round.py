@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING, Any, cast
 
 from oceanway.billing import store_settlement as store
 from oceanway.billing.finalization.schedule import FenceState
-from seapost.inbox.deciding import Round
+from seapost.inbox import Round
 
 if TYPE_CHECKING:
     from psycopg import Connection
 
     from oceanway.billing.store_settlement import Advance, LockedDimension
     from oceanway.contracts.events.metering import SettlementInputCurrentChanged
-    from seapost.inbox.deciding import Arrived
+    from seapost import Arrived
 
 
 class InputRound(Round):

@@ -21,12 +21,12 @@ from oceanway.billing import store_settlement as store
 from oceanway.billing.catch_up.evaluating import Blocked, CaughtUp, Evaluator, Later, LeasedWork, Rebased
 from oceanway.contracts.errors import NotCovered, OceanWayError, Stale
 from oceanway.works.isolation import is_connection_lost
-from seapost.contracts.identifiers import write_timestamp
+from seapost.contracts import write_timestamp
 from seapost.telemetry.logging import get_logger
 
 if TYPE_CHECKING:
     from oceanway.reads.client import Reader
-    from seapost.database.pool import SyncPool
+    from seapost.database import SyncPool
 
 _log = get_logger("oceanway.billing.catch_up.worker")
 

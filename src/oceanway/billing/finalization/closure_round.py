@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, cast
 
 from oceanway.billing import store_finalization as store
-from seapost.inbox.deciding import Round
+from seapost.inbox import Round
 
 if TYPE_CHECKING:
     from psycopg import Connection
 
     from oceanway.billing.store_finalization import Closure, Json
     from oceanway.contracts.events.execution import RunFinalizationClosed
-    from seapost.inbox.deciding import Arrived
+    from seapost import Arrived
 
 
 class ClosureRound(Round):

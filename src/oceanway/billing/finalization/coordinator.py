@@ -38,10 +38,10 @@ from oceanway.contracts.receipts.coordinator import (
 from oceanway.contracts.receipts.registry import RECEIPTS
 from oceanway.contracts.works.finalization import ClosureWatermarkApplied, ResolutionWatermarkApplied
 from oceanway.works.isolation import isolating
-from seapost.contracts.digest import ALGORITHM
-from seapost.inbox.deciding import Arrived, Deciding, DecidingInbox
-from seapost.model.errors import Reject, Retry
-from seapost.model.outcome import ErrorCode
+from seapost import Arrived, Deciding, DecidingInbox
+from seapost.contracts import ALGORITHM
+from seapost.errors import Reject, Retry
+from seapost.model import ErrorCode
 
 if TYPE_CHECKING:
     from psycopg import Connection

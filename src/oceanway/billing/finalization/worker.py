@@ -32,14 +32,14 @@ from oceanway.billing.finalization.gate import CommandChain, starting_gate
 from oceanway.billing.store_finalization import PriceKey
 from oceanway.contracts.errors import OceanWayError, OwnerConflict, Stale
 from oceanway.works.isolation import is_connection_lost
-from seapost.contracts.identifiers import write_timestamp
+from seapost.contracts import write_timestamp
 from seapost.telemetry.logging import get_logger
 
 if TYPE_CHECKING:
     from psycopg import Connection
 
     from oceanway.reads.client import Reader
-    from seapost.database.pool import SyncPool
+    from seapost.database import SyncPool
 
 _log = get_logger("oceanway.billing.finalization.worker")
 

@@ -34,9 +34,9 @@ from oceanway.contracts.facts.transitions import (
     LateSettlementGrant,
 )
 from oceanway.contracts.identity import det, quad_fields, quad_of
-from seapost.contracts.envelope import new_event_id
-from seapost.contracts.identifiers import write_timestamp
-from seapost.store.durability import barrier
+from seapost import new_event_id
+from seapost.contracts import write_timestamp
+from seapost.store import barrier
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey

@@ -27,8 +27,8 @@ from oceanway.contracts.facts.resolution import (
     references_digest,
 )
 from oceanway.contracts.identity import det, quad_fields, quad_of
-from seapost.contracts.identifiers import write_timestamp
-from seapost.store.durability import barrier
+from seapost.contracts import write_timestamp
+from seapost.store import barrier
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -35,7 +35,7 @@ from oceanway.contracts.identity import ALGORITHM, Quad, det, quad_fields
 from oceanway.contracts.money import difference
 from oceanway.contracts.quints import Absent
 from oceanway.contracts.works.catch_up import CatchUpBasis
-from seapost.contracts.envelope import new_event_id
+from seapost import new_event_id
 
 if TYPE_CHECKING:
     from oceanway.contracts.events.base import OwnerEvent

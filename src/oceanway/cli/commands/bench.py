@@ -8,7 +8,7 @@ import typer
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import JsonOption
-from seapost.runtime.cli.output import Fields, Output
+from seapost.runtime.cli import Fields, Output
 
 
 def bench(

@@ -19,7 +19,7 @@ from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import COMMAND_GATEWAY, Database, Kind, process_of
 from oceanway.installation.settings import load_settings
-from seapost.runtime.cli.output import Fields, Output
+from seapost.runtime.cli import Fields, Output
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -191,8 +191,10 @@ def late_grant(
 @contextmanager
 def _session(config: Path | None) -> Generator[Connection[Any]]:
     """One transaction of the role that decides and queries."""
-    from seapost.database.pool import part_dsn  # noqa: PLC0415 - for these commands alone
-    from seapost.database.sessions import connect  # noqa: PLC0415 - as above
+    from seapost.database import (  # noqa: PLC0415 - only for commands that connect
+        connect,
+        part_dsn,
+    )
 
     settings = load_settings(config)
     dsn = settings.process_dsn(process_of(Kind.DRIVE, Database.CORE.value))
@@ -212,7 +214,7 @@ def _references(stated: list[str]) -> list[InvestigationEvidenceReference]:
 
 def _key(path: Path | None, config: Path | None) -> Any:  # noqa: ANN401 - a private key
     from oceanway.installation.grant_keys import signing_key_file  # noqa: PLC0415 - for grants alone
-    from seapost.transport.token import load_private_key  # noqa: PLC0415 - for grants alone
+    from seapost.transport import load_private_key  # noqa: PLC0415 - for grants alone
 
     return load_private_key((path or signing_key_file(load_settings(config).trust.folder)).read_bytes())
 

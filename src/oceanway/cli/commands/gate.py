@@ -13,8 +13,8 @@ from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import COMMAND_GATEWAY, Database, Kind, process_of
 from oceanway.installation.settings import load_settings
-from seapost.model.errors import InvalidSetting
-from seapost.runtime.cli.output import Fields, Output
+from seapost.errors import InvalidSetting
+from seapost.runtime.cli import Fields, Output
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -154,8 +154,10 @@ def _documents(file: Path) -> dict[str, Any]:
 @contextmanager
 def _billing(config: Path | None, *, administrator: bool = False) -> Generator[Connection[Any]]:
     """One transaction in billing's database: as the driving application, or as who installed it."""
-    from seapost.database.pool import part_dsn  # noqa: PLC0415 - for these commands alone
-    from seapost.database.sessions import connect  # noqa: PLC0415 - as above
+    from seapost.database import (  # noqa: PLC0415 - only for commands that connect
+        connect,
+        part_dsn,
+    )
 
     settings = load_settings(config)
     process = process_of(Kind.DRIVE, Database.BILLING.value)

@@ -14,8 +14,8 @@ from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import Kind, process_of
 from oceanway.installation.settings import load_settings
-from seapost.database.sessions import connect
-from seapost.runtime.cli.output import Output, Table
+from seapost.database import connect
+from seapost.runtime.cli import Output, Table
 
 key_app = typer.Typer(help="Manage the keys of the HTTP API.", no_args_is_help=True)
 

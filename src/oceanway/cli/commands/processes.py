@@ -16,10 +16,8 @@ from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption, WaitOption
 from oceanway.installation.layout import Database
 from oceanway.installation.settings import load_settings
-from seapost.runtime.cli.options import LogLevelOption
-from seapost.runtime.cli.output import Output
-from seapost.telemetry import logging
-from seapost.telemetry.libraries import adopt_library_logs
+from seapost.runtime.cli import LogLevelOption, Output
+from seapost.telemetry import adopt_library_logs, logging
 
 
 class Owner(StrEnum):

@@ -11,9 +11,8 @@ from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
-from seapost.database.pool import RoleTimeouts, part_dsn
-from seapost.database.sessions import SessionOptions, connect
-from seapost.runtime.cli.output import Output, Table
+from seapost.database import RoleTimeouts, SessionOptions, connect, part_dsn
+from seapost.runtime.cli import Output, Table
 
 if TYPE_CHECKING:
     from oceanway.billing.store_chain import BillingChain

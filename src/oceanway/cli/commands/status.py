@@ -13,9 +13,8 @@ from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import DISPATCHED, Database, Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
 from oceanway.upkeep.stuck import stuck_runs
-from seapost.database.pool import RoleTimeouts, part_dsn
-from seapost.database.sessions import SessionOptions, connect_async
-from seapost.runtime.cli.output import Output, Table
+from seapost.database import RoleTimeouts, SessionOptions, connect_async, part_dsn
+from seapost.runtime.cli import Output, Table
 
 if TYPE_CHECKING:
     from seapost.store.status import DestinationRecord

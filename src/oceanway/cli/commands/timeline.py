@@ -11,9 +11,8 @@ from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import Database, Kind, process_of
 from oceanway.installation.settings import load_settings
-from seapost.database.pool import RoleTimeouts, part_dsn
-from seapost.database.sessions import SessionOptions, connect
-from seapost.runtime.cli.output import Block, Fields, Output, Table
+from seapost.database import RoleTimeouts, SessionOptions, connect, part_dsn
+from seapost.runtime.cli import Block, Fields, Output, Table
 
 LOOKING = RoleTimeouts(10.0, 5.0, 10.0)
 """A command that only looks gives up sooner than any work does (F83)."""

@@ -13,11 +13,9 @@ import typer
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption, WaitOption
 from oceanway.installation.settings import DEFAULT_FILE, FILE_VARIABLE, load_settings
-from seapost.runtime.cli.options import LogLevelOption
-from seapost.runtime.cli.output import Output
+from seapost.runtime.cli import LogLevelOption, Output
 from seapost.runtime.signals import interruptible
-from seapost.telemetry import logging
-from seapost.telemetry.libraries import adopt_library_logs
+from seapost.telemetry import adopt_library_logs, logging
 
 HostOption = Annotated[str, typer.Option(help="Address of the API. Put a TLS proxy in front of a public one.")]
 PortOption = Annotated[int, typer.Option(min=0, max=65_535, help="Port of the API; 0 picks a free one.")]

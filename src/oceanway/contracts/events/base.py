@@ -7,7 +7,7 @@ from typing import ClassVar
 from pydantic import ConfigDict
 from pydantic.alias_generators import to_camel
 
-from seapost.contracts.events import Event
+from seapost import Event
 
 
 class OwnerEvent(Event, closed=True):

@@ -15,7 +15,7 @@ from oceanway.contracts.quads_billing import (
     FinalizationReconciliationResolutionAppliedQuad,
 )
 from oceanway.contracts.subject import FenceFields
-from seapost.contracts.fields import Identifier, Revision
+from seapost.contracts import Identifier, Revision
 
 
 class BillingFinalizationCommitted(

@@ -11,7 +11,7 @@ from oceanway.contracts.fields import Currency, UnsignedAmount
 from oceanway.contracts.order import ascending
 from oceanway.contracts.quads import RunAdmissionManifestQuad
 from oceanway.contracts.subject import RunFields
-from seapost.contracts.fields import Identifier, Timestamp
+from seapost.contracts import Identifier, Timestamp
 
 
 class RunCreated(

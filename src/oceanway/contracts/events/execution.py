@@ -17,7 +17,7 @@ from oceanway.contracts.quads import (
     RunExecutionFinalizationQuad,
 )
 from oceanway.contracts.subject import AttemptFields, RunFields
-from seapost.contracts.fields import Count, Identifier
+from seapost.contracts import Count, Identifier
 
 
 class AttemptEligibilityFinalized(

@@ -20,7 +20,7 @@ from oceanway.contracts.quads_billing import (
     LateSettlementExposureQuad,
     SettlementTransitionQuad,
 )
-from seapost.contracts.fields import EventId, Identifier
+from seapost.contracts import EventId, Identifier
 
 
 class SettlementTransitionCommitted(

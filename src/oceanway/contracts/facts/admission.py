@@ -10,8 +10,7 @@ from oceanway.contracts.base import Contract
 from oceanway.contracts.order import ascending
 from oceanway.contracts.quads import RunAdmissionManifestQuad
 from oceanway.contracts.subject import RunFields
-from seapost.contracts.content_addressed import ContentAddressed
-from seapost.contracts.fields import Identifier, Timestamp
+from seapost.contracts import ContentAddressed, Identifier, Timestamp
 
 
 class AdmittedStep(Contract):

@@ -18,8 +18,7 @@ from oceanway.contracts.quads_billing import (
 from oceanway.contracts.quints import Absent
 from oceanway.contracts.reasons import FinalizationReason
 from oceanway.contracts.subject import FenceFields
-from seapost.contracts.content_addressed import ContentAddressed
-from seapost.contracts.fields import Algorithm, Digest, EventId, Identifier, Revision, Timestamp
+from seapost.contracts import Algorithm, ContentAddressed, Digest, EventId, Identifier, Revision, Timestamp
 
 
 def finalization_case_ref(fence_id: str, generation: int) -> str:

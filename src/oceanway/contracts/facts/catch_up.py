@@ -15,7 +15,7 @@ from oceanway.contracts.quads_billing import (
     BillingSettlementCatchUpWorkQuad,
 )
 from oceanway.contracts.quints import Absent, OptionalSettlementInput
-from seapost.contracts.fields import Identifier, Revision
+from seapost.contracts import Identifier, Revision
 
 
 class CatchUpActiveWork(BillingSettlementCatchUpWorkQuad):

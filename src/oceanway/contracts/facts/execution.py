@@ -24,8 +24,7 @@ from oceanway.contracts.quads import (
 from oceanway.contracts.quints import Absent
 from oceanway.contracts.reasons import FailureReason, NotDispatchedReason
 from oceanway.contracts.subject import AttemptFields, RunFields
-from seapost.contracts.content_addressed import ContentAddressed
-from seapost.contracts.fields import Count, Identifier, Timestamp
+from seapost.contracts import ContentAddressed, Count, Identifier, Timestamp
 
 
 class GatewayBindingBound(AttemptRouteBindingQuad):

@@ -22,8 +22,7 @@ from oceanway.contracts.quads import (
 )
 from oceanway.contracts.quints import Absent
 from oceanway.contracts.reasons import AvailabilityReason
-from seapost.contracts.content_addressed import ContentAddressed
-from seapost.contracts.fields import Digest, Identifier, Revision, Timestamp
+from seapost.contracts import ContentAddressed, Digest, Identifier, Revision, Timestamp
 
 ProviderEvidenceKind = Literal["provider_usage", "provider_cost"]
 

@@ -27,8 +27,7 @@ from oceanway.contracts.quads import (
 )
 from oceanway.contracts.quints import Absent, CostAvailabilityQuint, CurrentAvailabilityQuint, Validated
 from oceanway.contracts.reasons import AvailabilityReason, NotBillableReason
-from seapost.contracts.content_addressed import ContentAddressed
-from seapost.contracts.fields import Algorithm, Digest, Identifier, Revision, Timestamp
+from seapost.contracts import Algorithm, ContentAddressed, Digest, Identifier, Revision, Timestamp
 
 
 class BasisEvidencePresent(GatewayEvidenceQuad):

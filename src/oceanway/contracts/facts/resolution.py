@@ -24,8 +24,7 @@ from oceanway.contracts.quads_billing import (
     FinalizationReconciliationRequestQuad,
     FinalizationReconciliationResolutionAppliedQuad,
 )
-from seapost.contracts.content_addressed import ContentAddressed
-from seapost.contracts.fields import Count, Digest, Identifier, Revision, Timestamp
+from seapost.contracts import ContentAddressed, Count, Digest, Identifier, Revision, Timestamp
 
 REFERENCES_MAX: Final = 50
 

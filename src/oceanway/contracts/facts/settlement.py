@@ -21,8 +21,7 @@ from oceanway.contracts.quads import (
 from oceanway.contracts.quads_billing import SettlementConsumptionQuad
 from oceanway.contracts.quints import OptionalSettlementInput, SettlementInputQuint
 from oceanway.contracts.subject import DimensionFields
-from seapost.contracts.content_addressed import ContentAddressed
-from seapost.contracts.fields import Algorithm, Digest, Identifier, Timestamp
+from seapost.contracts import Algorithm, ContentAddressed, Digest, Identifier, Timestamp
 
 IDENTITIES_MAX: Final = 4096
 

@@ -20,8 +20,7 @@ from oceanway.contracts.quads_billing import (
 )
 from oceanway.contracts.quints import Absent
 from oceanway.contracts.works.catch_up import CatchUpBasis
-from seapost.contracts.content_addressed import ContentAddressed
-from seapost.contracts.fields import Algorithm, Count, Digest, EventId, Identifier, Revision, Timestamp
+from seapost.contracts import Algorithm, ContentAddressed, Count, Digest, EventId, Identifier, Revision, Timestamp
 
 LateAction = Literal["charge", "waive"]
 

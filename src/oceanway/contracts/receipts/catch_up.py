@@ -17,8 +17,7 @@ from oceanway.contracts.quads_billing import (
     BillingSettlementCatchUpWorkQuad,
 )
 from oceanway.contracts.quints import SettlementInputQuint
-from seapost.contracts.fields import Identifier, Revision, Timestamp
-from seapost.contracts.receipts import Receipt
+from seapost.contracts import Identifier, Receipt, Revision, Timestamp
 
 
 class DurabilityFinalizationWorkScheduled(BillingFinalizationTriggerSnapshotQuad, BillingFinalizationWorkQuad):

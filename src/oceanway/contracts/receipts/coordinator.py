@@ -21,7 +21,7 @@ from oceanway.contracts.quads_billing import (
 )
 from oceanway.contracts.receipts.sourced import SourcedReceipt
 from oceanway.contracts.subject import RunFields
-from seapost.contracts.fields import Count, Identifier, Revision, Timestamp
+from seapost.contracts import Count, Identifier, Revision, Timestamp
 
 
 class SourceExecutionClosure(RunFields, RunAdmissionManifestQuad, RunExecutionFinalizationQuad, AttemptSetManifestQuad):

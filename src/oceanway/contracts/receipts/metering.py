@@ -29,7 +29,7 @@ from oceanway.contracts.receipts.metering_states import (
 from oceanway.contracts.receipts.sourced import SourcedReceipt
 from oceanway.contracts.subject import AttemptFields
 from oceanway.contracts.works.metering import LaneEligibility, LaneProviderCost, metering_input_work_operation_id
-from seapost.contracts.fields import Algorithm, Digest, Identifier, Revision, Timestamp
+from seapost.contracts import Algorithm, Digest, Identifier, Revision, Timestamp
 
 
 class SourceExecutionEligibility(AttemptFields, AttemptExecutionManifestQuad, ExecutionEligibilityFactQuad):

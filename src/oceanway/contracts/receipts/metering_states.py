@@ -16,7 +16,7 @@ from oceanway.contracts.quads import (
 )
 from oceanway.contracts.quints import Absent, SettlementInputSnapshotItem
 from oceanway.contracts.reasons import AvailabilityReason
-from seapost.contracts.fields import Count, Identifier, Revision
+from seapost.contracts import Count, Identifier, Revision
 
 
 class ActiveWorkPending(MeteringInputWorkQuad):

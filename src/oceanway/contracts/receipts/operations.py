@@ -5,8 +5,7 @@ from __future__ import annotations
 from typing import Literal
 
 from oceanway.contracts.quads_billing import OperationsProjectionAppliedReceiptQuad
-from seapost.contracts.fields import Timestamp
-from seapost.contracts.receipts import ProjectionReceipt
+from seapost.contracts import ProjectionReceipt, Timestamp
 
 
 class OperationsProjectionAppliedReceipt(

@@ -9,13 +9,12 @@ from oceanway.contracts.receipts.coordinator import BillingFinalizationCoordinat
 from oceanway.contracts.receipts.metering import MeteringInputProcessorConsumerReceipt
 from oceanway.contracts.receipts.operations import OperationsProjectionAppliedReceipt
 from oceanway.contracts.receipts.sourced import require_payload
-from seapost.contracts.receipt_registry import ReceiptRegistry
+from seapost import ReceiptRegistry
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from seapost.contracts.envelope import Envelope
-    from seapost.contracts.receipts import Receipt
+    from seapost.contracts import Envelope, Receipt
 
 _OF_THE_BRANCH: Final = frozenset({"kind", "eventType", "eventSchemaVersion"})
 _OF_THE_SUBJECT: Final = (

@@ -5,9 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from oceanway.contracts.order import require_equal
-from seapost.contracts.content_addressed import ContentAddressed
-from seapost.contracts.fields import Algorithm, Digest, EventId, Name
-from seapost.contracts.receipts import Receipt
+from seapost.contracts import Algorithm, ContentAddressed, Digest, EventId, Name, Receipt
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -20,8 +20,7 @@ from oceanway.contracts.quads_billing import (
 )
 from oceanway.contracts.quints import OptionalSettlementInput, SettlementInputQuint
 from oceanway.contracts.subject import AccountFields
-from seapost.contracts.content_addressed import ContentAddressed
-from seapost.contracts.fields import Algorithm, Digest, Identifier, Revision, Timestamp
+from seapost.contracts import Algorithm, ContentAddressed, Digest, Identifier, Revision, Timestamp
 
 
 class CatchUpBasis(Contract):

@@ -19,8 +19,7 @@ from oceanway.contracts.quads_billing import (
     FinalizationReconciliationResolutionAppliedQuad,
 )
 from oceanway.contracts.quints import Absent, DimensionKey, SettlementInputSnapshotItem
-from seapost.contracts.content_addressed import ContentAddressed
-from seapost.contracts.fields import Algorithm, Digest, EventId, Identifier, Revision, Timestamp
+from seapost.contracts import Algorithm, ContentAddressed, Digest, EventId, Identifier, Revision, Timestamp
 
 Dimensions = ascending("run_step_id", "execution_attempt_id", "charge_dimension_key")
 

@@ -33,11 +33,10 @@ from oceanway.contracts.quints import (
 )
 from oceanway.contracts.reasons import ProcessingConflictReason
 from oceanway.contracts.subject import AttemptPlace, TenantFields
-from seapost.contracts.content_addressed import ContentAddressed
-from seapost.contracts.fields import Algorithm, Count, Digest, EventId, Identifier, Revision, Timestamp
+from seapost.contracts import Algorithm, ContentAddressed, Count, Digest, EventId, Identifier, Revision, Timestamp
 
 if TYPE_CHECKING:
-    from seapost.contracts.examination import JSONValue
+    from seapost.contracts import JSONValue
 
 LaneKind = Literal["eligibility_and_settlement_input", "provider_cost"]
 

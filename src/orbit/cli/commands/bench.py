@@ -13,7 +13,7 @@ from orbit.cli.extras import require
 from orbit.cli.options import JsonOption
 from orbit.model.limits import RESULT_BYTES_MAX
 from orbit.tasks.fence import CommitMode
-from seapost.runtime.cli.output import Block, Fields, Output, Table
+from seapost.runtime.cli import Block, Fields, Output, Table
 
 if TYPE_CHECKING:
     from orbit.bench.tables import OrbitFigures

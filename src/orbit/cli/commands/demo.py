@@ -12,7 +12,7 @@ from orbit.cli.commands.history import verdict_document
 from orbit.cli.exit_codes import ExitCode
 from orbit.cli.extras import require
 from orbit.cli.options import JsonOption
-from seapost.runtime.cli.output import Output
+from seapost.runtime.cli import Output
 
 
 def demo(

@@ -18,11 +18,10 @@ from orbit.cli.options import (
     JsonOption,
 )
 from orbit.store import migrations
-from seapost.database.embedded import EmbeddedServer, is_reachable
-from seapost.runtime.cli.output import Output
+from seapost.database import EmbeddedServer, is_reachable
+from seapost.runtime.cli import Output
 from seapost.runtime.signals import interruptible, stop_orders
-from seapost.telemetry import logging
-from seapost.telemetry.libraries import adopt_library_logs
+from seapost.telemetry import adopt_library_logs, logging
 
 
 def dev(

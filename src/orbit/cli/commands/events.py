@@ -15,8 +15,8 @@ from orbit.cli.exit_codes import ExitCode
 from orbit.cli.options import DsnOption, JsonOption, dsn_of
 from orbit.store import status as store
 from orbit.store.status import SnapshotRecord, StreamRecord, SubscriptionRecord, WaitRecord
-from seapost.database.pool import redact_dsn
-from seapost.runtime.cli.output import Block, Fields, Output, Table, rendered
+from seapost.database import redact_dsn
+from seapost.runtime.cli import Block, Fields, Output, Table, rendered
 
 app = typer.Typer(help="Inspect and verify result streams and subscriptions.", no_args_is_help=True)
 

@@ -14,9 +14,9 @@ from orbit.history.checker import check_history
 from orbit.history.exporting import export_history
 from orbit.history.reading import HistoryUnreadable, read_history
 from orbit.history.verdict import Invariant, Verdict
-from seapost.database.sessions import connect
-from seapost.model.errors import SeapostError
-from seapost.runtime.cli.output import Block, Fields, Output, Table
+from seapost.database import connect
+from seapost.errors import SeapostError
+from seapost.runtime.cli import Block, Fields, Output, Table
 
 HistoryArgument = Annotated[
     list[Path],

@@ -22,7 +22,7 @@ from orbit.model.limits import RECOVER_EVERY_SECONDS, SEQUENCE_MAX
 from orbit.model.states import Resolution, TaskState
 from orbit.store import operator
 from orbit.store import tasks as store
-from seapost.runtime.cli.output import Fields, Output, Table, write_stdout
+from seapost.runtime.cli import Fields, Output, Table, write_stdout
 
 app = typer.Typer(help="List, inspect, cancel, resolve and recover tasks.", no_args_is_help=True)
 

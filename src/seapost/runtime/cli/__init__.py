@@ -1,1 +1,5 @@
 """What the three command-line programs share: options, output, error reports and exit codes."""
+
+import lazy_loader
+
+__getattr__, __dir__, __all__ = lazy_loader.attach_stub(__name__, __file__)  # pyright: ignore[reportUnknownVariableType]

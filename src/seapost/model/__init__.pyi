@@ -1,0 +1,3 @@
+from .outcome import ErrorCode
+
+__all__ = ["ErrorCode"]
