@@ -11,7 +11,21 @@ from typing import Annotated
 
 import typer
 
-from oceanway.cli.commands import bench, cases, demo, gate, init, keys, processes, prove, status, timeline, up, usage
+from oceanway.cli.commands import (
+    bench,
+    cases,
+    demo,
+    doctor,
+    gate,
+    init,
+    keys,
+    processes,
+    prove,
+    status,
+    timeline,
+    up,
+    usage,
+)
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.failures import failure_of
 from seapost.runtime.cli import leave, run_program, write_stdout
@@ -55,6 +69,7 @@ app.command("serve")(processes.serve)
 app.command("dispatch")(processes.dispatch)
 app.command("work")(processes.work)
 app.command("status")(status.status)
+app.command("doctor")(doctor.doctor)
 app.command("prove")(prove.prove)
 app.command("timeline")(timeline.timeline)
 app.add_typer(cases.case_app, name="case")

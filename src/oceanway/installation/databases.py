@@ -51,7 +51,7 @@ def install(
     Raises:
         SeapostError: as `seapost.database.installer.migrate` and `activate_release`.
     """
-    reports = [migrate(dsn, guards=GuardLevel.STRICT), *(migrate(dsn, tree=tree) for tree in trees)]
+    reports = [migrate(dsn, guards=GuardLevel.STRICT, roles="separate"), *(migrate(dsn, tree=tree) for tree in trees)]
     for consumer in {tree.schema for tree in trees}.intersection(DESTINATIONS.values()):
         with connect(dsn) as connection:  # every time: an upgrade of the kernel recreates its views
             store.grant_receipt_reads(connection, f"oceanway_{consumer}_reader")
@@ -75,7 +75,7 @@ def ensure_databases(server_dsn: str, names: Sequence[str]) -> list[str]:
         new = [name for name in names if not store.database_exists(connection, name)]
         if new:
             store.create_database(connection, new[0])
-            _ = migrate(named_dsn(server_dsn, new[0]), guards=GuardLevel.STRICT)
+            _ = migrate(named_dsn(server_dsn, new[0]), guards=GuardLevel.STRICT, roles="separate")
         for name in new[1:]:
             store.create_database(connection, name, like=new[0])
     return [named_dsn(server_dsn, name) for name in names]

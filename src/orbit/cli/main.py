@@ -13,6 +13,7 @@ from orbit.cli.commands import (
     credentials,
     demo,
     dev,
+    doctor,
     events,
     history,
     limits,
@@ -59,6 +60,7 @@ def _root(
 app.command("dev")(dev.dev)
 app.command("bootstrap")(credentials.bootstrap)
 app.add_typer(migrate.app, name="migrate")
+app.command("doctor")(doctor.doctor)
 app.command("serve")(serve.serve)
 app.add_typer(tasks.app, name="tasks")
 app.add_typer(credentials.app, name="credentials")

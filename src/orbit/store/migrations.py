@@ -17,6 +17,7 @@ from orbit.store.schema import orbit_tree
 from seapost.database.installer import MigrationReport, SqlTree, check_schema_async, migrate
 from seapost.database.installer.migrations import MigrationKey
 from seapost.database.installer.objects import changes
+from seapost.database.installer.ownership import SINGLE_ROLE_CHECKSUM, without_roles
 from seapost.database.installer.plan import refuse_gap
 from seapost.database.installer.resolve import Resolution
 from seapost.database.installer.resolve import resolve as resolve_marker
@@ -103,13 +104,16 @@ class MigrationStatus:
     checksum: str
 
 
-def up(dsn: str, *, allow_active_writers: bool = False, tree: SqlTree | None = None) -> MigrationReport:
+def up(
+    dsn: str, *, allow_active_writers: bool = False, tree: SqlTree | None = None, roles: str | None = None
+) -> MigrationReport:
     """Bring the database to this release, step by step; again changes nothing.
 
     Args:
         dsn: a direct connection of a member of the owner role, or a superuser.
         allow_active_writers: go on although connections of `orbit serve` exist.
         tree: other files than the packaged ones, for tests.
+        roles: install with, or convert to, `separate` roles or a `single` one.
 
     Raises:
         WritersActive, HistoryDirty, HistoryDiffers: refused; nothing was changed.
@@ -120,12 +124,12 @@ def up(dsn: str, *, allow_active_writers: bool = False, tree: SqlTree | None = N
     if not allow_active_writers:
         _refuse_writers(dsn)
     try:
-        return migrate(dsn, tree=tree)
+        return migrate(dsn, tree=tree, roles=roles)
     except MigrationDirty as error:
         (dirty, *_) = [one for one in status(dsn, tree=tree) if one.state is MigrationState.DIRTY]
         raise HistoryDirty(_how_to_resolve(dirty)) from error
     except UnsupportedDatabase as error:
-        advice = '`seapost migrate --dry-run` prints under "roles"'  # the installer's advice lists the kernel's roles
+        advice = '`seapost migrate --roles separate --dry-run` prints under "roles"'  # lists the kernel's roles
         raise UnsupportedDatabase(str(error).replace(advice, "`orbit migrate roles` prints")) from error
     except (MigrationChanged, SchemaNewer) as error:
         raise HistoryDiffers(str(error)) from error
@@ -173,6 +177,8 @@ def verify(dsn: str, *, tree: SqlTree | None = None) -> list[str]:
         refuse_gap(shipment, state)
     except MigrationChanged as error:
         faults.append(str(error))
+    if state.roles == SINGLE_ROLE_CHECKSUM:
+        shipment = without_roles(shipment)
     stale = changes(shipment.objects, recorded=state.recorded, existing=state.existing, schema=shipment.tree.schema)
     if state.migrations:
         faults.extend(f"the {one.label} is missing or does not match this release" for one in stale)

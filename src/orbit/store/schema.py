@@ -16,4 +16,5 @@ OWNER: Final = "orbit_owner"
 
 def orbit_tree(root: Traversable | None = None) -> SqlTree:
     """Return the packaged SQL of Orbit, or the one below `root`: a test's shorter or damaged history."""
-    return SqlTree(files("orbit").joinpath("sql") if root is None else root, SCHEMA, OWNER, stepwise=True)
+    root = files("orbit").joinpath("sql") if root is None else root
+    return SqlTree(root, SCHEMA, OWNER, stepwise=True, allows_single_role=True)

@@ -63,6 +63,7 @@ class Fold:
         self._target: ProjectionTarget = projection.target
         self._templates = ReceiptTemplates(projection.inbox.decisions, projection.receipt)
         self._traits = DatabaseTraits()
+        self._is_single_role: bool | None = None
 
     def apply(
         self,
@@ -98,6 +99,7 @@ class Fold:
                 self._require_receipts(connection, token, passed)
             moment = inbox_store.committed_at(connection)
             done, held = self._mutate(mutate, due, prepared, write_timestamp(moment))
+            self._refuse_appends(connection)
             if done:
                 _ = store.advance(connection, target=self._target, advances=_advances(done, reached))
                 self._record(connection, done)  # after it, as a delivery does: both write a row of this session's slot
@@ -106,6 +108,13 @@ class Fold:
             if gaps:
                 _ = store.wait(connection, target=self._target, gaps=gaps)
         return FoldResult(len(done), len(gaps) + held)
+
+    def _refuse_appends(self, connection: Connection[Any]) -> None:
+        """A replay must not append events again (F39). In single-role mode no privilege prevents that."""
+        if self._is_single_role is None:
+            self._is_single_role = feed_store.is_single_role(connection)
+        if self._is_single_role and feed_store.has_appended(connection):
+            raise Reject("a projection handler must not append events during a rebuild")
 
     def _require_receipts(self, connection: Connection[Any], token: UUID, passed: Sequence[Folded]) -> None:
         """A passed revision is fine when this very event was applied; else the source holds two events of it."""

@@ -198,7 +198,7 @@ class Rebuild:
             behind_pooler=settings.behind_pooler,
         ) as pool:
             with pool.connection() as connection:
-                if store.may_append(connection):
+                if store.may_append(connection) and not store.is_single_role(connection):
                     raise InvalidSetting(
                         "A rebuild must run as a role that cannot append events; use a login with only the consumer "
                         "role."

@@ -14,6 +14,7 @@ from collections.abc import Callable, Generator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Final, Self
@@ -23,6 +24,7 @@ from psycopg import AsyncConnection, Connection, conninfo, sql
 
 from seapost.database.embedded import EmbeddedServer
 from seapost.database.installer import GuardLevel, migrate
+from seapost.database.installer.ownership import usable_role
 from seapost.outbox import routes
 from seapost.store import status
 
@@ -43,7 +45,7 @@ class TestDatabase:
 
     Attributes:
         name: the database name.
-        dsn: a superuser connection string.
+        dsn: the connection string of its owner.
         guards: the guard level, or None if the Seapost schema is not installed.
     """
 
@@ -59,7 +61,7 @@ class TestDatabase:
         """Open a connection, optionally as `role` (`producer` is short for `seapost_producer`)."""
         connection = psycopg.connect(self.dsn, autocommit=autocommit)
         self._connections.callback(connection.close)
-        if role is not None:
+        if role is not None and self._has_role(role):
             connection.execute(_set_role(role))
             if not autocommit:
                 connection.commit()
@@ -69,7 +71,7 @@ class TestDatabase:
         """The asynchronous form of `connect`."""
         connection = await AsyncConnection.connect(self.dsn, autocommit=autocommit)
         self._async_connections.append(connection)
-        if role is not None:
+        if role is not None and self._has_role(role):
             await connection.execute(_set_role(role))
             if not autocommit:
                 await connection.commit()
@@ -96,6 +98,15 @@ class TestDatabase:
         self._connections.close()
         for connection in self._async_connections:
             connection.pgconn.finish()
+
+    def _has_role(self, role: str) -> bool:
+        """In single-role mode the login stands in for Seapost's roles."""
+        return ("_" in role and not role.startswith("seapost_")) or not self._is_single_role
+
+    @cached_property
+    def _is_single_role(self) -> bool:
+        with psycopg.connect(self.dsn) as connection:
+            return usable_role(connection, "seapost_producer") is None
 
     async def _route(self, application: Application) -> None:
         async with await AsyncConnection.connect(self.dsn) as connection:
@@ -196,7 +207,7 @@ class DatabaseServer:
 
 @contextmanager
 def serve_databases(dsn: str | None = None) -> Generator[DatabaseServer]:
-    """Provide a `DatabaseServer` for the superuser `dsn`, or for a temporary embedded server."""
+    """Provide a `DatabaseServer` for `dsn`, whose user needs CREATEDB, or for a temporary embedded server."""
     if dsn:
         with DatabaseServer(dsn) as databases:
             yield databases

@@ -15,7 +15,10 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 from uuid import UUID
 
+import psycopg
+
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, ReceiptRegistry
+from seapost.database.installer.ownership import usable_role
 from seapost.database.pool import AsyncPool, open_pool, open_sync_pool
 from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.context import Context, new_owner
@@ -65,6 +68,7 @@ def run_until_idle(
     consumer_database: TestDatabase | None = None,
     attempts_max: int = ATTEMPTS_MAX,
     receipts: ReceiptRegistry = DEFAULT_RECEIPTS,
+    set_roles: bool = True,
 ) -> Drained:
     """Deliver events to the given consumers until none is due.
 
@@ -74,10 +78,16 @@ def run_until_idle(
         consumer_database: the database for receipts and handlers. Defaults to `database`.
         attempts_max: maximum attempts per delivery in this call.
         receipts: the accepted receipt types.
+        set_roles: run as `seapost_dispatcher` and `seapost_consumer` where the database uses these roles.
     """
     return asyncio.run(
         run_until_idle_async(
-            database, *consumers, consumer_database=consumer_database, attempts_max=attempts_max, receipts=receipts
+            database,
+            *consumers,
+            consumer_database=consumer_database,
+            attempts_max=attempts_max,
+            receipts=receipts,
+            set_roles=set_roles,
         )
     )
 
@@ -88,15 +98,17 @@ async def run_until_idle_async(
     consumer_database: TestDatabase | None = None,
     attempts_max: int = ATTEMPTS_MAX,
     receipts: ReceiptRegistry = DEFAULT_RECEIPTS,
+    set_roles: bool = True,
 ) -> Drained:
     """The same as `run_until_idle`, inside an event loop."""
+    consumer_database = consumer_database or database
+    role = _role(database, "seapost_dispatcher") if set_roles else None
+    consumer_role = _role(consumer_database, "seapost_consumer") if set_roles else None
     async with AsyncExitStack() as stack:
-        pool = await stack.enter_async_context(
-            open_pool(database.dsn, part="testing", role="seapost_dispatcher", size_max=CONNECTIONS)
-        )
+        pool = await stack.enter_async_context(open_pool(database.dsn, part="testing", role=role, size_max=CONNECTIONS))
         context = drain_context(pool, receipts)
         lines = [
-            Line(context, consumer.destination, await _receiver(stack, consumer, consumer_database or database))
+            Line(context, consumer.destination, await _receiver(stack, consumer, consumer_database, consumer_role))
             for consumer in consumers
         ]
         drained = Drained()
@@ -119,16 +131,23 @@ def drain_context(pool: AsyncPool, receipts: ReceiptRegistry) -> Context:
     )
 
 
-async def _receiver(stack: AsyncExitStack, consumer: Inbox | FakeConsumer, database: TestDatabase) -> Receiver:
+def _role(database: TestDatabase, name: str) -> str | None:
+    with psycopg.connect(database.dsn) as connection:
+        return usable_role(connection, name)
+
+
+async def _receiver(
+    stack: AsyncExitStack, consumer: Inbox | FakeConsumer, database: TestDatabase, role: str | None
+) -> Receiver:
     if isinstance(consumer, FakeConsumer):
         return consumer.receive
     pool = await stack.enter_async_context(
-        open_pool(database.dsn, part="testing-inbox", role="seapost_consumer", size_max=CONNECTIONS)
+        open_pool(database.dsn, part="testing-inbox", role=role, size_max=CONNECTIONS)
     )
     threads = None
     if needs_sync_pool(consumer):
         threads = stack.enter_context(
-            open_sync_pool(database.dsn, part="testing-inbox", role="seapost_consumer", size_max=CONNECTIONS)
+            open_sync_pool(database.dsn, part="testing-inbox", role=role, size_max=CONNECTIONS)
         )
     return (await stack.enter_async_context(Receiving(consumer, pool, threads, concurrency=1))).receive
 
@@ -189,6 +208,7 @@ class Line:
         for claim, outcome in outcomes:
             event_id = claim.fence.event_id
             self.soon.discard(event_id)
+            self.later.discard(event_id)
             if isinstance(outcome, Retryable):
                 (self.later if (outcome.retry_after_seconds or 0.0) > AT_ONCE_SECONDS else self.soon).add(event_id)
 

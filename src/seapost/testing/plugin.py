@@ -27,7 +27,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--seapost-dsn",
         default=os.environ.get(DSN_VARIABLE),
         metavar="DSN",
-        help=f"superuser DSN of the server for test databases; default: ${DSN_VARIABLE}, or else an embedded server",
+        help=f"DSN of a user that can create test databases; default: ${DSN_VARIABLE}, or else an embedded server",
     )
 
 

@@ -12,6 +12,7 @@ from orbit.cli.options import DsnOption, JsonOption, dsn_of
 from orbit.store import migrations
 from orbit.store.migrations import MigrationState, MigrationStatus, Resolution
 from orbit.store.schema import orbit_tree
+from seapost.database.installer import RoleMode
 from seapost.database.installer.tree import read_tree
 from seapost.database.pool import redact_dsn
 from seapost.runtime.cli.output import Fields, Output, Table
@@ -26,6 +27,9 @@ def up(
     ] = False,
     dsn: DsnOption = None,
     as_json: JsonOption = False,
+    roles: Annotated[
+        RoleMode | None, typer.Option("--roles", help="Install with, or convert to, separate roles or a single role.")
+    ] = None,
 ) -> ExitCode:
     """Apply pending migrations.
 
@@ -36,7 +40,7 @@ def up(
     output = Output(as_json=as_json)
     address = dsn_of(dsn)
     with output.progress("migrating"):
-        report = migrations.up(address, allow_active_writers=allow_active_writers)
+        report = migrations.up(address, allow_active_writers=allow_active_writers, roles=roles)
     document = {
         "database": redact_dsn(address),
         "changed": report.changed,

@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from seapost.database import installer
-from seapost.database.installer import GuardLevel, OnDirty
+from seapost.database.installer import GuardLevel, OnDirty, RoleMode
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, ConsumerOption, DsnOption, JsonOption
 from seapost.runtime.cli.output import Output
@@ -29,6 +29,10 @@ OnDirtyOption = Annotated[
         "--on-dirty", help="How to treat a partially applied migration: fail, rerun it or mark it as applied."
     ),
 ]
+RolesOption = Annotated[
+    RoleMode | None,
+    typer.Option("--roles", help="Install with, or convert to, separate roles or a single role that owns everything."),
+]
 
 
 def migrate(
@@ -43,8 +47,13 @@ def migrate(
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
+    roles: RolesOption = None,
 ) -> ExitCode:
-    """Create or upgrade the schema: roles, migrations, functions, views, privileges."""
+    """Create or upgrade the schema: roles, migrations, functions, views, privileges.
+
+    A user that can neither create nor assume seapost_owner installs in single-role mode. Also repairs owners and
+    privileges after a restore that left them out.
+    """
     output = Output(as_json=as_json)
     section = "consumer" if consumer else "database"
     settings = load_settings(file=config, flags={(section, "dsn"): dsn})
@@ -58,6 +67,7 @@ def migrate(
             guards=guards,
             on_dirty=on_dirty,
             lock_timeout_seconds=lock_timeout,
+            roles=roles,
         )
     output.emit({"database": database_name(address), **report.to_json()}, report.to_text())
     return ExitCode.DONE

@@ -4,5 +4,6 @@ from __future__ import annotations
 
 from seapost.database.doctor.examine import examine
 from seapost.database.doctor.finding import Examination, Finding, FindingKind
+from seapost.database.doctor.manifest import Manifest, packaged_manifest
 
-__all__ = ["Examination", "Finding", "FindingKind", "examine"]
+__all__ = ["Examination", "Finding", "FindingKind", "Manifest", "examine", "packaged_manifest"]

@@ -69,11 +69,14 @@ where n.nspname = %(schema)s and o.rolcanlogin
 group by o.rolname order by o.rolname"""
 
 MEMBERS: Final = """
-with recursive member (role, oid) as (
+with recursive usable as (  -- since PostgreSQL 16, a role's creator is a member that can only administer it
+    select m.roleid, m.member from pg_auth_members as m
+    where not to_jsonb(m) @> '{"inherit_option": false, "set_option": false}'),
+member (role, oid) as (
     select r.rolname, m.member
-    from pg_auth_members as m join pg_roles as r on r.oid = m.roleid where r.rolname = any(%(roles)s)
+    from usable as m join pg_roles as r on r.oid = m.roleid where r.rolname = any(%(roles)s)
     union
-    select b.role, m.member from member as b join pg_auth_members as m on m.roleid = b.oid)
+    select b.role, m.member from member as b join usable as m on m.roleid = b.oid)
 select r.rolname::text, r.rolsuper, array_agg(m.role::text order by m.role)
 from member as m join pg_roles as r on r.oid = m.oid
 where r.rolcanlogin

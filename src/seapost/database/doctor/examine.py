@@ -9,6 +9,7 @@ from psycopg import sql
 
 from seapost.database.doctor.activity import SNAPSHOT_SECONDS, activity_findings
 from seapost.database.doctor.compare import compare, partition_findings
+from seapost.database.doctor.data import data_findings
 from seapost.database.doctor.finding import Examination, Finding, FindingKind, drift
 from seapost.database.doctor.health import (
     default_partition_findings,
@@ -17,8 +18,10 @@ from seapost.database.doctor.health import (
     server_findings,
 )
 from seapost.database.doctor.manifest import Manifest, packaged_manifest
+from seapost.database.doctor.roles import for_single_role, role_mode
 from seapost.database.doctor.snapshot import Objects, Snapshot, read_snapshot, write_plainly
 from seapost.database.doctor.views import view_findings
+from seapost.database.installer.ownership import RoleMode
 from seapost.database.installer.plan import GuardLevel
 from seapost.database.installer.tree import Shipment, SqlTree, packaged_tree, read_tree
 from seapost.model.errors import SchemaMissing
@@ -37,6 +40,8 @@ async def examine(
     behind_pooler: bool = False,
     snapshot_seconds: float = SNAPSHOT_SECONDS,
     manifest: Manifest | None = None,
+    tree: SqlTree | None = None,
+    data: bool = False,
 ) -> Examination:
     """Compare a database's schema with this release, and check its server settings, roles and activity.
 
@@ -49,13 +54,16 @@ async def examine(
         behind_pooler: whether sessions go through a transaction-mode pooler.
         snapshot_seconds: warn about snapshots held for longer than this.
         manifest: the expected schema; by default this release's.
+        tree: the SQL files of the schema, with a `manifest.json`; by default Seapost's own.
+        data: also check sequences, foreign keys, initial rows and stored identifiers. Reads whole tables.
 
     Raises:
         SchemaMissing: the schema is not installed.
         SchemaNewer, MigrationChanged: the migration history does not match this release.
     """
-    shipment = read_tree(packaged_tree())
-    wanted = manifest or packaged_manifest()
+    shipment = read_tree(tree or packaged_tree())
+    schema = shipment.tree.schema
+    wanted = manifest or packaged_manifest(tree)
     findings: list[Finding] = []
     async with connection.transaction(force_rollback=True):
         await _refuse_missing(connection, shipment)
@@ -63,15 +71,23 @@ async def examine(
         findings += await history_findings(connection, shipment)
         recorded = await _guard_level(connection, shipment.tree, findings)
         snapshot = await read_snapshot(connection, shipment)
+        owner = str(snapshot.objects[f"schema {schema}"][""]["owner"])
+        mode, about_mode = await role_mode(connection, shipment.tree, owner)
+        if mode is RoleMode.SINGLE:
+            wanted, snapshot = for_single_role(wanted, snapshot, shipment, owner)
         level, expected, differences = _closest(wanted, snapshot, [recorded] if recorded else list(GuardLevel))
         findings += differences
         findings += partition_findings(snapshot.partitions)
         findings += [one async for one in view_findings(connection, shipment.tree, shipment.objects)]
-        findings += await login_findings(connection, shipment)
+        findings += about_mode
+        if mode is RoleMode.SEPARATE:
+            findings += await login_findings(connection, shipment)
         findings += await server_findings(connection, batch=batch, dispatchers=dispatchers, behind_pooler=behind_pooler)
         findings += await activity_findings(connection, snapshot_seconds=snapshot_seconds)
         findings += default_partition_findings(snapshot.partitions)
-    return Examination(str(level), sum(map(len, expected.values())), findings)
+        if data:
+            findings += await data_findings(connection, schema, wanted.rows)
+    return Examination(str(level), sum(map(len, expected.values())), findings, str(mode))
 
 
 async def _refuse_missing(connection: AsyncConnection, shipment: Shipment) -> None:
@@ -106,5 +122,10 @@ def _closest(
     compared: list[tuple[GuardLevel, Objects, list[Finding]]] = []
     for level in levels:
         expected = manifest.expected(level, snapshot)
-        compared.append((level, expected, list(compare(expected, snapshot.objects))))
+        differences = [
+            one
+            for one in compare(expected, snapshot.objects)
+            if one.found != manifest.restored.get(f"{one.subject}: {one.about}", one.expected)
+        ]
+        compared.append((level, expected, differences))
     return min(compared, key=lambda one: len(one[2]))

@@ -24,7 +24,7 @@ class FindingKind(StrEnum):
     WARNING = "warning"
     """A risk that does not prevent operation."""
     UNSEEN = "unseen"
-    """A check was skipped because the role lacks privileges."""
+    """A check was skipped because the role lacks privileges, or it timed out."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,11 +64,23 @@ class Examination:
     Attributes:
         guard_level: the level that the database was compared at.
         objects: how many objects and parts were compared.
+        role_mode: `separate` or `single`.
     """
 
     guard_level: str
     objects: int
     findings: Sequence[Finding]
+    role_mode: str = "separate"
+
+    @property
+    def is_clean(self) -> bool:
+        """Whether every finding is only a warning."""
+        return all(one.kind is FindingKind.WARNING for one in self.findings)
+
+    def to_json(self) -> dict[str, object]:
+        """The result as a JSON object, without the guard level, which only Seapost's own schema has."""
+        findings = [one.to_json() for one in self.findings]
+        return {"roleMode": self.role_mode, "compared": self.objects, "clean": self.is_clean, "findings": findings}
 
     def of(self, kind: FindingKind) -> list[Finding]:
         """The findings of one kind."""

@@ -66,12 +66,13 @@ async def history_findings(connection: AsyncConnection, shipment: Shipment) -> l
     refuse_newer(shipment, state)
     refuse_changed(shipment, state)
     found: list[Finding] = []
+    advice = "; run `seapost migrate`" if shipment.tree.schema == "seapost" else ""
     for one in shipment.migrations:
         applied = state.migrations.get(one.key)
         if applied is not None and applied.dirty:
             found.append(drift(f"migration {one.label}", "state", "finished", "half done"))
         elif applied is None and one.phase is Phase.PRE:
-            found.append(drift(f"migration {one.label}", "state", "finished", "not applied; run `seapost migrate`"))
+            found.append(drift(f"migration {one.label}", "state", "finished", f"not applied{advice}"))
         elif applied is None:
             text = f"migration {one.label} is pending; stop older processes, then run `seapost migrate --post`"
             found.append(Finding(FindingKind.WARNING, f"migration {one.label}", text))

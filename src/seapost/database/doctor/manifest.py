@@ -10,12 +10,12 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
-from importlib.resources import files
+from dataclasses import dataclass, field
 from typing import Final, cast
 
-from seapost.database.doctor.snapshot import ANY_PARTITION, Objects, Parts, Snapshot
+from seapost.database.doctor.snapshot import ANY_PARTITION, Json, Objects, Parts, Snapshot
 from seapost.database.installer.plan import GuardLevel
+from seapost.database.installer.tree import SqlTree, packaged_tree
 from seapost.model.errors import SeapostError
 
 FILE: Final = "manifest.json"
@@ -32,6 +32,10 @@ class Manifest:
 
     number: int
     objects: Mapping[GuardLevel, Objects]
+    rows: Mapping[str, int] = field(default_factory=dict[str, int])
+    """How many rows the migrations insert, by table."""
+    restored: Mapping[str, Json] = field(default_factory=dict[str, Json])
+    """Expressions that PostgreSQL prints differently after a dump and restore, by `subject: property`."""
 
     def expected(self, level: GuardLevel, snapshot: Snapshot) -> Objects:
         """The objects of one level, with as many partitions and objects of a family as the database has."""
@@ -53,9 +57,9 @@ def _partitioned(name: str) -> str | None:
     return None
 
 
-def packaged_manifest() -> Manifest:
-    """The manifest of this release."""
-    return read_manifest(files("seapost").joinpath("sql").joinpath(FILE).read_text(encoding="utf-8"))
+def packaged_manifest(tree: SqlTree | None = None) -> Manifest:
+    """The manifest of this release for `tree`, by default Seapost's own."""
+    return read_manifest((tree or packaged_tree()).root.joinpath(FILE).read_text(encoding="utf-8"))
 
 
 def read_manifest(text: str) -> Manifest:
@@ -65,10 +69,20 @@ def read_manifest(text: str) -> Manifest:
     strict = {name: dict(parts) for name, parts in lean.items()}
     for name, parts in cast("Objects", document["strict"]).items():
         strict.setdefault(name, {}).update(parts)
-    return Manifest(document["number"], {GuardLevel.LEAN: lean, GuardLevel.STRICT: strict})
+    return Manifest(
+        document["number"],
+        {GuardLevel.LEAN: lean, GuardLevel.STRICT: strict},
+        document.get("rows", {}),
+        document.get("restored", {}),
+    )
 
 
-def write_manifest(number: int, snapshots: Mapping[GuardLevel, Snapshot]) -> str:
+def write_manifest(
+    number: int,
+    snapshots: Mapping[GuardLevel, Snapshot],
+    rows: Mapping[str, int] | None = None,
+    restored: Mapping[str, Json] | None = None,
+) -> str:
     """The text of a manifest, one part per line, so that a review reads what a change installs.
 
     Raises:
@@ -82,7 +96,10 @@ def write_manifest(number: int, snapshots: Mapping[GuardLevel, Snapshot]) -> str
             raise SeapostError(f"Guard level strict lacks {name} {min(gone)}, and the manifest has no form for that.")
         if changed := {part: properties for part, properties in theirs.items() if ours.get(part) != properties}:
             more[name] = changed
-    return f'{{\n"number": {number},\n"lean": {_lines(lean)},\n"strict": {_lines(more)}\n}}\n'
+    sections = {"number": str(number), "rows": json.dumps(dict(rows or {}), sort_keys=True)}
+    if restored:
+        sections["restored"] = _block({name: json.dumps(value) for name, value in sorted(restored.items())})
+    return _block(sections | {"lean": _lines(lean), "strict": _lines(more)}) + "\n"
 
 
 def _without_partitions(snapshot: Snapshot) -> Objects:
@@ -93,7 +110,7 @@ def _without_partitions(snapshot: Snapshot) -> Objects:
         shown = _family(name) if table is None else f"{_PREFIX}{table}{ANY_PARTITION}"
         if objects.setdefault(shown, parts) != parts:
             raise SeapostError(f"All of {shown} must be alike, and {name} differs.")
-    if absent := _MADE_AT_RUN_TIME.keys() - objects.keys():
+    if "schema seapost" in objects and (absent := _MADE_AT_RUN_TIME.keys() - objects.keys()):
         raise SeapostError(f"The database has no example of {min(absent)}.")
     return objects
 

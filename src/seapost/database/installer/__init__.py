@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from seapost.database.installer.check import check_schema, check_schema_async
-from seapost.database.installer.install import MigrationReport, migrate
+from seapost.database.installer.install import migrate
+from seapost.database.installer.ownership import RoleMode
 from seapost.database.installer.plan import GuardLevel, OnDirty, Plan
+from seapost.database.installer.report import MigrationReport
 from seapost.database.installer.tree import SqlTree, packaged_tree
 
 __all__ = [
@@ -12,6 +14,7 @@ __all__ = [
     "MigrationReport",
     "OnDirty",
     "Plan",
+    "RoleMode",
     "SqlTree",
     "check_schema",
     "check_schema_async",

@@ -11,7 +11,6 @@ from __future__ import annotations
 import re
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
 from itertools import groupby
 from typing import Final, TypeVar
 
@@ -23,20 +22,22 @@ from seapost.database.installer.blockers import BlockerWatch, describe
 from seapost.database.installer.lock import installer_lock
 from seapost.database.installer.migrations import Migration
 from seapost.database.installer.objects import ObjectKind, SqlObject, changes
+from seapost.database.installer.ownership import RoleMode, plan_ownership
 from seapost.database.installer.plan import GuardLevel, OnDirty, Plan, make_plan
+from seapost.database.installer.report import MigrationReport
 from seapost.database.installer.server import check_server, ensure_roles, take_ownership
 from seapost.database.installer.state import SchemaState, execute_text, read_as_owner, read_state
 from seapost.database.installer.statements import split
-from seapost.database.installer.tree import SqlTree, packaged_tree, read_tree
+from seapost.database.installer.tree import Shipment, SqlTree, packaged_tree, read_tree
 from seapost.database.pool import part_dsn, refuse_pooler
 from seapost.database.sessions import SessionOptions, connect
-from seapost.model.errors import InvalidSetting, MigrationBlocked, SeapostError
+from seapost.model.errors import InvalidSetting, MigrationBlocked, SeapostError, UnsupportedDatabase
 
 LOCK_TIMEOUT_SECONDS: Final = 5.0
 LOCK_TIMEOUT_SECONDS_MAX: Final = 3600
 WAIT_SECONDS: Final = 600.0
 
-ChoiceT = TypeVar("ChoiceT", GuardLevel, OnDirty)
+ChoiceT = TypeVar("ChoiceT", GuardLevel, OnDirty, RoleMode)
 
 _VALIDATE: Final = """
 select case l.lanname
@@ -49,57 +50,6 @@ join pg_catalog.pg_language as l on l.oid = p.prolang
 where n.nspname = %s and p.proname = %s and l.lanname in ('plpgsql', 'sql')"""
 
 
-@dataclass(frozen=True, slots=True)
-class MigrationReport:
-    """The result of `migrate`.
-
-    Attributes:
-        plan: the steps; empty if the schema was up to date.
-        dry_run: whether the steps were only planned.
-        waited: whether a concurrent migration ran first.
-        number_before, number_after: the latest migration before and after the run; 0 if none.
-        guard_level: the resulting guard level, or None if the schema has none.
-    """
-
-    plan: Plan
-    dry_run: bool
-    waited: bool
-    number_before: int
-    number_after: int
-    guard_level: str | None
-
-    @property
-    def changed(self) -> bool:
-        """Whether this run changed the database."""
-        return not self.dry_run and not self.plan.is_empty
-
-    def to_text(self) -> str:
-        """Return the plan of a dry run, or one line per applied step."""
-        if self.dry_run:
-            return self.plan.to_text()
-        if self.plan.is_empty:
-            return f"schema is current at {self.number_after:04d}\n"
-        lines = [f"applied {step.title}\n" for step in self.plan.steps()]
-        lines.extend(f"left for `seapost migrate --post`: {label}\n" for label in self.plan.post_pending)
-        return "".join(lines) + f"schema is at {self.number_after:04d}\n"
-
-    def to_json(self) -> dict[str, object]:
-        """Return the report in machine-readable form."""
-        return {
-            "changed": self.changed,
-            "dryRun": self.dry_run,
-            "waited": self.waited,
-            "numberBefore": self.number_before,
-            "numberAfter": self.number_after,
-            "guardLevel": self.guard_level,
-            "steps": [
-                {"title": step.title, "locks": sorted({one.lock for one in step.statements})}
-                for step in self.plan.steps()
-            ],
-            "postPending": list(self.plan.post_pending),
-        }
-
-
 def migrate(
     dsn: str,
     *,
@@ -110,11 +60,12 @@ def migrate(
     on_dirty: OnDirty | str = OnDirty.REFUSE,
     lock_timeout_seconds: float = LOCK_TIMEOUT_SECONDS,
     wait_seconds: float = WAIT_SECONDS,
+    roles: RoleMode | str | None = None,
 ) -> MigrationReport:
-    """Migrate a database to this release. Idempotent.
+    """Migrate a database to this release, and repair owners and privileges that a restore left out. Idempotent.
 
     Args:
-        dsn: a direct connection, as a superuser or as a member of the owner role that can create schemas.
+        dsn: a direct connection, as a user that can create schemas.
         tree: the SQL files to install. Defaults to Seapost's own.
         dry_run: only plan, in a read-only session.
         post: also run post-deployment migrations, which remove objects that only the previous release uses.
@@ -122,12 +73,15 @@ def migrate(
         on_dirty: how to handle a partially applied migration: `refuse`, `again` or `done`.
         lock_timeout_seconds: maximum wait for each lock. Other queries can be blocked for this long.
         wait_seconds: maximum wait for a concurrent migration.
+        roles: `separate` or `single`; converts an installed schema. None keeps its mode. A new schema gets separate
+            roles unless the user can neither create nor assume the owner role.
 
     Raises:
         UnsupportedDatabase, SchemaNewer, MigrationChanged, MigrationDirty: a check failed; nothing was changed.
         MigrationBlocked: a lock wait timed out. The detail identifies the blocking session.
     """
     level = _choice(GuardLevel, guards, "guards") if guards is not None else None
+    mode = _choice(RoleMode, roles, "roles") if roles is not None else None
     dirty_choice = _choice(OnDirty, on_dirty, "on_dirty")
     if not 0 < lock_timeout_seconds <= LOCK_TIMEOUT_SECONDS_MAX:
         raise InvalidSetting(
@@ -140,8 +94,9 @@ def migrate(
         if dry_run:
             connection.execute("set default_transaction_read_only = on")
         with installer_lock(connection, shipment.tree.schema, wait_seconds=wait_seconds) as waited:
-            state = read_as_owner(connection, shipment.tree, shipment.roles.names)
-            plan = make_plan(shipment, state, post=post, guards=level, on_dirty=dirty_choice)
+            state = _read_state(connection, shipment)
+            ownership = plan_ownership(connection, shipment, state, mode)
+            plan = make_plan(shipment, state, post=post, guards=level, on_dirty=dirty_choice, ownership=ownership)
             after = state
             if not dry_run and not plan.is_empty:
                 _Installation(dsn, connection, plan, lock_timeout_seconds).run(state)
@@ -154,6 +109,17 @@ def migrate(
         number_after=after.number,
         guard_level=after.guard_level,
     )
+
+
+def _read_state(connection: Connection, shipment: Shipment) -> SchemaState:
+    tree = shipment.tree
+    try:
+        return read_as_owner(connection, tree, shipment.roles.names)
+    except psycopg.errors.InsufficientPrivilege as error:
+        raise UnsupportedDatabase(
+            f"The owner of the schema {tree.schema} is {remembered.installed_owner(connection, tree)}. "
+            "Migrate as a member of that role, or as a superuser."
+        ) from error
 
 
 def _choice(kind: type[ChoiceT], value: str, name: str) -> ChoiceT:
@@ -185,7 +151,7 @@ class _Installation:
 
     def run(self, state: SchemaState) -> None:
         """Apply the plan; every transaction either commits whole or leaves the state before it."""
-        if self._plan.roles or state.missing_roles:
+        if not self._plan.is_single_role and (self._plan.roles or state.missing_roles):
             ensure_roles(self._connection, self._shipment.roles, state.missing_roles)
         segments = _segments(self._plan.before, apart=self._tree.stepwise)
         for position, segment in enumerate(segments):
@@ -197,7 +163,7 @@ class _Installation:
                 for migration in segment:
                     self._run_step(migration)
                 continue
-            with self._transaction():
+            with self._transaction(self._plan.repairs if position == 0 else ()):
                 if position == 0:
                     self._prepare()
                 self._migrate(segment)
@@ -207,12 +173,12 @@ class _Installation:
             self._run_after(migration)
 
     @contextmanager
-    def _transaction(self) -> Generator[None]:
+    def _transaction(self, repairs: Sequence[str] = ()) -> Generator[None]:
         with self._named_blockers(), self._connection.transaction():
             self._connection.execute("select set_config('lock_timeout', %s, true)", (self._lock_timeout(),))
             self._connection.execute("set local search_path = pg_catalog, pg_temp")
             self._connection.execute("set local check_function_bodies = off")
-            take_ownership(self._connection, self._tree)
+            take_ownership(self._connection, self._tree, self._plan.owner, repairs)
             yield
 
     @contextmanager
@@ -235,9 +201,12 @@ class _Installation:
     def _prepare(self) -> None:
         """The installer's own tables, dirty markers settled by the operator, functions that migrations call."""
         if self._plan.bootstrap:
-            execute_text(self._connection, remembered.bootstrap_text(self._tree), "bootstrap.sql")
+            text = remembered.bootstrap_text(self._tree, single_role=self._plan.is_single_role)
+            execute_text(self._connection, text, "bootstrap.sql")
             remembered.record_bootstrap(self._connection, self._tree)
-        if self._plan.roles:
+        # Grants come in the last transaction. If this run stops before it, the next must still apply them.
+        remembered.forget_objects(self._connection, self._tree, (one.key for one in self._plan.objects.privileges))
+        if self._plan.roles or self._plan.is_single_role:
             remembered.record_roles(self._connection, self._tree, self._shipment.roles.checksum)
         for migration in self._plan.marked_done:
             remembered.record_migration(self._connection, self._tree, migration, finished=True)
@@ -270,7 +239,7 @@ class _Installation:
         """Statement by statement between the dirty marker and its end, each with the lock timeout."""
         with self._transaction():
             remembered.record_migration(self._connection, self._tree, migration, finished=False)
-        owner = sql.Identifier(self._tree.owner)
+        owner = sql.Identifier(self._plan.owner)
         self._connection.execute("select set_config('lock_timeout', %s, false)", (self._lock_timeout(),))
         self._connection.execute(sql.SQL("set role {}").format(owner))
         try:

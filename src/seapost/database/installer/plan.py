@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final
 
+from psycopg import sql
+
 from seapost.database.installer.migrations import Migration, Phase
-from seapost.database.installer.objects import ObjectChanges, SqlObject, changes
+from seapost.database.installer.objects import ObjectChanges, ObjectKind, SqlObject, changes
+from seapost.database.installer.ownership import Ownership, RoleMode, without_roles
 from seapost.database.installer.state import SchemaState, bootstrap_checksum, bootstrap_text
 from seapost.database.installer.statements import Statement, analyse
 from seapost.database.installer.tree import Shipment
@@ -52,6 +55,7 @@ class Plan:
         marked_done: dirty migrations that are only recorded as finished.
         guards: the guard level to set, None to leave it.
         post_pending: labels of post migrations that this run leaves for later.
+        ownership: the role mode, the owner and repairs; None means the tree's owner role and no repairs.
     """
 
     shipment: Shipment
@@ -65,6 +69,22 @@ class Plan:
     marked_done: tuple[Migration, ...]
     guards: GuardLevel | None
     post_pending: tuple[str, ...]
+    ownership: Ownership | None = None
+
+    @property
+    def owner(self) -> str:
+        """The role that owns the schema afterwards."""
+        return self.ownership.owner if self.ownership else self.shipment.tree.owner
+
+    @property
+    def is_single_role(self) -> bool:
+        """Whether the schema is in single-role mode afterwards."""
+        return self.ownership is not None and self.ownership.mode is RoleMode.SINGLE
+
+    @property
+    def repairs(self) -> tuple[str, ...]:
+        """The statements that transfer the schema's objects to `owner`."""
+        return self.ownership.repairs if self.ownership else ()
 
     @property
     def is_empty(self) -> bool:
@@ -83,11 +103,7 @@ class Plan:
         """The steps in order. Locks on tables that the plan itself creates are omitted."""
         tree = self.shipment.tree
         created: set[str] = set()
-        if self.roles:
-            yield _step("roles (once for the whole server)", self.shipment.roles.text, created)
-        if self.bootstrap:
-            create = f"create schema if not exists {tree.schema} authorization {tree.owner};\n"
-            yield _step("schema", create + bootstrap_text(tree), created)
+        yield from self._preparation(created)
         for migration in self.marked_done:
             yield PlanStep(f"migration {migration.label}: recorded as finished, not run", "", ())
         yield from (_step(one.label, one.text, created) for one in self.first_functions)
@@ -111,6 +127,17 @@ class Plan:
         for migration in self.after:
             yield _migration_step(migration, created)
 
+    def _preparation(self, created: set[str]) -> Iterator[PlanStep]:
+        tree = self.shipment.tree
+        if self.roles:
+            yield _step("roles (once for the whole server)", self.shipment.roles.text, created)
+        if self.repairs:
+            yield _step(f"ownership by {self.owner}", "".join(f"{one};\n" for one in self.repairs), created)
+        if self.bootstrap:
+            owner = sql.Identifier(self.owner).as_string() if self.is_single_role else self.owner
+            create = f"create schema if not exists {tree.schema} authorization {owner};\n"
+            yield _step("schema", create + bootstrap_text(tree, single_role=self.is_single_role), created)
+
     def to_text(self) -> str:
         """Return the plan as a psql script, with each step's locks in comments."""
         if self.is_empty:
@@ -131,6 +158,7 @@ def make_plan(
     post: bool,
     guards: GuardLevel | None,
     on_dirty: OnDirty,
+    ownership: Ownership | None = None,
 ) -> Plan:
     """Compare a release with a database.
 
@@ -142,6 +170,11 @@ def make_plan(
     refuse_newer(shipment, state)
     refuse_changed(shipment, state)
     refuse_gap(shipment, state)
+    if ownership and ownership.mode is RoleMode.SINGLE:
+        shipment = without_roles(shipment)
+    if ownership and ownership.needs_repair:  # run every file that grants or revokes again
+        kept = {key: checksum for key, checksum in state.recorded.items() if key.kind is not ObjectKind.PRIVILEGE}
+        state = replace(state, roles=None, bootstrap=None, recorded=kept)
     dirty = _dirty(shipment, state, on_dirty)
     done = dirty if on_dirty is OnDirty.DONE else ()
     pending = [
@@ -162,6 +195,7 @@ def make_plan(
         marked_done=done,
         guards=guards if state.guard_level != guards else None,
         post_pending=tuple(one.label for one in pending if one not in wanted),
+        ownership=ownership,
     )
 
 

@@ -53,5 +53,5 @@ def resolve(
             if found is None or not found.dirty:
                 raise InvalidSetting(f"Migration {key.number:04d} did not stop half-way in this database.")
             with connection.transaction():
-                take_ownership(connection, tree)
+                take_ownership(connection, tree, remembered.installed_owner(connection, tree))
                 remembered.record_resolution(connection, tree, key, state=str(state), reason=reason.strip())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 import psycopg
@@ -56,7 +57,8 @@ def ensure_roles(connection: Connection, roles: Roles, missing: frozenset[str]) 
     if missing:
         raise UnsupportedDatabase(
             f"The roles {', '.join(sorted(missing))} do not exist and this user may not create them. "
-            'Have an administrator run what `seapost migrate --dry-run` prints under "roles", then migrate again.'
+            'Have an administrator run what `seapost migrate --roles separate --dry-run` prints under "roles", '
+            "then migrate again."
         )
 
 
@@ -72,30 +74,38 @@ def _run_roles(connection: Connection, roles: Roles) -> None:
             return
 
 
-def take_ownership(connection: Connection, tree: SqlTree) -> None:
-    """Create the schema for the owner role and become that role for the rest of the transaction.
+def take_ownership(connection: Connection, tree: SqlTree, role: str, repairs: Sequence[str] = ()) -> None:
+    """Run `repairs`, create the schema for `role` and become that role for the rest of the transaction.
 
     Raises:
         UnsupportedDatabase: the user is no member of the owner role, or may not create a schema; the
             message holds the statement that an administrator runs.
     """
     user = _user(connection)
-    owner, name = sql.Identifier(tree.owner), sql.Identifier(tree.schema)
+    owner, name = sql.Identifier(role), sql.Identifier(tree.schema)
     try:
         with connection.transaction():
-            _become(connection, tree, user)
+            _become(connection, role, user)
             connection.execute("reset role")
     except psycopg.errors.InsufficientPrivilege as error:
         statement = sql.SQL("grant {} to {}").format(owner, sql.Identifier(user.name)).as_string(connection)
         raise UnsupportedDatabase(
-            f"The user {user.name} must be a member of {tree.owner}, which owns the schema. Have an administrator "
+            f"The user {user.name} must be a member of {role}, which owns the schema. Have an administrator "
             f"run: {statement};"
         ) from error
+    try:
+        for repair in repairs:
+            execute_text(connection, repair, "the repair of ownership")
+    except psycopg.errors.InsufficientPrivilege as error:
+        raise UnsupportedDatabase(
+            f"The user {user.name} cannot make {role} the owner of everything in the schema {tree.schema}: "
+            f"{error.diag.message_primary}. Migrate as the role that restored the database, or as a superuser."
+        ) from error
     schema_owner = _schema_owner(connection, tree)
-    if schema_owner is not None and schema_owner != tree.owner:
+    if schema_owner is not None and schema_owner != role:
         raise UnsupportedDatabase(
             f"The schema {tree.schema} belongs to {schema_owner}. "
-            f"Have an administrator run: alter schema {tree.schema} owner to {tree.owner};"
+            f"Have an administrator run: alter schema {tree.schema} owner to {role};"
         )
     if schema_owner is None:
         if not user.may_create_schema:
@@ -134,9 +144,9 @@ def _user(connection: Connection) -> _User:
     return _User(row)
 
 
-def _become(connection: Connection, tree: SqlTree, user: _User) -> None:
+def _become(connection: Connection, role: str, user: _User) -> None:
     """Set the owner role; who made that role may first have to make himself a member (PostgreSQL 16)."""
-    owner = sql.Identifier(tree.owner)
+    owner = sql.Identifier(role)
     try:
         with connection.transaction():
             connection.execute(sql.SQL("set local role {}").format(owner))

@@ -110,10 +110,12 @@ class SchemaState:
         return max((key.number for key in self.migrations), default=0)
 
 
-def bootstrap_text(tree: SqlTree) -> str:
+def bootstrap_text(tree: SqlTree, *, single_role: bool = False) -> str:
     """SQL of the installer's own tables for the schema of `tree`."""
     folder = resources.files("seapost.database.installer")
     text = read_sql(folder.joinpath("bootstrap.sql"))
+    if single_role:  # default privileges would also apply to the functions that the application creates
+        text = text.replace("alter default privileges revoke execute on functions from public;\n", "")
     if tree.stepwise:
         text = f"{text}\n{read_sql(folder.joinpath('stepwise.sql'))}"
     return text.replace("seapost.", f"{tree.schema}.")
@@ -162,14 +164,24 @@ def read_state(connection: Connection, tree: SqlTree, roles: Iterable[str]) -> S
 
 
 def read_as_owner(connection: Connection, tree: SqlTree, roles: Iterable[str]) -> SchemaState:
-    """Read the state as the owner role where it exists and we may, for it alone reads the tables."""
+    """Read the state as the owner of the installer's tables if we may, because no other role can read them."""
     with connection.transaction():
+        owner = installed_owner(connection, tree)
         with (
             suppress(psycopg.errors.InsufficientPrivilege, psycopg.errors.InvalidParameterValue),
             connection.transaction(),
         ):
-            connection.execute(sql.SQL("set local role {}").format(sql.Identifier(tree.owner)))
+            connection.execute(sql.SQL("set local role {}").format(sql.Identifier(owner)))
         return read_state(connection, tree, roles)
+
+
+def installed_owner(connection: Connection, tree: SqlTree) -> str:
+    """The owner of the installer's tables, or the tree's owner role if they do not exist."""
+    row = connection.execute(
+        "select tableowner from pg_catalog.pg_tables where schemaname = %s and tablename = 'schema_object'",
+        (tree.schema,),
+    ).fetchone()
+    return tree.owner if row is None else str(row[0])
 
 
 def _existing(connection: Connection, tree: SqlTree) -> frozenset[ObjectKey]:

@@ -25,12 +25,14 @@ class SqlTree:
     Attributes:
         stepwise: mark each migration dirty, then run it in its own transaction, which clears the mark. An interrupted
             migration must be resolved with `resolve`. By default all migrations share one transaction.
+        allows_single_role: the schema also works without its roles and privileges files, used by its owner alone.
     """
 
     root: Traversable
     schema: str = "seapost"
     owner: str = "seapost_owner"
     stepwise: bool = False
+    allows_single_role: bool = False
 
     def __post_init__(self) -> None:
         for name in (self.schema, self.owner):
@@ -69,7 +71,7 @@ class Shipment:
 
 def packaged_tree() -> SqlTree:
     """Return the SQL tree that ships with Seapost."""
-    return SqlTree(files("seapost").joinpath("sql"))
+    return SqlTree(files("seapost").joinpath("sql"), allows_single_role=True)
 
 
 def read_tree(tree: SqlTree) -> Shipment:

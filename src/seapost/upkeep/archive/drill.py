@@ -31,6 +31,7 @@ from seapost.contracts.envelope import open_envelope
 from seapost.contracts.identifiers import write_timestamp
 from seapost.database.embedded import EmbeddedServer
 from seapost.database.installer import migrate
+from seapost.database.installer.ownership import usable_role
 from seapost.database.pool import part_dsn
 from seapost.database.sessions import SessionOptions, connect
 from seapost.model.errors import ArchiveUnreadable, SeapostError
@@ -155,7 +156,7 @@ class Drill:
             self._dsn,
             actor=self._actor,
             sources=[ArchiveSource(self._archives)],
-            settings=RebuildSettings(workers=1, role=ROLE),
+            settings=RebuildSettings(workers=1, role=usable_role(connection, ROLE)),
         ).run()
         built = store.view(connection, target=target)
         assert built is not None  # noqa: S101 - registered just before

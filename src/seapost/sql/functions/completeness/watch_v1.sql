@@ -8,7 +8,7 @@ language plpgsql
 set search_path = pg_catalog, pg_temp
 as $$
 declare
-    v_owner constant text := (select n.nspowner::regrole::text from pg_namespace as n where n.nspname = 'seapost');
+    v_owner constant text := (select pg_get_userbyid(n.nspowner) from pg_namespace as n where n.nspname = 'seapost');
     v_table record;
     v_number int := 0;
 begin
@@ -20,9 +20,9 @@ begin
         order by 1, 2
     loop
         if not has_schema_privilege(v_owner, v_table.schema_name, 'usage') then
-            execute format('grant usage on schema %I to %s', v_table.schema_name, v_owner);
+            execute format('grant usage on schema %I to %I', v_table.schema_name, v_owner);
         end if;
-        execute format('grant select on %I.%I to %s', v_table.schema_name, v_table.table_name, v_owner);
+        execute format('grant select on %I.%I to %I', v_table.schema_name, v_table.table_name, v_owner);
         execute format('create trigger seapost_watched_insert after insert on %I.%I referencing new table as new_rows
             for each statement execute function seapost.completeness_watched(%L, %L)', v_table.schema_name, v_table.table_name, p_name, p_version);
         execute format('create trigger seapost_watched_update after update on %I.%I referencing old table as old_rows new table as new_rows

@@ -1,0 +1,31 @@
+"""`orbit doctor`: checks the schema, the data and the server."""
+
+from __future__ import annotations
+
+import asyncio
+
+from orbit.cli.exit_codes import ExitCode
+from orbit.cli.options import DsnOption, JsonOption, dsn_of
+from orbit.store.schema import orbit_tree
+from seapost.database.doctor import Examination, examine
+from seapost.database.pool import part_dsn
+from seapost.database.sessions import connect_async
+from seapost.runtime.cli.findings import AuditOption, examination_blocks
+from seapost.runtime.cli.output import Output
+
+
+def doctor(audit: AuditOption = True, dsn: DsnOption = None, as_json: JsonOption = False) -> ExitCode:
+    """Check for schema drift, data damaged by a restore, and unsafe server settings.
+
+    Changes nothing. Exits with 7 on any finding other than a warning.
+    """
+
+    async def look() -> Examination:
+        async with await connect_async(part_dsn(dsn_of(dsn), "doctor", program="orbit"), autocommit=True) as connection:
+            return await examine(connection, tree=orbit_tree(), batch=0, data=audit)
+
+    examination = asyncio.run(look())
+    document = examination.to_json()
+    document["role_mode"] = document.pop("roleMode")
+    Output(as_json=as_json).emit(document, *examination_blocks(examination))
+    return ExitCode.DONE if examination.is_clean else ExitCode.CHECK_FAILED

@@ -1,0 +1,61 @@
+"""The result of a migration, as text and JSON."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from seapost.database.installer.plan import Plan
+
+
+@dataclass(frozen=True, slots=True)
+class MigrationReport:
+    """The result of `migrate`.
+
+    Attributes:
+        plan: the steps; empty if the schema was up to date.
+        dry_run: whether the steps were only planned.
+        waited: whether a concurrent migration ran first.
+        number_before, number_after: the latest migration before and after the run; 0 if none.
+        guard_level: the resulting guard level, or None if the schema has none.
+    """
+
+    plan: Plan
+    dry_run: bool
+    waited: bool
+    number_before: int
+    number_after: int
+    guard_level: str | None
+
+    @property
+    def changed(self) -> bool:
+        """Whether this run changed the database."""
+        return not self.dry_run and not self.plan.is_empty
+
+    def to_text(self) -> str:
+        """Return the plan of a dry run, or one line per applied step."""
+        if self.dry_run:
+            return self.plan.to_text()
+        if self.plan.is_empty:
+            return f"schema is current at {self.number_after:04d}\n"
+        lines = [f"applied {step.title}\n" for step in self.plan.steps()]
+        lines.extend(f"left for `seapost migrate --post`: {label}\n" for label in self.plan.post_pending)
+        if self.plan.is_single_role:
+            lines.append(f"single-role mode: connect every process as {self.plan.owner}\n")
+        return "".join(lines) + f"schema is at {self.number_after:04d}\n"
+
+    def to_json(self) -> dict[str, object]:
+        """Return the report in machine-readable form."""
+        return {
+            "changed": self.changed,
+            "dryRun": self.dry_run,
+            "waited": self.waited,
+            "numberBefore": self.number_before,
+            "numberAfter": self.number_after,
+            "guardLevel": self.guard_level,
+            "roleMode": "single" if self.plan.is_single_role else "separate",
+            "steps": [
+                {"title": step.title, "locks": sorted({one.lock for one in step.statements})}
+                for step in self.plan.steps()
+            ],
+            "postPending": list(self.plan.post_pending),
+        }

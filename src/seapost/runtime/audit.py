@@ -1,0 +1,32 @@
+"""Reports inconsistent deliveries as findings of `doctor`."""
+
+from __future__ import annotations
+
+import psycopg
+
+from seapost.database.doctor import Finding, FindingKind
+from seapost.runtime.databases import Session
+from seapost.store import status as store
+
+DEFECTS_SHOWN = 100
+
+
+async def audit_findings(connection: Session) -> list[Finding]:
+    """What `audit_places` finds; a view that is missing or another is told as drift already."""
+    try:
+        defects = await store.audit(connection, limit=DEFECTS_SHOWN)
+    except (psycopg.errors.UndefinedTable, psycopg.errors.UndefinedColumn):
+        return []
+    except psycopg.errors.InsufficientPrivilege:
+        text = "data consistency was not checked: this role lacks SELECT on audit_places"
+        return [Finding(FindingKind.UNSEEN, "facts", text)]
+    findings: list[Finding] = []
+    for one in defects:
+        destination = "" if one.destination is None else f", destination {one.destination}"
+        subject = f"event {one.event_id}{destination}"
+        findings.append(Finding(FindingKind.DEFECT, subject, f"{subject}: {one.defect}"))
+    if len(defects) == DEFECTS_SHOWN:
+        findings.append(
+            Finding(FindingKind.DEFECT, "facts", f"only the first {DEFECTS_SHOWN} inconsistencies are shown")
+        )
+    return findings
