@@ -8,8 +8,8 @@ from uuid import UUID
 
 from django.db import transaction
 
-from examples.django_shop.events import OrderPlaced
 from examples.django_shop.models import Order
+from examples.django_shop.outbox import OrderPlaced
 from seapost.adapters.django import append
 
 

@@ -12,7 +12,7 @@ _PARTS: Final = conninfo_to_dict(os.environ.get("DJANGO_SHOP_DSN", ""))
 SECRET_KEY: Final = "only an example"  # noqa: S105 - nothing is signed here
 USE_TZ: Final = True
 DEFAULT_AUTO_FIELD: Final = "django.db.models.BigAutoField"
-INSTALLED_APPS: Final = ["examples.django_shop"]
+INSTALLED_APPS: Final = ["seapost.django", "examples.django_shop"]
 DATABASES: Final = {
     "default": {
         "ENGINE": "django.db.backends.postgresql",

@@ -17,7 +17,7 @@ from typing import Final
 
 import httpx
 
-from examples.shop import billing, orders
+from examples.shop import billing, migrations, orders
 from seapost.database.embedded import EmbeddedServer
 from seapost.harness.scratch import free_port
 
@@ -48,7 +48,7 @@ def main() -> int:
         with (folder / "seapost.toml").open("a", encoding="utf-8") as settings:
             settings.write(DESTINATION.format(port=billing_port, mount=billing.MOUNT))
         seapost(folder, "routes", "apply", APPLICATION, "--consumer")
-        seapost(folder, "routes", "apply", APPLICATION)
+        migrations.upgrade(server.dsn("outbox"))
 
         environment = {
             orders.DSN_VARIABLE: server.dsn("outbox"),

@@ -53,8 +53,6 @@ def create_app(dsn: str, worker: Worker | None = None) -> FastAPI:
 
     @asynccontextmanager
     async def lifespan(_: FastAPI) -> AsyncGenerator[None]:
-        async with engine.begin() as connection:
-            await connection.run_sync(Base.metadata.create_all)
         async with worker or nullcontext():
             yield
         await engine.dispose()

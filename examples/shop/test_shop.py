@@ -11,7 +11,7 @@ from psycopg.conninfo import conninfo_to_dict
 from sqlalchemy import create_engine
 from sqlalchemy.orm import Session, sessionmaker
 
-from examples.shop import billing, orders
+from examples.shop import billing, migrations, orders
 from examples.shop.contracts import OrderCancelled, OrderPlaced
 from seapost.testing import FakeConsumer, TestDatabase, assert_appended, refute_appended, run_until_idle_async
 
@@ -21,6 +21,7 @@ ORDER = {"id": "order-17", "customer": "Ada", "cents": 1990}
 @pytest.fixture
 async def shop(seapost_database: TestDatabase) -> AsyncIterator[httpx.AsyncClient]:
     """Give a client of the orders service."""
+    migrations.upgrade(seapost_database.dsn)
     app = orders.create_app(seapost_database.dsn)
     inside = httpx.ASGITransport(app)
     async with app.router.lifespan_context(app), httpx.AsyncClient(transport=inside, base_url="http://shop") as client:

@@ -36,7 +36,7 @@ def test_an_example_runs_as_its_readme_says(name: str) -> None:
 
 
 @pytest.mark.timeout(SECONDS_MAX)
-@pytest.mark.parametrize("name", ["shop", "django_shop"])
+@pytest.mark.parametrize("name", ["shop"])
 def test_the_tests_of_an_example_pass(name: str, database_server: DatabaseServer) -> None:
     """Written with `seapost.testing`, as a user would write them."""
     run = _run("pytest", "-q", "-p", "no:cacheprovider", f"--seapost-dsn={database_server.dsn()}", f"examples/{name}")

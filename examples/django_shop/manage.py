@@ -1,0 +1,13 @@
+"""Django's command line: `python -m examples.django_shop.manage`."""
+# pyright: basic, reportAttributeAccessIssue=false, reportArgumentType=false
+# Django has no types of its own.
+
+from __future__ import annotations
+
+import os
+
+from django.core.management import execute_from_command_line
+
+if __name__ == "__main__":
+    os.environ.setdefault("DJANGO_SETTINGS_MODULE", "examples.django_shop.settings")
+    execute_from_command_line()

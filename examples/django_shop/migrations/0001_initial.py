@@ -1,0 +1,30 @@
+"""Orders and invoices."""
+# pyright: basic, reportAttributeAccessIssue=false, reportArgumentType=false
+# Django has no types of its own.
+
+from __future__ import annotations
+
+from django.db import migrations, models
+
+
+class Migration(migrations.Migration):
+    """Creates both tables."""
+
+    initial = True
+    operations = [  # noqa: RUF012 - Django's convention
+        migrations.CreateModel(
+            "Order",
+            [
+                ("id", models.CharField(primary_key=True, max_length=100, serialize=False)),
+                ("cents", models.PositiveIntegerField()),
+                ("revision", models.PositiveIntegerField(default=1)),
+            ],
+        ),
+        migrations.CreateModel(
+            "Invoice",
+            [
+                ("order_id", models.CharField(primary_key=True, max_length=100, serialize=False)),
+                ("cents", models.PositiveIntegerField()),
+            ],
+        ),
+    ]

@@ -1,0 +1,14 @@
+"""Connects Alembic to the orders database."""
+
+from __future__ import annotations
+
+from alembic import context
+from psycopg.conninfo import conninfo_to_dict
+from sqlalchemy import NullPool, create_engine
+
+from examples.shop.orders import Base
+
+parameters = conninfo_to_dict(context.config.attributes["dsn"])
+with create_engine("postgresql+psycopg://", connect_args=parameters, poolclass=NullPool).begin() as connection:
+    context.configure(connection=connection, target_metadata=Base.metadata)
+    context.run_migrations()

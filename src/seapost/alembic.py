@@ -1,0 +1,82 @@
+"""Installs Seapost from an Alembic revision. Importing this module makes autogenerate ignore Seapost's schema."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Any
+
+from alembic import op, util
+from alembic.autogenerate import comparators
+from alembic.operations.ops import UpgradeOps
+from sqlalchemy import Connection
+
+from seapost import runtime
+from seapost.database.borrowed import dsn_from_parameters
+from seapost.database.installer import GuardLevel, MigrationReport, RoleMode, migrate
+from seapost.model.errors import SeapostError
+from seapost.outbox.application import Application
+
+__all__ = ["include_name", "upgrade_seapost"]
+
+
+def upgrade_seapost(
+    *applications: Application,
+    post: bool = False,
+    guards: GuardLevel | str | None = None,
+    roles: RoleMode | str | None = None,
+    dsn: str | None = None,
+) -> MigrationReport:
+    """Create or upgrade Seapost's schema in the database that Alembic is migrating.
+
+    Commits on a separate connection, so its work stays if the revision fails. Running it again is harmless.
+
+    Args:
+        applications: also activate their routes.
+        post, guards, roles: as for `seapost migrate`.
+        dsn: a direct connection string, if Alembic's connection goes through a pooler or cannot be copied.
+    """
+    if op.get_context().as_sql:
+        raise util.CommandError("upgrade_seapost() needs a database connection and cannot run in offline mode.")
+    dsn = dsn or _dsn_of(op.get_bind())
+    try:
+        report = migrate(dsn, post=post, guards=guards, roles=roles)
+        # A settings file or variable could name other databases than the one being migrated.
+        settings = runtime.load_settings({"database": {"dsn": dsn}}, file=Path(os.devnull), environment={})
+        for application in applications:
+            runtime.apply_routes(application, settings=settings)
+    except SeapostError as error:
+        raise util.CommandError(str(error)) from error
+    return report
+
+
+def include_name(name: str | None, type_: str, _parent_names: object) -> bool:
+    """For `context.configure(include_schemas=True, include_name=...)`: do not reflect Seapost's schema."""
+    return (type_, name) != ("schema", "seapost")
+
+
+def _dsn_of(bind: Connection) -> str:
+    if bind.dialect.name != "postgresql":
+        raise util.CommandError(f"Seapost needs PostgreSQL, not {bind.dialect.name}.")
+    database, login, role = bind.exec_driver_sql("select current_database(), session_user, current_user").one()
+    info: Any = getattr(bind.connection.driver_connection, "info", None)
+    parameters: dict[str, object]
+    if info is not None:  # psycopg 2 and 3 know the effective parameters, including `connect_args`
+        given = info.get_parameters() if hasattr(info, "get_parameters") else info.dsn_parameters
+        parameters = {**given, "host": info.host, "port": info.port, "password": info.password}
+    else:
+        url = bind.engine.url
+        parameters = {**url.translate_connect_args(), "sslmode": url.query.get("ssl"), **url.query}
+        if "host" not in parameters:
+            raise util.CommandError("upgrade_seapost() needs dsn=..., because the engine's URL has no host.")
+    return dsn_from_parameters(parameters | {"dbname": database, "user": login}, role=None if role == login else role)
+
+
+# Versions of Alembic without priorities run comparators in the order of registration.
+_LAST: dict[str, Any] = {"priority": util.DispatchPriority.LAST} if hasattr(util, "DispatchPriority") else {}
+
+
+@comparators.dispatch_for("schema", **_LAST)
+def _keep_schema(_context: object, operations: UpgradeOps, _schemas: object) -> Any:  # noqa: ANN401 - varies by version
+    """Without `include_name`, autogenerate would drop every table of ours."""
+    operations.ops[:] = [one for one in operations.ops if getattr(one, "schema", None) != "seapost"]

@@ -1,0 +1,1 @@
+"""The Django app: add `"seapost.django"` to `INSTALLED_APPS`."""

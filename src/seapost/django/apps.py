@@ -1,0 +1,26 @@
+"""Connects Seapost to Django's startup, checks and migration signals."""
+# pyright: basic
+# Django has no types of its own.
+
+from __future__ import annotations
+
+from django.apps import AppConfig
+from django.core.checks import Tags, register
+from django.db.models.signals import post_migrate, pre_migrate
+
+from seapost.django import checks, deploy, project
+
+
+class SeapostConfig(AppConfig):
+    """The `seapost` app."""
+
+    name = "seapost.django"
+    label = "seapost"
+
+    def ready(self) -> None:
+        """Import the routes in every process, because they name the producer of appended events."""
+        project.discover()
+        register(checks.check_project, "seapost")
+        register(checks.check_database, Tags.database)
+        pre_migrate.connect(deploy.before_migrate, sender=self)
+        post_migrate.connect(deploy.after_migrate, sender=self)

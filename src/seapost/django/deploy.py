@@ -1,0 +1,85 @@
+"""What `manage.py migrate` does for Seapost."""
+# pyright: basic
+# Django has no types of its own.
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Generator, Sequence
+from contextlib import contextmanager
+from typing import TextIO
+
+from django.core.management.base import CommandError
+from django.db.backends.base.schema import BaseDatabaseSchemaEditor
+
+from seapost import runtime
+from seapost.django import project
+from seapost.model.errors import SeapostError
+
+
+@contextmanager
+def command_errors() -> Generator[None]:
+    """Let Django print Seapost's errors without a traceback."""
+    try:
+        yield
+    except SeapostError as error:
+        raise CommandError(str(error)) from error
+
+
+def install(_apps: object, schema_editor: BaseDatabaseSchemaEditor) -> None:
+    """For `RunPython`: create or upgrade the schema, on a separate connection."""
+    before_migrate(using=schema_editor.connection.alias, verbosity=0)
+
+
+def apply_routes(_apps: object, schema_editor: BaseDatabaseSchemaEditor) -> None:
+    """For `RunPython`: activate the project's routes now, so that a data migration can append events."""
+    if schema_editor.connection.alias == project.options().database:
+        _apply_routes()
+
+
+def before_migrate(*, using: str, verbosity: int, stdout: TextIO | None = None, **_: object) -> None:
+    """Upgrade on every run: a release can change functions without adding a migration."""
+    options = project.options()
+    if using != options.database or not (options.migrate or project.is_testing()):
+        return
+    with command_errors():
+        report = runtime.migrate(settings=project.settings())
+    if verbosity and report.changed:
+        mode = " in single-role mode" if report.plan.is_single_role else ""
+        (stdout or sys.stdout).write(f"Seapost: migrated the schema to {report.number_after:04d}{mode}\n")
+
+
+def after_migrate(
+    *,
+    using: str,
+    verbosity: int,
+    plan: Sequence[tuple[object, bool]] | None = None,
+    stdout: TextIO | None = None,
+    **_: object,
+) -> None:
+    """Apply the routes once all migrations have succeeded. `flush` sends this signal too, without a plan."""
+    options = project.options()
+    if using != options.database:
+        return
+    if project.is_testing():
+        if plan is None:
+            from seapost.testing.reset import delete_all_rows  # noqa: PLC0415 - not loaded in production
+
+            delete_all_rows(project.dsn())
+    elif plan is None or not options.apply_routes or any(backwards for _, backwards in plan):
+        return
+    for line in _apply_routes():
+        if verbosity:
+            (stdout or sys.stdout).write(f"Seapost: {line}\n")
+
+
+def _apply_routes() -> list[str]:
+    with command_errors():
+        settings = project.settings()
+        plans = [runtime.apply_routes(one, settings=settings) for one in project.discover().applications]
+    return [
+        f"{verb} the route {route.event_type} -> {route.destination}"
+        for plan in plans
+        for verb, routes in (("added", plan.added), ("removed", plan.removed))
+        for route in routes
+    ]

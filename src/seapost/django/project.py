@@ -1,0 +1,104 @@
+"""Reads a Django project's Seapost settings, database and handlers."""
+# pyright: basic
+# Django has no types of its own.
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass
+from importlib import import_module
+from pathlib import Path
+
+from django.apps import apps
+from django.conf import settings as django_settings
+from django.core import mail
+from django.core.exceptions import ImproperlyConfigured
+from django.db import DEFAULT_DB_ALIAS, connections
+from django.utils.module_loading import module_has_submodule
+from pydantic import BaseModel, ConfigDict, ValidationError
+
+from seapost.database.borrowed import dsn_from_parameters
+from seapost.inbox.inbox import Inbox
+from seapost.outbox.application import Application
+from seapost.projections.projection import Projection
+from seapost.runtime.settings import Settings, load_settings
+
+
+class Options(BaseModel):
+    """The `SEAPOST` setting."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True, alias_generator=str.upper)
+
+    database: str = DEFAULT_DB_ALIAS
+    config: Path | None = None
+    modules: tuple[str, ...] = ("outbox", "inbox")
+    migrate: bool = True
+    apply_routes: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class Discovered:
+    """The routes and consumers that the installed apps declare."""
+
+    applications: tuple[Application, ...]
+    inboxes: tuple[Inbox, ...]
+
+
+def options() -> Options:
+    """The validated `SEAPOST` setting."""
+    try:
+        found = Options.model_validate(getattr(django_settings, "SEAPOST", {}))
+    except ValidationError as error:
+        first = error.errors()[0]
+        raise ImproperlyConfigured(f"SEAPOST{list(first['loc'][:1]) or ''}: {first['msg']}.") from None
+    if found.database not in connections:
+        raise ImproperlyConfigured(f"SEAPOST['DATABASE']: {found.database!r} is not in DATABASES.")
+    return found
+
+
+def discover() -> Discovered:
+    """Import the `outbox` and `inbox` modules of the installed apps, and collect their applications and inboxes."""
+    found: dict[int, object] = {}
+    for name in options().modules:
+        for app in apps.get_app_configs():
+            if module_has_submodule(app.module, name):
+                for member in vars(import_module(f"{app.name}.{name}")).values():
+                    # isinstance() would evaluate Django's lazy objects.
+                    if issubclass(type(member), Application | Inbox | Projection):
+                        one = member.inbox if isinstance(member, Projection) else member
+                        found[id(one)] = one
+    return Discovered(
+        tuple(one for one in found.values() if isinstance(one, Application)),
+        tuple(one for one in found.values() if isinstance(one, Inbox)),
+    )
+
+
+def dsn() -> str:
+    """The connection string of the project's database; during tests, that of the test database."""
+    connection = connections[options().database]
+    if connection.vendor != "postgresql":
+        raise ImproperlyConfigured(
+            f"Seapost needs PostgreSQL; the database {connection.alias!r} is {connection.vendor}."
+        )
+    role = connection.settings_dict["OPTIONS"].get("assume_role")
+    return dsn_from_parameters(connection.get_connection_params(), role=role)
+
+
+def is_testing() -> bool:
+    """Whether a test runner has called Django's `setup_test_environment`."""
+    return hasattr(mail, "outbox")
+
+
+def environment() -> dict[str, str]:
+    """The variables that point Seapost's settings at the project's database."""
+    names = ["DATABASE_DSN"]
+    if is_testing():  # configured connection strings would lead out of the test database
+        names += ["DATABASE_DIRECT_DSN", "CONSUMER_DSN", "CONSUMER_DIRECT_DSN"]
+    file = options().config
+    return {f"SEAPOST_{name}": dsn() for name in names} | ({"SEAPOST_CONFIG": str(file)} if file else {})
+
+
+def settings() -> Settings:
+    """Seapost's settings with the project's database, for `Worker`, `Operator` and the rest of `seapost.runtime`."""
+    local = tuple(inbox.destination for inbox in discover().inboxes)
+    return load_settings(environment=os.environ | environment(), destinations=local)

@@ -1,0 +1,64 @@
+"""An Alembic revision installs Seapost, and autogenerate leaves its schema alone."""
+
+from __future__ import annotations
+
+import io
+
+import pytest
+import sqlalchemy as sa
+from alembic.autogenerate import compare_metadata
+from alembic.migration import MigrationContext
+from alembic.operations import Operations
+from alembic.util import CommandError
+from psycopg.conninfo import conninfo_to_dict
+from sqlalchemy.ext.asyncio import create_async_engine
+
+import seapost
+from examples.shop import migrations, orders
+from examples.shop.contracts import OrderPlaced
+from seapost.alembic import include_name, upgrade_seapost
+from seapost.testing import assert_appended
+from tests.kit.hosting import owned_databases
+
+
+@pytest.mark.filterwarnings("ignore::sqlalchemy.exc.SAWarning")  # from reflecting our tables
+def test_a_revision_installs_and_autogenerate_sees_only_the_application(database_server):
+    """With `include_schemas`, and whether or not the project passes `include_name`."""
+    with owned_databases(database_server) as (own,):
+        migrations.upgrade(own.dsn)
+        with own.connect() as connection:
+            seapost.append(connection, OrderPlaced(order_id="a", customer="Ada", cents=1), key="a", revision=1)
+            connection.execute("create table obsolete ()")
+        assert_appended(own, OrderPlaced, to={"billing"})
+        engine = sa.create_engine(
+            "postgresql+psycopg://", connect_args=conninfo_to_dict(own.dsn), poolclass=sa.NullPool
+        )
+        for options in ({}, {"include_name": include_name}):
+            with engine.connect() as connection:
+                context = MigrationContext.configure(connection, opts={"include_schemas": True, **options})
+                changes = compare_metadata(context, orders.Base.metadata)
+            assert [(kind, table.name) for kind, table in changes] == [("remove_table", "obsolete")]
+
+
+async def test_an_asyncpg_environment_upgrades(database):
+    """Alembic's async template runs revisions inside an event loop."""
+    database.connect(autocommit=True).execute("drop function seapost.outbox_append_prepared_v1")
+    parts = conninfo_to_dict(database.dsn)
+    query = {name: parts[name] for name in ("host", "port") if name in parts}
+    url = sa.URL.create("postgresql+asyncpg", parts["user"], parts.get("password"), database=database.name, query=query)
+
+    def upgrade(connection):
+        with Operations.context(MigrationContext.configure(connection)):
+            return [upgrade_seapost().changed for _ in range(2)]
+
+    async with create_async_engine(url, poolclass=sa.NullPool).begin() as connection:
+        assert await connection.run_sync(upgrade) == [True, False]
+
+
+def test_offline_mode_is_refused():
+    """A script without Seapost's schema would still mark the revision as applied."""
+    context = MigrationContext.configure(
+        dialect_name="postgresql", opts={"as_sql": True, "output_buffer": io.StringIO()}
+    )
+    with Operations.context(context), pytest.raises(CommandError, match="offline mode"):
+        upgrade_seapost()

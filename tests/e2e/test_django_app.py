@@ -1,0 +1,122 @@
+"""The Django app, driven through `manage.py` of the example project."""
+
+from __future__ import annotations
+
+import signal
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.kit.commands import Running, forked
+from tests.kit.eventually import eventually
+from tests.kit.hosting import owned_databases
+from tests.kit.tree import ROOT
+
+MANAGE = f"""
+import sys
+sys.path[:0] = [".", {str(ROOT)!r}]
+from django.core.management import execute_from_command_line
+execute_from_command_line(["manage.py", *sys.argv[1:]])
+"""
+DATA_MIGRATION = """
+from django.db import migrations
+from examples.django_shop.outbox import OrderPlaced
+from seapost.adapters.django import append
+from seapost.django.deploy import apply_routes
+
+class Migration(migrations.Migration):
+    dependencies = [("seapost", "0001_initial")]
+    operations = [
+        migrations.RunPython(apply_routes),
+        migrations.RunPython(lambda *_: append(OrderPlaced(order_id="a", cents=1), key="a", revision=1)),
+    ]
+"""
+MISTAKES = """
+import seapost
+from examples.django_shop.outbox import OrderPlaced, application
+
+application.route(OrderPlaced, "nowhere", "mail")
+mail = seapost.Inbox("mail")
+again = seapost.Application("django-shop")
+"""
+
+
+def _environment(dsn):
+    return {"DJANGO_SHOP_DSN": dsn, "DJANGO_SETTINGS_MODULE": "site_settings"}
+
+
+@pytest.fixture
+def manage(tmp_path):
+    """Run a management command and return its output."""
+
+    def run(dsn, *arguments, settings="", code=0, **env):
+        (tmp_path / "site_settings.py").write_text(f"from examples.django_shop.settings import *\n{settings}")
+        done = forked(["-c", MANAGE, *arguments], folder=tmp_path, env=_environment(dsn) | env)
+        assert done.code == code, done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    return run
+
+
+def test_migrate_installs_and_upgrades_and_the_worker_delivers(database_server, manage, tmp_path):
+    """As a plain database owner. An outdated schema is upgraded although no Django migration is pending."""
+    with owned_databases(database_server) as (own,):
+        assert "added the route order.placed@1 -> billing" in manage(own.dsn, "migrate")
+        connection = own.connect(autocommit=True)
+        connection.execute("drop function seapost.outbox_append_prepared_v1")
+        output = manage(own.dsn, "migrate")
+        assert "seapost.W003" in output
+        assert "No migrations to apply.\n" in output
+        assert "makemigrations" not in output
+        manage(own.dsn, "shell", "-c", "from examples.django_shop.services import *; place_order('a', 7)")
+        manage(own.dsn, "flush", "--no-input")  # outside tests, events survive it
+        options = {"folder": tmp_path, "env": _environment(own.dsn), "program": Path(sys.executable)}
+        with Running("-c", MANAGE, "seapost_worker", **options) as worker:
+            invoices = eventually(lambda: connection.execute("table django_shop_invoice").fetchall(), what="an invoice")
+            assert invoices == [("a", 7)]
+            worker.signal(signal.SIGTERM)
+            assert worker.finish().code == 0
+        assert "billing" in manage(own.dsn, "seapost", "status", "--json")
+
+
+def test_manage_test_stays_in_the_test_database(database_server, manage):
+    """The example's tests reuse one aggregate revision, and configured databases stay untouched."""
+    with owned_databases(database_server, attributes="createdb") as (own,):
+        real = {"SEAPOST_DATABASE_DIRECT_DSN": own.dsn, "SEAPOST_CONSUMER_DSN": own.dsn}
+        assert "Ran 4 tests" in manage(own.dsn, "test", "examples.django_shop", **real)
+        assert own.connect().execute("select to_regnamespace('seapost')").fetchone() == (None,)
+
+
+def test_a_data_migration_appends(database, manage, tmp_path):
+    """It applies the routes first, because `migrate` does so only at the end."""
+    (tmp_path / "backfill" / "migrations").mkdir(parents=True)
+    for name, text in {"__init__": "", "migrations/__init__": "", "migrations/0001_initial": DATA_MIGRATION}.items():
+        (tmp_path / "backfill" / f"{name}.py").write_text(text)
+    manage(database.dsn, "migrate", settings="INSTALLED_APPS += ['backfill']")
+    assert database.connect().execute("select destination from seapost.outbox_deliveries").fetchall() == [("billing",)]
+
+
+def test_checks_name_each_mistake(empty_database, manage, tmp_path):
+    """A second app adds routes that nothing handles, and the search path includes Seapost's schema."""
+    (tmp_path / "mistakes").mkdir()
+    (tmp_path / "mistakes" / "__init__.py").touch()
+    (tmp_path / "mistakes" / "inbox.py").write_text(MISTAKES)
+    settings = "INSTALLED_APPS += ['mistakes']; DATABASES['default']['OPTIONS'] = {'options': '-c search_path=seapost'}"
+    output = manage(empty_database.dsn, "check", "--database=default", settings=settings, code=1)
+    assert [output.count(f"seapost.{one}") for one in ("E002", "E003", "E004", "W001", "W002")] == [1] * 5
+
+
+@pytest.mark.parametrize(
+    ("settings", "message"),
+    [
+        ("SEAPOST = {'DATABSE': 'default'}", "SEAPOST['DATABSE']"),
+        (
+            "DATABASES = {'default': {'ENGINE': 'django.db.backends.sqlite3'}}",
+            "(seapost.E001) Seapost needs PostgreSQL",
+        ),
+    ],
+)
+def test_unusable_settings_are_named(manage, settings, message):
+    """Nothing connects to a database."""
+    assert message in manage("dbname=unused", "check", settings=settings, code=1)
