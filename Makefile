@@ -239,7 +239,7 @@ orbit-docs: venv ## Generate Orbit's OpenAPI, AsyncAPI, JSON Schema and referenc
 contracts: venv ## Verify the goldens, compile the exported TypeScript, reproduce the digests in Node
 	@bash .ci/contracts
 
-manifest: venv ## Generate src/seapost/sql/manifest.json, the expected schema for `seapost doctor`
+manifest: venv ## Generate each sql/manifest.json, the expected schemas for `doctor`
 	@$(BIN)/python -m tests.kit.manifest
 
 lock: $(UV) ## Regenerate the pinned, hashed requirement files (UPGRADE=--upgrade)

@@ -92,6 +92,7 @@ nav:
       - operations/redelivery.md
       - operations/upgrades.md
       - operations/backup.md
+      - operations/single-role.md
       - operations/maintenance.md
       - operations/retention.md
       - operations/keys.md
