@@ -8,9 +8,13 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, TypeVar
 from uuid import UUID
 
+from seapost.contracts.ack import ack_bytes
 from seapost.contracts.canonical import encode
+from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.envelope import Envelope, read_envelope
 from seapost.contracts.events import Event
+from seapost.contracts.receipt_registry import WEBHOOK_RECEIPT
+from seapost.contracts.receipts import WebhookReceipt
 from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.transport.protocol import DeliveryRequest, IncomingDelivery
@@ -30,17 +34,26 @@ class FakeConsumer:
         destination: the destination to serve.
         consumer: the consumer's name in the delivery set. Defaults to `destination`.
         receipts: the receipt writer. Defaults to `ConsumerReceipt@1`.
+        webhook: stand in for the endpoint of a destination declared with `webhook=True`.
 
     Attributes:
         received: the applied events, in order and without duplicates.
         calls: deliveries received, including redeliveries.
     """
 
-    def __init__(self, destination: str, *, consumer: str | None = None, receipts: ReceiptWriter | None = None) -> None:
+    def __init__(
+        self,
+        destination: str,
+        *,
+        consumer: str | None = None,
+        receipts: ReceiptWriter | None = None,
+        webhook: bool = False,
+    ) -> None:
         self.destination = destination
         self.consumer = consumer or destination
         self.received: list[Envelope] = []
         self.calls = 0
+        self._is_webhook = webhook
         self._receipts = receipts or ConsumerReceiptWriter(self.consumer, destination)
         self._script: deque[Retryable | NonRetryable] = deque()
         self._first: dict[UUID, Acknowledged] = {}
@@ -83,6 +96,19 @@ class FakeConsumer:
     def _apply(self, delivery: IncomingDelivery) -> Acknowledged:
         envelope = read_envelope(delivery.envelope)
         self.received.append(envelope)
+        if self._is_webhook:
+            receipt = WebhookReceipt.assemble(
+                destination=self.destination,
+                consumer_name=self.consumer,
+                event_id=str(envelope.event_id),
+                event_type=envelope.event_type,
+                event_schema_version=envelope.event_schema_version,
+                event_envelope_digest_algorithm_version=ALGORITHM,
+                event_envelope_sha256=envelope.digest.hex(),
+                webhook_receipt_ref=f"http-200-{self.calls}",
+                outcome="endpoint_answered_2xx",
+            )
+            return Acknowledged(encode(receipt.to_json()), ack_bytes(WEBHOOK_RECEIPT, receipt))
         subject = ReceiptSubject(
             str(envelope.event_id), envelope.event_type, envelope.event_schema_version, envelope.digest.hex()
         )
