@@ -28,6 +28,7 @@ TASK_ACTIONS: Final = (
     Action.TASKS_CANCEL,
     Action.TASKS_RESOLVE,
     Action.TASKS_WORK,
+    Action.TASKS_INSPECT,
 )
 """What a development credential may do by default."""
 EVENT_ACTIONS: Final = (Action.EVENTS_MANAGE, Action.EVENTS_READ, Action.EVENTS_CONSUME)

@@ -82,6 +82,7 @@ class Action(StrEnum):
     TASKS_CANCEL = "tasks:cancel"
     TASKS_RESOLVE = "tasks:resolve"
     TASKS_WORK = "tasks:work"
+    TASKS_INSPECT = "tasks:inspect"
     EVENTS_MANAGE = "events:manage"
     EVENTS_READ = "events:read"
     EVENTS_CONSUME = "events:consume"

@@ -24,7 +24,7 @@ def list_tasks(
 
 
 def get_task(task_id: str) -> Call[TaskDetails]:
-    """Get a task with its input, its result, and the reason it was cancelled or resolved."""
+    """Get a task with its input, its result, and the reason it was cancelled or resolved. Needs `tasks:inspect`."""
     return get(f"{ROOT}/{segment(task_id)}/details", reading(TaskDetails))
 
 

@@ -41,7 +41,8 @@ GAUGES: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
 class Metrics:
     """The metrics of one server. Scrapes need no token, so they share one cached query."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: Database, *, names: bool = False) -> None:
+        self._names = names
         self._database = database
         self._lock = asyncio.Lock()
         self._cached = b""
@@ -64,7 +65,7 @@ class Metrics:
         up = Gauge("orbit_database_up", "1 if the metrics query succeeded", registry=registry)
         try:
             async with asyncio.timeout(QUERY_SECONDS_MAX):
-                samples = await self._database.run(status.samples)
+                samples = await self._database.run(lambda connection: status.samples(connection, names=self._names))
         except (OrbitError, psycopg.Error, TimeoutError):
             return generate_latest(registry)
         up.set(1)

@@ -45,6 +45,7 @@ class ServerSettings:
         allowed_origins: browser origins that may open the event connection besides the host itself.
         retention_every_seconds: pause before each round of the retention policy; 0 leaves it to other processes.
         audit_directory: where retention exports audit rows before it deletes them.
+        metrics_names: label metrics with names instead of IDs.
     """
 
     dsn: str
@@ -58,6 +59,7 @@ class ServerSettings:
     allowed_origins: tuple[str, ...] = ()
     retention_every_seconds: float = 60.0
     audit_directory: Path | None = None
+    metrics_names: bool = False
 
     def __repr__(self) -> str:
         """The connection string stays out of sight."""
@@ -94,7 +96,11 @@ class OrbitServer:
         settings = self._settings
         with open_listener(settings) as listening:
             async with open_services(
-                settings.dsn, pool_size=settings.pool_size, role=settings.role, commit_mode=settings.commit_mode
+                settings.dsn,
+                pool_size=settings.pool_size,
+                role=settings.role,
+                commit_mode=settings.commit_mode,
+                metrics_names=settings.metrics_names,
             ) as services:
                 app = create_app(services, access_log=settings.access_log)
                 add_event_endpoint(app, services, allowed_origins=settings.allowed_origins)

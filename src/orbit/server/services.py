@@ -40,10 +40,11 @@ class Services:
     wakes: WakeHub
     readiness: Readiness
     stopping: bool = False
+    metrics_names: bool = False
     metrics: Metrics = field(init=False)
 
     def __post_init__(self) -> None:
-        self.metrics = Metrics(self.database)
+        self.metrics = Metrics(self.database, names=self.metrics_names)
 
 
 @asynccontextmanager
@@ -53,6 +54,7 @@ async def open_services(
     pool_size: int = POOL_SIZE_DEFAULT,
     role: str | None = None,
     commit_mode: CommitMode = CommitMode.PLAIN,
+    metrics_names: bool = False,
 ) -> AsyncGenerator[Services]:
     """Open the rooms over one database; it need not be reachable yet, nor migrated (OPS-05).
 
@@ -61,6 +63,7 @@ async def open_services(
         pool_size: connections at most.
         role: role that every session takes on, when the login role is only a member of it.
         commit_mode: whether results wait for the disk one by one or together.
+        metrics_names: label metrics with names instead of IDs.
     """
     wakes = WakeHub()
     async with (
@@ -80,6 +83,7 @@ async def open_services(
                 deliveries=Deliveries(database),
                 wakes=wakes,
                 readiness=readiness,
+                metrics_names=metrics_names,
             )
         finally:
             await readiness.close()

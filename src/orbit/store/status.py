@@ -151,6 +151,6 @@ async def _records(
         return await (await cursor.execute(query, arguments)).fetchall()
 
 
-async def samples(connection: Connection) -> list[tuple[str, list[str], float]]:
+async def samples(connection: Connection, *, names: bool) -> list[tuple[str, list[str], float]]:
     """Name, label values and value of every metric sample (P6-06)."""
-    return await call(connection, "select * from orbit.metrics_v1()")
+    return await call(connection, "select * from orbit.metrics_v1(%s)", (names,))

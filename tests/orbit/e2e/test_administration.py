@@ -14,6 +14,7 @@ from psycopg.conninfo import make_conninfo
 
 from orbit import sdk
 from orbit.cli import main
+from orbit.model.states import Action
 from tests.kit.commands import ORBIT, environment
 from tests.kit.eventually import eventually
 from tests.kit.tree import ROOT
@@ -217,12 +218,13 @@ def test_the_server_applies_the_policy_and_survives_a_failed_export(orbit_scene,
 
 
 @pytest.mark.req("orbit:P6-06")
-def test_metrics_describe_the_backlog(url, orbit_scene):
+def test_metrics_describe_the_backlog(orbit_database, orbit_scene):
     """The values match the scene, and every metric of the alert rules exists."""
     orbit_scene.results(4)
     orbit_scene.result(outcome="failed", effect="unknown")
     orbit_scene.age_lease(orbit_scene.lease(orbit_scene.subscribe(max_pending=2)).leases[0].delivery_id)
-    text = httpx.get(url + "/metrics").text
+    with serving(orbit_database.dsn, metrics_names=True) as server:
+        text = httpx.get(server.base_url + "/metrics").text
     for name, value in {"lag": 3, "pending": 2, "overdue_leases": 1, "expired": 0}.items():
         assert f'orbit_subscription_{name}{{namespace="acme",subscription="results"}} {value}.0' in text
     assert 'orbit_result_journal_rows{namespace="acme"} 5.0' in text
@@ -264,3 +266,35 @@ def test_help_does_not_import_the_server_stack():
         "from orbit.cli.main import main; main()"
     )
     assert b"retention" in subprocess.check_output([sys.executable, "-c", code, "--help"], env=environment())
+
+
+@pytest.mark.req("orbit:API-10")
+def test_only_its_own_action_reveals_a_stored_input(url, orbit_scene):
+    """An upgrade gives no existing credential access to inputs."""
+    task = orbit_scene.submit('"private"')
+    others = orbit_scene.issue(actions=[action for action in Action if action != "tasks:inspect"])
+    with sdk.ManagementClient(url, others.token) as client, pytest.raises(sdk.Forbidden, match="tasks:inspect"):
+        client.get_task(task)
+    with sdk.ManagementClient(url, orbit_scene.issue(actions=["tasks:inspect"]).token) as client:
+        assert client.get_task(task).input == "private"
+
+
+@pytest.mark.req("orbit:P6-06")
+def test_metrics_hide_names_by_default(url, orbit_scene):
+    """A proxy that forwards every path does not publish the tenants' names."""
+    orbit_scene.result()
+    subscription = orbit_scene.subscribe("payroll")
+    text = httpx.get(url + "/metrics").text
+    assert f'orbit_subscription_lag{{namespace="{orbit_scene.namespace_id}",subscription="{subscription}"}} 1.0' in text
+    assert not re.search("acme|orders|payroll", text)
+
+
+@pytest.mark.req("orbit:P6-09")
+def test_closing_reports_results_that_cleanup_deleted(cli, client, orbit_scene):
+    """An empty journal does not make an expired subscription look drained."""
+    subscription = orbit_scene.subscribe()
+    orbit_scene.result()
+    assert cli("events cleanup --namespace acme --before 99 --expire-lagging")["deleted_results"] == 1
+    with pytest.raises(sdk.Conflict, match="history has expired"):
+        client.close_subscription(subscription, expected_revision=1, reason="done")
+    cli(f"subscriptions close {subscription} --reason done --discard")

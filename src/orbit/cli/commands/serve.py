@@ -39,6 +39,9 @@ RetentionEveryOption = Annotated[
         help="Interval for applying the retention policy; 0 leaves it to other processes.",
     ),
 ]
+MetricsNamesOption = Annotated[
+    bool, typer.Option("--metrics-names", help="Label /metrics, which needs no token, with names instead of IDs.")
+]
 
 
 def serve(
@@ -68,6 +71,7 @@ def serve(
     log_level: LogLevelOption = None,
     audit_directory: AuditDirectoryOption = None,
     retention_every: RetentionEveryOption = 60,
+    metrics_names: MetricsNamesOption = False,
 ) -> ExitCode:
     """Run the HTTP and WebSocket server.
 
@@ -94,6 +98,7 @@ def serve(
         allowed_origins=tuple(allow_origin or ()),
         audit_directory=audit_directory,
         retention_every_seconds=retention_every,
+        metrics_names=metrics_names,
     )
 
     async def run() -> str:

@@ -230,7 +230,7 @@ OPERATIONS: Final = (
         "GET",
         TASK + "/details",
         "Read a task with its input, result and reason",
-        Action.TASKS_READ,
+        Action.TASKS_INSPECT,
         administration.TaskDetails,
         codes=(ErrorCode.TASK_NOT_FOUND,),
     ),

@@ -9,10 +9,10 @@ as $$
 begin
     if p_actions is null or cardinality(p_actions) = 0
         or not p_actions <@ array['tasks:create', 'tasks:read', 'tasks:cancel', 'tasks:resolve', 'tasks:work',
-            'events:manage', 'events:read', 'events:consume', 'events:rebind']
+            'tasks:inspect', 'events:manage', 'events:read', 'events:consume', 'events:rebind']
         or cardinality(p_actions) <> (select count(distinct a.action) from unnest(p_actions) as a (action)) then
         raise exception using errcode = 'OB026',
             message = 'actions must be one or more of tasks:create, tasks:read, tasks:cancel, tasks:resolve, tasks:work, '
-                'events:manage, events:read, events:consume, events:rebind, each once';
+                'tasks:inspect, events:manage, events:read, events:consume, events:rebind, each once';
     end if;
 end $$;

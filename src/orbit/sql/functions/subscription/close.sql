@@ -1,7 +1,7 @@
 -- Purpose: closes a subscription for good, which frees its slot and name and releases the journal (P6-09). Results that
 --   it has not acknowledged are given up only with p_discard. A null credential is an operator.
 -- Locks: none; the caller holds the subscription row
--- Errors: OB017 already closed, OB020 unacknowledged results, OB026 reason
+-- Errors: OB017 already closed, OB020 unacknowledged results or expired history, OB026 reason
 create or replace function orbit.subscription_close(
     p_credential_id text, p_subscription orbit.event_subscriptions, p_reason text, p_discard boolean
 )
@@ -21,6 +21,14 @@ begin
               and e.type = any (p_subscription.types))) then
         raise exception using errcode = 'OB020', message = format(
             'subscription %s has unacknowledged results; consume them, or close it with the discard option',
+            p_subscription.subscription_id);
+    end if;
+    -- After the journal, because cleanup moves the watermark before it deletes the results looked for above.
+    if p_discard is not true and not p_subscription.legacy and p_subscription.cursor_sequence + 1 < (
+            select l.retained_from_sequence from orbit.event_stream_locks as l
+            where l.namespace_id = p_subscription.namespace_id) then
+        raise exception using errcode = 'OB020', message = format(
+            'subscription %s may have missed results, because its history has expired; close it with the discard option',
             p_subscription.subscription_id);
     end if;
     update orbit.event_subscriptions as s

@@ -9,5 +9,5 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
 begin
-    return orbit.task_details(orbit.task_read(orbit.access_check(p_token_sha256, 'tasks:read'), p_task_id));
+    return orbit.task_details(orbit.task_read(orbit.access_check(p_token_sha256, 'tasks:inspect'), p_task_id));
 end $$;
