@@ -11,7 +11,7 @@ from typing import Any, Self
 from urllib.parse import quote
 from uuid import uuid4
 
-from oceanway.client.errors import ApiError, InvalidRequest, Unavailable
+from oceanway.client.errors import ApiError, Conflict, InvalidRequest, Unavailable
 from oceanway.client.models import (
     BATCH_MAX,
     PAGE_MAX,
@@ -130,11 +130,14 @@ class Client:
 
         Raises:
             InsufficientFunds: the block did not run.
+            Conflict: `run_id` names a closed run, which reserves nothing. The block did not run.
             InvalidRequest: the block ended without a report. The reservation is released.
         """
         run = self.admit(
             account, price_book, reserve=reserve, run_id=run_id, version=version, expires_in_seconds=expires_in_seconds
         )
+        if run.outcome is not None:
+            raise Conflict(f"run_id: the run has already {run.outcome}; give each call its own ID")
         call = MeteredCall(self, run.id)
         try:
             yield call

@@ -5,7 +5,7 @@ OpenAI includes cached tokens in its input count, and Anthropic counts them sepa
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from decimal import Decimal
 from typing import Any, Final, cast
 
@@ -24,9 +24,13 @@ SYNONYMS: Final = {
     "cache_read_input_tokens": CACHED,
     "cache_creation_input_tokens": CACHE_WRITE,
 }
-_DETAILS: Final = ("prompt_tokens_details", "input_tokens_details")
+DETAILS: Final = ("prompt_tokens_details", "input_tokens_details", "input_token_details")
+_DETAIL_UNITS: Final = {
+    **dict.fromkeys(("cached_tokens", "cache_read"), CACHED),
+    **dict.fromkeys(("cache_write_tokens", "cache_creation_tokens", "cache_creation"), CACHE_WRITE),
+}
 _PROVIDER_FIELDS: Final = frozenset(
-    {*SYNONYMS, *_DETAILS, "output_tokens_details", "total_tokens", "service_tier", "server_tool_use", "cache_creation"}
+    {*SYNONYMS, *DETAILS, "output_tokens_details", "total_tokens", "service_tier", "server_tool_use", "cache_creation"}
 )
 
 Quantities = dict[str, Decimal]
@@ -44,9 +48,7 @@ def parse(usage: Mapping[str, Any], units: Collection[str]) -> Quantities:
         if found.setdefault(unit, quantity) != quantity:
             raise InvalidValue(f"usage.{name}", f"contradicts another field that counts {unit}")
     require_input(usage)
-    name = next((name for name in _DETAILS if usage.get(name) is not None), None)
-    if name is not None:
-        _separate_cached(found, usage[name], f"usage.{name}")
+    _separate_cached(found, usage)
     if not found:
         raise InvalidValue("usage", f"has no quantity; expected {', '.join(sorted(units))}")
     return found
@@ -60,18 +62,32 @@ def require_input(usage: Mapping[str, Any]) -> None:
             raise InvalidValue(f"usage.{name}", "must not be empty when there are output tokens")
 
 
-def _separate_cached(found: Quantities, details: object, field: str) -> None:
-    if not isinstance(details, dict):
-        raise InvalidValue(field, "must be an object")
-    value = cast("dict[str, object]", details).get("cached_tokens")
-    field = f"{field}.cached_tokens"
-    cached = Decimal(0) if value is None else money.parse_quantity(value, field)
-    if cached > found.get(INPUT, 0):
-        raise InvalidValue(field, "must not exceed the input tokens")
-    if cached:
-        if found.setdefault(CACHED, cached) != cached:
-            raise InvalidValue(field, f"contradicts another field that counts {CACHED}")
-        found[INPUT] = money.difference(found[INPUT], cached)
+def _included_counts(usage: Mapping[str, Any]) -> Iterator[tuple[str, str, object]]:
+    """The unit, field and value of each cache count that is part of the input count."""
+    for name in DETAILS:
+        if (details := usage.get(name)) is not None:
+            if not isinstance(details, dict):
+                raise InvalidValue(f"usage.{name}", "must be an object")
+            for key, unit in _DETAIL_UNITS.items():
+                yield unit, f"usage.{name}.{key}", cast("dict[str, object]", details).get(key)
+    if usage.get("prompt_tokens") is not None:  # LiteLLM keeps Anthropic's fields beside OpenAI's inclusive count
+        for name, unit in SYNONYMS.items():
+            if unit in {CACHED, CACHE_WRITE}:
+                yield unit, f"usage.{name}", usage.get(name)
+
+
+def _separate_cached(found: Quantities, usage: Mapping[str, Any]) -> None:
+    separated: set[str] = set()
+    for unit, field, value in _included_counts(usage):
+        if value is None or not (count := money.parse_quantity(value, field)):
+            continue
+        if found.setdefault(unit, count) != count:
+            raise InvalidValue(field, f"contradicts another field that counts {unit}")
+        if unit not in separated:
+            if count > found.get(INPUT, 0):
+                raise InvalidValue(field, "must not exceed the input tokens")
+            found[INPUT] = money.difference(found[INPUT], count)
+            separated.add(unit)
 
 
 def priced(quantities: Quantities, units: Collection[str]) -> Quantities:

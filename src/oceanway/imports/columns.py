@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from oceanway.contracts.usage import SYNONYMS
+from oceanway.contracts.usage import DETAILS, SYNONYMS
 from oceanway.imports.options import Options, UnreadableFile
 
 HEADINGS: Final = {
@@ -19,7 +19,6 @@ HEADINGS: Final = {
 NESTED: Final = "usage"
 CACHED_SUBSET: Final = "cached_tokens"
 """OpenAI's count of the input tokens that were cached."""
-_DETAILS: Final = ("prompt_tokens_details", "input_tokens_details")
 
 
 def _key(heading: str) -> str:
@@ -34,7 +33,7 @@ class Columns:
     """
 
     def __init__(self, options: Options, units: Collection[str]) -> None:
-        usage = {*units, *SYNONYMS, *SYNONYMS.values(), *_DETAILS, CACHED_SUBSET, NESTED}
+        usage = {*units, *SYNONYMS, *SYNONYMS.values(), *DETAILS, CACHED_SUBSET, NESTED}
         if unknown := options.columns.keys() - usage - HEADINGS.keys():
             raise UnreadableFile(f"--column {min(unknown)}: must be one of {', '.join([*HEADINGS, *sorted(units)])}.")
         chosen = {_key(heading): name for name, heading in options.columns.items()}
@@ -66,7 +65,7 @@ class Columns:
                         f"Both {headings[found[name]]!r} and {heading!r} could be {name}; choose with "
                         f"--column {name}=HEADING, or remove one."
                     )
-            elif "token" in key and key not in self._ignore and not re.search("^total|^max|details$", key):
+            elif "token" in key and key not in self._ignore and not re.search("^totaltoken|^max|details$", key):
                 raise UnreadableFile(
                     f"Column {heading!r} seems to count tokens; pass --column UNIT={heading!r} to bill it, or "
                     f"--ignore {heading!r}."

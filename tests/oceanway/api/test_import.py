@@ -117,3 +117,11 @@ def test_an_import_resumes_and_bills_each_row_once(api, client, tenant, tmp_path
     assert imported(rows, book="large") == (7, 0, 0, [2, 3, 4])
     api.settle()
     assert client.statement("acme").total == Decimal("0.00042075")
+
+
+def test_a_total_of_one_kind_of_token_is_not_ignored(tmp_path):
+    """Only the sum of all tokens is redundant; leaving out another total would bill too little."""
+    file = tmp_path / "usage.csv"
+    file.write_text("id,input_tokens,Total Tokens,Total Output Tokens\na,1,3,2\n")
+    with pytest.raises(UnreadableFile, match="Total Output Tokens"):
+        Export(file, Options(account="acme", price_book="mini"), ["input_tokens", "output_tokens"])

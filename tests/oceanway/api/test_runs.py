@@ -85,6 +85,35 @@ def test_concurrent_admissions_never_exceed_the_balance(client):
     assert (account.available, account.reserved) == (Decimal("0.1"), Decimal("0.9"))
 
 
+@pytest.mark.parametrize(
+    "usage",
+    [
+        {"prompt_tokens": 1000, "cache_read_input_tokens": 600, "cache_creation_input_tokens": 300},
+        {
+            "prompt_tokens": 1000,
+            "prompt_tokens_details": {"cached_tokens": 600},
+            "cache_read_input_tokens": 600,
+            "cache_creation_input_tokens": 300,
+        },
+        {"input_tokens": 1000, "total_tokens": 1000, "input_token_details": {"cache_read": 600, "cache_creation": 300}},
+    ],
+)
+def test_cache_tokens_inside_the_input_count_are_billed_once(client, usage):
+    """LiteLLM and LangChain add Anthropic's cache counts to the input."""
+    expected = {"input_tokens": 100, "cached_input_tokens": 600, "cache_write_tokens": 300}
+    client.publish_prices("cached", dict.fromkeys(expected, 1), per=1_000_000)
+    assert client.report(client.admit("acme", "cached", reserve="0.1").id, usage).usage == expected
+
+
+def test_a_closed_run_admits_no_second_call(api, client):
+    """A retry under the same ID would call the model without reserved funds, and could not report its usage."""
+    with pytest.raises(TimeoutError), client.meter("acme", "mini", reserve="0.1", run_id="job"):
+        raise TimeoutError
+    api.settle()
+    with pytest.raises(Conflict, match="already failed"), client.meter("acme", "mini", reserve="0.1", run_id="job"):
+        pytest.fail("the model was called")
+
+
 def test_unfinished_runs_release_their_funds(api, client, tenant):
     """A failed call, a forgotten report and an expired run cost nothing, but reported usage is billed at expiry."""
     with pytest.raises(TimeoutError), client.meter("acme", "mini", reserve="0.1", run_id="failed"):
