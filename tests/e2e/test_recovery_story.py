@@ -129,7 +129,7 @@ def effects(shop, table):
         return sorted(number for (number,) in connection.execute(f"table public.{table}"))
 
 
-def test_the_commands_preview_confirm_and_report(folder, database, lean_kernel):
+def test_the_commands_preview_confirm_and_report(folder, database, strict_database, lean_kernel):
     """Nothing changes without a case and a confirmation, and every command answers in JSON."""
     env = {"SEAPOST_DATABASE_DSN": database.dsn, "SEAPOST_DATABASE_ROLE": "seapost_operator"}
 
@@ -146,6 +146,7 @@ def test_the_commands_preview_confirm_and_report(folder, database, lean_kernel):
     assert run(f"quarantine redeliver --case C --key k --actor ada --authorization {grant}", "y\n").code == 0
     assert run(f"redelivery revoke {grant}").document["revoked"]
     lean_kernel.acknowledge(*lean_kernel.claim(limit=1))
+    env["SEAPOST_CONSUMER_DSN"] = strict_database.dsn
     assert run("destination reconcile billing --dry-run").code == ExitCode.CHECK_FAILED
     lean_kernel.route("2", {"order.placed@1": ("search",)})
     assert run("destination retire billing --case C --yes").document["job"]["processed"] == 2

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, nullcontext
 from uuid import UUID
 
+from seapost.model.errors import InvalidSetting
 from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
 from seapost.runtime.databases import Session, acting, looking
 from seapost.runtime.settings import Settings
@@ -27,7 +28,14 @@ class Redelivery:
     async def preview(self, kind: JobKind, selection: Selection) -> RedeliveryPreview:
         """Count what a `redeliver`, `replay`, `reconcile` or `retire` job would change, without changing anything."""
         async with acting(self._settings.database) as connection, self._consumer(kind) as consumer:
-            return await jobs.preview_redelivery(connection, kind, selection, consumer=consumer)
+            found = await jobs.preview_redelivery(connection, kind, selection, consumer=consumer)
+        # In one database, receipts are restored together with their acknowledgements.
+        if kind == "reconcile" and self._settings.is_one_database and found.total and "received" not in found.skipped:
+            raise InvalidSetting(
+                "consumer.dsn: must name the consumer's database; the outbox database has none of these receipts. "
+                "Set SEAPOST_CONSUMER_DSN, or use `seapost destination replay`."
+            )
+        return found
 
     async def run(
         self,

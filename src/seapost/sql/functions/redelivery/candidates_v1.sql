@@ -1,7 +1,7 @@
 -- Purpose: returns the deliveries of these events that match a selection. Previews and batches both use it. A job changes those
 -- with `is_selected` and skips the others because of their `state`: queued (now or at `p_as_of`), acknowledged, quarantined,
 -- retired, unrouted (never sent to this destination) or archived (only the archive knows). `archive_id` is set if the envelope
--- must be read from that archive.
+-- must be read from that archive. A replay also reports version_not_routed: the destination takes only other versions of the type.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.redelivery_candidates_v1(
@@ -26,6 +26,9 @@ declare
     v_low constant uuid := seapost.archive_border(v_since);
     v_high constant uuid := seapost.archive_border(v_until);
     v_active constant int := (select v.definition_id from seapost.delivery_set_version as v where v.status = 'active');
+    v_names constant text[] := array(
+        select split_part(m.event_type, '@', 1) from seapost.delivery_set_member as m
+        where p_kind = 'replay' and m.definition_id = v_active and m.destination = v_destination and m.mandatory);
     v_ids uuid[];
     v_destinations text[];
 begin
@@ -59,18 +62,20 @@ begin
         join seapost.archive as r on r.archive_id = a.archive_id and r.source_kind = 'event'
         where a.event_id = s.event_id
         order by archive_id nulls first limit 1) as e
-    cross join lateral (
-        select case when s.settled_at > p_as_of and p_kind <> 'retire' then 'queued' when s.state is not null then s.state
-                    when e.archive_id is null then 'unrouted' else 'archived' end as state) as t
     left join lateral (  -- the active route, or else the last one that the destination had for this event type
         select m.member_id, m.definition_id from seapost.delivery_set_member as m
         where (p_kind = 'replay' and m.definition_id = v_active or p_kind = 'reconcile' and s.member_id is null)
           and m.event_type = e.event_type and m.schema_version = e.schema_version and m.destination = s.destination and m.mandatory
         order by m.definition_id = v_active desc, m.member_id desc limit 1) as m on true
+    cross join lateral (
+        select case when p_kind = 'replay' and m.member_id is null then 'version_not_routed'
+                    when s.settled_at > p_as_of and p_kind <> 'retire' then 'queued' when s.state is not null then s.state
+                    when e.archive_id is null then 'unrouted' else 'archived' end as state) as t
     where coalesce(p_selection -> 'eventTypes' ? e.event_type, true) and case p_kind
         when 'redeliver' then t.state = 'quarantined' and s.settled_at >= v_since and s.settled_at < v_until
             and coalesce(p_selection -> 'reasons' ? s.reason, true)
         when 'retire' then t.state in ('queued', 'quarantined')
-        else s.event_id >= v_low and s.event_id < v_high and (m.member_id is not null or p_kind = 'reconcile' and s.member_id is not null) end
+        else s.event_id >= v_low and s.event_id < v_high and (m.member_id is not null or p_kind = 'reconcile' and s.member_id is not null
+            or split_part(e.event_type, '@', 1) = any (v_names)) end
     order by s.event_id, s.destination;
 end $$;
