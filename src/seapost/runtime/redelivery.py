@@ -86,7 +86,7 @@ class Redelivery:
             )
 
     async def cancel(self, key: str) -> RedeliveryJob:
-        """Stop a job for good. Deliveries that it has queued are still delivered."""
+        """Stop a job permanently. Deliveries that it has queued are still delivered."""
         async with acting(self._settings.database) as connection:
             return await jobs.cancel_redelivery(connection, key, actor=self._actor)
 

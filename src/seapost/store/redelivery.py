@@ -112,7 +112,7 @@ async def redelivery_outcomes(connection: Connection, key: str) -> dict[str, int
 
 
 async def cancel_redelivery(connection: Connection, key: str, *, actor: str) -> RedeliveryJob:
-    """Stop a job for good. Deliveries that it has queued are still delivered."""
+    """Stop a job permanently. Deliveries that it has queued are still delivered."""
     job = await redelivery_job(connection, key)
     _ = await call_async(connection, "select seapost.redelivery_cancel_v1(%s, %s)", (job.job_id, actor))
     return await redelivery_job(connection, key)

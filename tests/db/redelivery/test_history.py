@@ -29,6 +29,8 @@ async def test_replay_does_not_change_publication(database, lean_kernel):
     facts = "select * from seapost.publication full join seapost.delivery_acknowledgement using (event_id)"
     before = set(kernel.rows(facts))
     kernel.claim()
+    assert await jobs.run("replay", destination=BILLING) == 3  # a sole destination publishes by a shorter path
+    archives.deliver(kernel, BILLING)
     kernel.route("2", WITH_AUDIT)
     assert await jobs.run("replay", destination="audit") == 4
     assert (await jobs.preview("replay", destination=BILLING)).skipped == {"quarantined": 1, "queued": 1}

@@ -102,7 +102,7 @@ def cancel(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Stop a job for good. Deliveries that it has queued are still delivered."""
+    """Stop a job permanently. Deliveries that it has queued are still delivered."""
     job = asyncio.run(client(dsn, config, actor).cancel(key))
     Output(as_json=as_json).emit({"job": _document(job)}, _table(job))
     return ExitCode.DONE
