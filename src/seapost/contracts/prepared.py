@@ -10,6 +10,7 @@ from uuid import UUID
 GENERATED_TIME: Final = 1
 GENERATED_TRACE: Final = 2
 GENERATED_REVISION: Final = 4
+GENERATED_PRODUCER: Final = 8
 """The bits of `p_generated` in `seapost.outbox_append_prepared_v2`."""
 
 

@@ -24,7 +24,15 @@ from seapost.contracts.envelope import (
     new_event_id,
     open_envelope,
 )
-from seapost.contracts.prepared import GENERATED_REVISION, GENERATED_TIME, GENERATED_TRACE, mark_of, marked
+from seapost.contracts.events import DEFAULT_PRODUCERS, reader_of
+from seapost.contracts.prepared import (
+    GENERATED_PRODUCER,
+    GENERATED_REVISION,
+    GENERATED_TIME,
+    GENERATED_TRACE,
+    mark_of,
+    marked,
+)
 from seapost.model.errors import AppendOutsideTransaction, ContractError, InvalidEnvelope, InvalidSetting, LimitExceeded
 from seapost.store import outbox
 from seapost.telemetry.tracing import current_traceparent
@@ -110,9 +118,19 @@ def prepare(
         occurred_at=occurred_at,
         event_id=identity,
     )
+    generated |= _producer_mark(event, options.get("producer"), revision)
     if (not_before := options.get("not_before")) is not None or revision == "next":
         prepared = replace(prepared, not_before=_not_before(not_before), next_revision=revision == "next")
     return marked(prepared, generated if given else 0)  # a fresh id can only be repeated with these very bytes
+
+
+def _producer_mark(event: Event, producer: str | None, revision: Revision) -> int:
+    if event.event_producer or producer:
+        return 0
+    if revision == "next" and reader_of(type(event)) not in DEFAULT_PRODUCERS:
+        message = 'revision="next" counts per producer: import the Application of this event, or pass producer'
+        raise ContractError(message, pointer="/producer", rule="missing_field")
+    return GENERATED_PRODUCER
 
 
 def _not_before(given: object) -> datetime | None:

@@ -79,14 +79,14 @@ class Application:
     Args:
         name: identifies the application's routes among those of a database.
         receipts: the receipt types that routes may expect.
-        producer: the producer of events whose class names none. Defaults to `name`, but to `app` for events routed to a
+        producer: the producer of events whose class names none. Defaults to `name`, but to `app` for aggregates with a
             projection, whose stored revisions are keyed by producer.
     """
 
     def __init__(self, name: str, *, receipts: ReceiptRegistry | None = None, producer: str | None = None) -> None:
         self.name = check_name(name, "/name")
         self._producer = None if producer is None else check_name(producer, "/producer")
-        self._projected: set[type[Event]] = set()
+        self._projected: set[str] = set()
         self.events = EventRegistry()
         self.receipts = receipts or DEFAULT_RECEIPTS
         self._members: dict[tuple[str, str, str], DeliverySetMember] = {}
@@ -110,7 +110,8 @@ class Application:
 
     def producer_of(self, event: type[Event]) -> str:
         """The producer name that this application gives to events of a class."""
-        return event.event_producer or self._producer or (UNNAMED_PRODUCER if event in self._projected else self.name)
+        default = UNNAMED_PRODUCER if event.aggregate_kind in self._projected else self.name
+        return event.event_producer or self._producer or default
 
     def route(self, event: type[Event], *destinations: str | Destination) -> None:
         """Route every event of this class to `destinations` (SET-07).
@@ -131,8 +132,9 @@ class Application:
                 )
                 raise ContractError(message, rule="routed_twice")
             if destination.projection is not None:
-                self._projected.add(event)
-                DEFAULT_PRODUCERS[event] = self.producer_of(event)
+                self._projected.add(event.aggregate_kind)
+                siblings = (one for one in self.events if one.aggregate_kind == event.aggregate_kind)
+                DEFAULT_PRODUCERS.update({one: self.producer_of(one) for one in siblings})
             ordered = destination.ordered
             if ordered is not None and self._ordered.setdefault(destination.name, ordered) != ordered:
                 raise ContractError(f"Destination {destination.name} is both ordered and unordered", rule="ordered")

@@ -157,7 +157,7 @@ async def deploy(
         accept_breaking: make the current classes the baseline, so that later plans stop reporting their changes.
 
     Raises:
-        ContractError: the producer name of an event that is routed to a projection has changed.
+        ContractError: the producer name of an aggregate that feeds a projection has changed.
         DeliverySetConflict, IllegalTransition: as `apply`.
     """
     is_outermost = connection.info.transaction_status is TransactionStatus.IDLE
@@ -167,7 +167,7 @@ async def deploy(
         await store.lock(connection)
         found, declared = await _plan(connection, application, version, exclusive=exclusive, accept=accept_breaking)
         if not accept_breaking:
-            _require_same_aggregates(found)
+            _require_same_aggregates(found, application)
         await register(connection, found.definition, source_release=source_release, actor=actor)
         if activate:
             for name, one in sorted(declared.items()):
@@ -180,11 +180,13 @@ async def deploy(
     return found
 
 
-def _require_same_aggregates(found: RoutePlan) -> None:
+def _require_same_aggregates(found: RoutePlan, application: Application) -> None:
     """Under a new producer name, a projection would wait for ever for the first revisions of each aggregate."""
     projected = {one.event_key() for one in found.definition.members if one.projection_target.state == "required"}
+    kinds = {application.events.get(*pair).aggregate_kind for pair in projected if pair in application.events}
     for change in found.breaking:
-        if change.pointer == declarations.PRODUCER_POINTER and (change.event_type, change.schema_version) in projected:
+        kind = application.events.get(change.event_type, change.schema_version).aggregate_kind
+        if change.pointer == declarations.PRODUCER_POINTER and kind in kinds:
             raise ContractError(f"A projection depends on the producer name: {change}", rule="producer_changed")
 
 

@@ -295,7 +295,7 @@ def load_settings(
         known_fields(), file=path, environment=variables, flags=flags, names=destinations, values=values
     )
     _refuse_two_databases(layer)
-    _drop_foreign_direct_dsn(layer)
+    _drop_foreign_direct_dsn(layer, fallback_dsn(variables))
     _default_databases(layer, variables)
     named = sorted({place[1] for place in layer if place[0] == "destinations"})
     return Settings(
@@ -341,13 +341,14 @@ def _default_databases(layer: Layer, variables: Mapping[str, str]) -> None:
                 layer.setdefault(("consumer", name), given)
 
 
-def _drop_foreign_direct_dsn(layer: Layer) -> None:
+def _drop_foreign_direct_dsn(layer: Layer, fallback: str | None) -> None:
     """If `--dsn` replaces the configured database, the configured `direct_dsn` must not lead back to that one."""
     for section in ("database", "consumer"):
         dsn = layer.get((section, "dsn"))
-        if dsn is None or dsn.source != "--dsn" or dsn.overrides is None:
+        if dsn is None or dsn.source != "--dsn":
             continue
-        if sorted(redact_dsn(str(dsn.value)).split()) != sorted(redact_dsn(str(dsn.overrides.value)).split()):
+        replaced = str(dsn.overrides.value) if dsn.overrides else fallback if section == "database" else None
+        if replaced and sorted(redact_dsn(str(dsn.value)).split()) != sorted(redact_dsn(replaced).split()):
             layer.pop((section, "direct_dsn"), None)
 
 
