@@ -97,6 +97,7 @@ def test_a_plain_owner_delivers_projects_and_drills(database_server, tmp_path):
 
 
 @pytest.mark.req("F39")
+@pytest.mark.usefixtures("database")  # creates the role that the test tables are granted to
 def test_a_single_role_rebuild_cannot_append(database_server):
     """No role forbids the append, so the batch is rolled back."""
     noisy = Projection(accounts.NAME, "2", consumer=accounts.CONSUMER, destination=accounts.DESTINATION)
