@@ -21,6 +21,7 @@ from .fields import (
     Version,
 )
 from .identifiers import check_identifier, write_timestamp
+from .receipt_registry import kernel_receipts
 from .receipts import ProjectionReceipt, Receipt
 
 __all__ = [
@@ -56,6 +57,7 @@ __all__ = [
     "check_identifier",
     "encode",
     "kernel_contracts",
+    "kernel_receipts",
     "parse",
     "refusal",
     "sha256_hex",

@@ -1,6 +1,7 @@
 from .durability import AsyncDurableConnection, DurableConnection, confirmed_commit
 from .embedded import EmbeddedServer, is_reachable
 from .installer import GuardLevel, SqlTree, migrate
+from .parameters import is_read_only
 from .pool import (
     SECRET_PARAMETERS,
     AsyncPool,
@@ -33,6 +34,7 @@ __all__ = [
     "connect_async",
     "fallback_dsn",
     "is_reachable",
+    "is_read_only",
     "is_unavailable",
     "migrate",
     "open_pool",

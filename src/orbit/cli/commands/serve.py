@@ -11,11 +11,9 @@ from orbit.cli.exit_codes import ExitCode
 from orbit.cli.extras import require
 from orbit.cli.options import AuditDirectoryOption, DsnOption, JsonOption, dsn_of
 from orbit.tasks.fence import CommitMode
-from seapost.runtime.cli.options import LogLevelOption
-from seapost.runtime.cli.output import Output
+from seapost.runtime.cli import LogLevelOption, Output
 from seapost.runtime.signals import stop_orders
-from seapost.telemetry import logging
-from seapost.telemetry.libraries import adopt_library_logs
+from seapost.telemetry import adopt_library_logs, logging
 
 POOL_SIZE_DEFAULT = 8
 
