@@ -1,6 +1,11 @@
 -- Purpose: audited redelivery, replay and destination retirement (RTY-07, docs/decisions/0027). The delivery created by an
 -- append is generation 1. Every later generation has a row in delivery_generation and uses the ordinary queue tables.
 
+-- Appends and claims lock the tables that this and the next migration alter in the opposite order. Stop both at their first
+-- lock, or they deadlock with the upgrade.
+select pg_advisory_xact_lock(hashtextextended('seapost.delivery_set', 0));
+lock table seapost.destination_setting;
+
 create table seapost.redelivery_policy (
     only_row boolean primary key default true check (only_row),
     requires_approval boolean not null
