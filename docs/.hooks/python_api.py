@@ -11,7 +11,7 @@ import textwrap
 from collections.abc import Iterator
 from functools import cache
 from itertools import takewhile
-from typing import Final
+from typing import Annotated, Final, get_origin
 
 MODULES: Final[dict[str, tuple[str, ...] | None]] = {
     "seapost": None,
@@ -59,7 +59,10 @@ def python_api() -> Iterator[str]:
         yield f"\n## {path}"
         for name, member in _members(path).items():
             yield f"\n### {name}"
-            yield from _member(member)
+            if get_origin(member) is Annotated:
+                yield "\nA field type for [events](../guides/append.md)."
+            else:
+                yield from _member(member)
 
 
 def _members(path: str) -> dict[str, type]:

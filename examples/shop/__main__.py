@@ -18,8 +18,8 @@ from typing import Final
 import httpx
 
 from examples.shop import billing, migrations, orders
-from seapost.database.embedded import EmbeddedServer
-from seapost.harness.scratch import free_port
+from seapost.database import EmbeddedServer
+from seapost.harness import free_port
 
 ORDERS: Final = 20
 CANCELLED: Final = 5

@@ -26,8 +26,7 @@ from orbit.cli.commands import (
 )
 from orbit.cli.exit_codes import ExitCode
 from orbit.cli.failures import failure_of
-from seapost.runtime.cli.output import write_stdout
-from seapost.runtime.cli.program import leave, run_program
+from seapost.runtime.cli import leave, run_program, write_stdout
 from seapost.telemetry.metrics import release
 
 app = typer.Typer(

@@ -14,18 +14,25 @@ from typing import TYPE_CHECKING, Any, Final
 import psycopg
 
 from orbit.store.schema import orbit_tree
-from seapost.database.installer import MigrationReport, SqlTree, check_schema_async, migrate
-from seapost.database.installer.migrations import MigrationKey
-from seapost.database.installer.objects import changes
-from seapost.database.installer.ownership import SINGLE_ROLE_CHECKSUM, without_roles
-from seapost.database.installer.plan import refuse_gap
-from seapost.database.installer.resolve import Resolution
-from seapost.database.installer.resolve import resolve as resolve_marker
-from seapost.database.installer.state import read_as_owner
-from seapost.database.installer.tree import Shipment, read_tree
-from seapost.database.pool import part_dsn
-from seapost.database.sessions import connect
-from seapost.model.errors import (
+from seapost.database import (
+    SINGLE_ROLE_CHECKSUM,
+    MigrationKey,
+    MigrationReport,
+    Resolution,
+    Shipment,
+    SqlTree,
+    changes,
+    check_schema_async,
+    connect,
+    migrate,
+    part_dsn,
+    read_as_owner,
+    read_tree,
+    refuse_gap,
+    without_roles,
+)
+from seapost.database import resolve as resolve_marker
+from seapost.errors import (
     InvalidSetting,
     MigrationBlocked,
     MigrationChanged,
@@ -36,7 +43,7 @@ from seapost.model.errors import (
 )
 
 if TYPE_CHECKING:
-    from seapost.database.installer.state import SchemaState
+    from seapost.database import SchemaState
 
 __all__ = ["MigrationStatus", "Resolution", "resolve", "schema_faults", "status", "up", "verify"]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from importlib.resources import files
 from typing import TYPE_CHECKING, Final
 
-from seapost.database.installer import SqlTree
+from seapost.database import SqlTree
 
 if TYPE_CHECKING:
     from importlib.resources.abc import Traversable

@@ -1,3 +1,4 @@
+from .audit import audit_findings
 from .databases import connect, database_url
 from .deploy import apply_routes, apply_routes_async, migrate
 from .logs import configure_logging
@@ -11,17 +12,25 @@ from .worker import Worker
 __all__ = [
     "DeliveryDetails",
     "EventDetails",
-    "MaintenanceReport", "Operator",
+    "MaintenanceReport",
+    "Operator",
     "Page",
     "Receiver",
-    "Redelivery", "RedeliveryJob", "RedeliveryOptions", "RedeliveryPreview", "Selection", "Settings",
+    "Redelivery",
+    "RedeliveryJob",
+    "RedeliveryOptions",
+    "RedeliveryPreview",
+    "Selection",
+    "Settings",
     "Status",
     "Worker",
     "apply_routes",
     "apply_routes_async",
+    "audit_findings",
     "configure_logging",
     "connect",
     "database_url",
     "load_settings",
-    "maintain", "migrate",
+    "maintain",
+    "migrate",
 ]

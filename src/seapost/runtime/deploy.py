@@ -28,6 +28,7 @@ def migrate(
     dry_run: bool = False,
     post: bool = False,
     guards: GuardLevel | str | None = None,
+    roles: str | None = None,
 ) -> MigrationReport:
     """Create or upgrade Seapost's schema. Idempotent, and safe to call from several processes at once.
 
@@ -37,11 +38,12 @@ def migrate(
         dry_run: report the SQL without running it.
         post: also drop objects that only the previous release needs.
         guards: `lean` or `strict`. By default the database keeps its level.
+        roles: `separate` or `single`. By default a new schema gets separate roles if the login can create them.
     """
     section = "consumer" if consumer else "database"
     settings = resolve_settings(dsn, settings, section)
     address = direct_dsn_of(settings.consumer if consumer else settings.database, section)
-    return installer.migrate(address, dry_run=dry_run, post=post, guards=guards)
+    return installer.migrate(address, dry_run=dry_run, post=post, guards=guards, roles=roles)
 
 
 async def apply_routes_async(

@@ -7,11 +7,8 @@ import asyncio
 from orbit.cli.exit_codes import ExitCode
 from orbit.cli.options import DsnOption, JsonOption, dsn_of
 from orbit.store.schema import orbit_tree
-from seapost.database.doctor import Examination, examine
-from seapost.database.pool import part_dsn
-from seapost.database.sessions import connect_async
-from seapost.runtime.cli.findings import AuditOption, examination_blocks
-from seapost.runtime.cli.output import Output
+from seapost.database import Examination, connect_async, examine, part_dsn
+from seapost.runtime.cli import AuditOption, Output, examination_blocks
 
 
 def doctor(audit: AuditOption = True, dsn: DsnOption = None, as_json: JsonOption = False) -> ExitCode:

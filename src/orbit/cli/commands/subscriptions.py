@@ -51,7 +51,7 @@ def close(
     dsn: DsnOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Close a subscription for good. This frees its slot and name, and it no longer holds back journal cleanup."""
+    """Close a subscription permanently. This frees its slot and name, and it no longer blocks journal cleanup."""
     return report(
         dsn,
         as_json,

@@ -1,10 +1,12 @@
 from .exit_codes import ExitCode
 from .failures import Failure, failure_of
+from .findings import AuditOption, examination_blocks
 from .options import JsonOption, LogLevelOption
 from .output import Block, Fields, Output, Table, inert, rendered, write_stderr, write_stdout
 from .program import leave, run_program
 
 __all__ = [
+    "AuditOption",
     "Block",
     "ExitCode",
     "Failure",
@@ -13,6 +15,7 @@ __all__ = [
     "LogLevelOption",
     "Output",
     "Table",
+    "examination_blocks",
     "failure_of",
     "inert",
     "leave",
