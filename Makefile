@@ -41,7 +41,9 @@ QUICK_TESTS := tests/compat/test_surface.py tests/contract/test_tidy.py \
 # The tests create thousands of databases and processes. Keep the former in memory if there are 4 GB from which programs
 # may run, and let the latter cache their bytecode and skip the search for pydantic plugins.
 MEMORY = $(shell findmnt -bno AVAIL,OPTIONS /dev/shm 2>/dev/null | awk 'END {if ($$1 > 4e9 && $$2 !~ /noexec/) print "/dev/shm"}')
-TEST_ENV = TMPDIR="$(or $(TMPDIR),$(MEMORY),/tmp)" PYTHONDONTWRITEBYTECODE= PYDANTIC_DISABLE_PLUGINS=__all__
+# The tests start thousands of short-lived backends, which spend much of their time in page faults without huge pages.
+HUGE_PAGES := glibc.malloc.hugetlb=1:glibc.malloc.top_pad=4194304:glibc.malloc.mmap_threshold=33554432
+TEST_ENV = GLIBC_TUNABLES=$(HUGE_PAGES) TMPDIR="$(or $(TMPDIR),$(MEMORY),/tmp)" PYTHONDONTWRITEBYTECODE= PYDANTIC_DISABLE_PLUGINS=__all__
 
 LOWEST := build/lowest
 # At least one real use of every library that users install.

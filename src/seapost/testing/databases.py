@@ -188,6 +188,9 @@ class DatabaseServer:
             self._create(name, source)
             self._templates[label] = name
             migrated(self.dsn(name))
+            with psycopg.connect(self.dsn(name), autocommit=True) as connection:  # less to copy for each test
+                connection.execute("vacuum full pg_attribute, pg_class, pg_depend, pg_description, pg_proc, pg_rewrite")
+            psycopg.connect(self.dsn(name)).close()  # writes the relation cache file, which the copies inherit
         return name
 
     def _create(self, name: str, template: str) -> None:
