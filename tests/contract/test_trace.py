@@ -94,7 +94,7 @@ def test_the_manual_reports_the_current_scope():
     scope, specification = load_scope(), load_specification()
     text = " ".join((ROOT / "docs" / "verification" / "testing.md").read_text(encoding="utf-8").split())
     assert f"Of {len(specification):,} requirements, {len(scope.claimed):,} are tested, {len(scope.review)} are" in text
-    assert f"and {len(scope.later)} are not built" in text
+    assert f"and {len(scope.later) or 'none'} are left to build" in text
     assert [one for one in problems(specification, scope, Evidence({})) if "is reviewed in" in one] == []
 
 
@@ -116,7 +116,7 @@ def test_every_id_is_listed_and_an_unlisted_one_is_a_problem(tmp_path: Path) -> 
     both = {requirement for requirement in load_specification() if not FIELD_CASE.fullmatch(requirement)}
     assert both <= {*listed.claimed, *listed.review, *listed.later}
     orbit = {requirement for requirement in both if requirement.startswith(ORBIT)}
-    assert (len(orbit), len(both - orbit)) == (434, 624)
+    assert (len(orbit), len(both - orbit)) == (438, 638)
 
 
 def test_the_page_keeps_the_two_specifications_apart(tmp_path: Path) -> None:

@@ -148,7 +148,7 @@ def test_a_missing_wheel_names_the_extra(directory: Path, monkeypatch: pytest.Mo
         return original(name, *arguments, **options)  # pyright: ignore[reportArgumentType]
 
     monkeypatch.setattr(builtins, "__import__", without_wheel)
-    with pytest.raises(InvalidSetting, match=r"seapost\[embedded\]"):
+    with pytest.raises(InvalidSetting, match="`embedded` extra"):
         EmbeddedServer(directory / "data").start()
 
 

@@ -52,6 +52,7 @@ def demo(**variables: str) -> Generator[subprocess.Popen[str], None, None]:
         if process.poll() is None:
             process.terminate()
             process.communicate(timeout=SECONDS_MAX)
+        process.stdout.close()
 
 
 @pytest.fixture
@@ -138,8 +139,11 @@ def test_a_doubled_effect_fails_the_run(database_server: DatabaseServer) -> None
 def test_an_interrupted_run_leaves_nothing_behind(temporary: Path) -> None:
     """Ctrl-C in the middle ends every process the demo has started, removes its data, and shows no traceback."""
     with demo(FLIGHTS="1500", SEED="7", TMPDIR=str(temporary)) as process:
-        dispatching = "seapost dispatch"
-        eventually(lambda: any(dispatching in name for name in processes_of(temporary)), deadline_seconds=60)
+        logs = "*/private/*.log"
+        eventually(
+            lambda: any("dispatcher.started" in log.read_text() for log in temporary.glob(logs)), deadline_seconds=60
+        )
+        assert sum("forkserver" in name for name in processes_of(temporary)) > 2
         process.send_signal(signal.SIGINT)
         output, _ = process.communicate(timeout=SECONDS_MAX)
     assert process.returncode == 130

@@ -73,8 +73,8 @@ def test_events_with_one_mandatory_delivery_need_no_lock(
     first, second = kernel.claim()
     one, two = sessions(each_guard_database)
     one.call(_acknowledge(first))
-    held = kernel.value("select count(*) from pg_locks where locktype = 'advisory' and pid = %s", one.process_id)
-    assert held == 0
+    held = kernel.value("select array_agg(mode) from pg_locks where locktype = 'advisory' and pid = %s", one.process_id)
+    assert held == ["ShareLock"]  # on the destination's settings; publication locks are exclusive
     assert two.call(_acknowledge(second)) == []
     one.commit()
     two.commit()
