@@ -11,7 +11,7 @@ import json
 from collections import Counter
 from contextlib import ExitStack
 from dataclasses import dataclass, field
-from decimal import Decimal
+from decimal import Decimal, localcontext
 from typing import TYPE_CHECKING, Any, Final
 from uuid import UUID
 
@@ -20,6 +20,7 @@ import psycopg
 from oceanway.demo import store_audit as store
 from oceanway.demo.fold import Fold
 from oceanway.demo.ledger import Ledger
+from oceanway.demo.plan import EXACT
 from oceanway.installation.layout import DATABASE_OF, DESTINATIONS, Database
 
 if TYPE_CHECKING:
@@ -66,7 +67,7 @@ def audit(dsns: Mapping[str, str], ledger: Path) -> Audit:
     """Audit the five databases, by name, against the ledger of the day."""
     found = Audit()
     expected = Ledger.read(ledger)
-    with ExitStack() as stack:
+    with localcontext(EXACT), ExitStack() as stack:
         sessions = {
             Database(name): stack.enter_context(psycopg.connect(dsn, autocommit=True)) for name, dsn in dsns.items()
         }

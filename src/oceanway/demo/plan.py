@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import random
 from dataclasses import dataclass, replace
-from decimal import ROUND_HALF_EVEN, Decimal
+from decimal import MAX_PREC, ROUND_HALF_EVEN, Context, Decimal
 from typing import Final, Literal
 
 Outcome = Literal["succeeded", "failed", "not_dispatched"]
@@ -18,6 +18,8 @@ State = Literal["available", "pending", "not_reported", "unavailable", "conflict
 Trouble = Literal["none", "execution", "usage", "binding", "settlement"]
 Kind = Literal["provider_usage", "provider_cost"]
 
+EXACT: Final = Context(prec=MAX_PREC)
+"""Never rounds a sum or a product. The auditor must not share billing's context."""
 CURRENCY: Final = "EUR"
 CENT: Final = Decimal("0.01")
 PRICE_BOOK: Final = ("standard", "2026-1")
@@ -40,7 +42,7 @@ class Charge:
 
     def amount(self, quantity: str | None) -> Decimal:
         """What this quantity costs, exactly."""
-        return Decimal(quantity or 0) * self.price
+        return EXACT.multiply(Decimal(quantity or 0), self.price)
 
 
 CHARGES: Final = (

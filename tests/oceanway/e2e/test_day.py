@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from decimal import Decimal
 from pathlib import Path
 
 import pytest
 
+from oceanway.billing.admission import deposit
 from oceanway.demo import waves
+from oceanway.demo.audit import audit
 from oceanway.demo.plan import plan
+from oceanway.demo.staging import account_id
 from oceanway.installation.layout import Database
 from seapost.testing.databases import DatabaseServer
 from tests.oceanway.kit.execution_day import PlayedDay
@@ -53,3 +57,15 @@ def test_a_day_with_every_trouble_balances_to_the_cent(pipeline: Pipeline, tmp_p
     assert blocked == (True,)
     assert reasons == [("execution_conflict",), ("settlement_conflict",)]
     assert found.cases >= found.resolved >= len(reasons)
+
+    # With 28 digits, the auditor would reject the right balance and accept the wrong one.
+    dsns = {name.value: one.dsn for name, one in pipeline.databases.items()}
+    account = account_id(day.runs[0].account)
+    with pipeline.connect(Database.BILLING) as billing:
+        deposit(billing, "long", account, Decimal("1000000.000000000000000000000000001"))
+    assert audit(dsns, tmp_path / "ledger.jsonl").defects == []
+    with pipeline.connect(Database.BILLING) as billing:
+        billing.execute(
+            "update billing.account set available = available - 1e-27 where billing_account_id = %s", [account]
+        )
+    assert audit(dsns, tmp_path / "ledger.jsonl").unbalanced == 1

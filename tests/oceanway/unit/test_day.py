@@ -63,6 +63,7 @@ def test_a_charge_is_exact_and_nothing_used_costs_nothing() -> None:
 
     assert seconds.amount("0.2") == Decimal("0.0075")
     assert tokens.amount("51") == Decimal("0.0001275")
+    assert seconds.amount("999999999999999999.999999999") == Decimal("37499999999999999.9999999999625")
     assert tokens.amount(None) == 0
     assert [text(Decimal(number)) for number in ("10", "1.50", "0.0", "600000")] == ["10", "1.5", "0", "600000"]
 
