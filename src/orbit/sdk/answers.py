@@ -39,6 +39,11 @@ def reading_page(model: type[ModelT]) -> Callable[[Any], Page[ModelT]]:
     return read
 
 
+def reading_items(model: type[ModelT]) -> Callable[[Any], list[ModelT]]:
+    """A reader of a list without pagination."""
+    return lambda body: [model.model_validate(item) for item in body["items"]]
+
+
 ValueT = TypeVar("ValueT")
 
 
