@@ -13,11 +13,10 @@ from typing import Annotated
 import typer
 
 from oceanway.cli.exit_codes import ExitCode
-from oceanway.cli.options import ConfigOption, JsonOption, WaitOption
+from oceanway.cli.options import ConfigOption, JsonOption, WaitOption, start_logging
 from oceanway.installation.layout import Database
 from oceanway.installation.settings import load_settings
 from seapost.runtime.cli import LogLevelOption, Output
-from seapost.telemetry import adopt_library_logs, logging
 
 
 class Owner(StrEnum):
@@ -64,7 +63,7 @@ def serve(
 ) -> ExitCode:
     """Run a service's HTTP server for event deliveries and read requests."""
     settings = load_settings(config)
-    _log(log_level)
+    start_logging(log_level)
     from oceanway.cli import serving  # noqa: PLC0415 - most of the program's start, for this command alone
 
     report = asyncio.run(serving.run(settings, owner.value, wait_seconds=wait))
@@ -81,7 +80,7 @@ def dispatch(
 ) -> ExitCode:
     """Deliver events from one database's outbox to their consumers."""
     settings = load_settings(config)
-    _log(log_level)
+    start_logging(log_level)
     from oceanway.cli import dispatching  # noqa: PLC0415 - most of the program's start, for this command alone
 
     report = asyncio.run(dispatching.run(settings, producer, metrics_port=metrics_port))
@@ -103,14 +102,9 @@ def work(
     `expiry` closes abandoned runs.
     """
     settings = load_settings(config)
-    _log(log_level)
+    start_logging(log_level)
     from oceanway.cli import working  # noqa: PLC0415 - most of the program's start, for this command alone
 
     report = working.run(settings, loop.value, wait_seconds=wait, metrics_port=metrics_port)
     Output(as_json=as_json).emit(report, "stopped")
     return ExitCode.DONE
-
-
-def _log(level: str | None) -> None:
-    logging.configure(level or "info")
-    adopt_library_logs()

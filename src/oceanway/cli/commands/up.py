@@ -11,11 +11,10 @@ from typing import Annotated
 import typer
 
 from oceanway.cli.exit_codes import ExitCode
-from oceanway.cli.options import ConfigOption, JsonOption, WaitOption
+from oceanway.cli.options import ConfigOption, JsonOption, WaitOption, start_logging
 from oceanway.installation.settings import DEFAULT_FILE, FILE_VARIABLE, load_settings
 from seapost.runtime.cli import LogLevelOption, Output
 from seapost.runtime.signals import interruptible
-from seapost.telemetry import adopt_library_logs, logging
 
 HostOption = Annotated[str, typer.Option(help="Address of the API. Put a TLS proxy in front of a public one.")]
 PortOption = Annotated[int, typer.Option(min=0, max=65_535, help="Port of the API; 0 picks a free one.")]
@@ -44,8 +43,7 @@ def up(
     from oceanway.client.transport import CREDENTIALS_FILE
     from seapost.runtime.http import listen, url_of
 
-    logging.configure(log_level or "warning")
-    adopt_library_logs()
+    start_logging(log_level or "warning")
     file = Path(config or os.environ.get(FILE_VARIABLE) or DEFAULT_FILE).absolute()
     credentials = file.parent / CREDENTIALS_FILE
     with (
@@ -80,8 +78,7 @@ def api(
     from seapost.runtime.http import listen, url_of
 
     settings = load_settings(config)
-    logging.configure(log_level or "info")
-    adopt_library_logs()
+    start_logging(log_level)
     hosting.wait_for_databases(settings, wait)
     with listen(host, port, setting="--port") as listener:
         url, output = url_of(listener), Output(as_json=as_json)
