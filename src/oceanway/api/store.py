@@ -26,8 +26,9 @@ def call(connection: Connection[Any], function: LiteralString, *arguments: objec
 class Session:
     """A transaction on behalf of a tenant.
 
-    Names are stored as `tenant|name`. Callers cannot send `|`, so they cannot name another tenant's objects. The
-    default tenant has no prefix, and therefore also sees accounts that were created without the API.
+    Names are stored as `ow.api/tenant|name`. Callers cannot send a name with both `/` and `|`, so they cannot name
+    another tenant's objects. The default tenant has no prefix, and therefore owns what was created without the API,
+    including IDs such as `auth0|42`. The longest prefix and name must fit an identifier's 200 characters.
     """
 
     connection: Connection[Any]
@@ -35,7 +36,7 @@ class Session:
 
     def stored(self, name: str) -> str:
         """The name in the databases."""
-        return name if self.tenant == DEFAULT_TENANT else f"{self.tenant}|{name}"
+        return name if self.tenant == DEFAULT_TENANT else f"ow.api/{self.tenant}|{name}"
 
     def shown(self, row: Row, *columns: str) -> Row:
         """The row without the tenant's prefix in these columns."""

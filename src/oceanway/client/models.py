@@ -15,6 +15,7 @@ from oceanway.contracts.errors import InvalidValue
 
 BATCH_MAX: Final = 1_000
 PAGE_MAX: Final = 1_000
+STATEMENT_TOTALS: Final = ("charged", "debt", "total", "total_rounded")
 UNITS_MAX: Final = 16
 YEARS: Final = range(1970, 3000)
 
@@ -30,9 +31,8 @@ def _parsed(parse: Callable[[object, str], object]) -> BeforeValidator:
 
 
 def _name(value: str, forbidden: str) -> str:
-    for character in forbidden:
-        if character in value:
-            raise ValueError(f"must not contain {character}")
+    if forbidden in value:
+        raise ValueError(f"must not contain {forbidden}")
     if not value.strip("."):
         raise ValueError("must not consist of dots")
     return value
@@ -45,7 +45,8 @@ def _instant(value: datetime) -> datetime:
 
 
 _Text = Annotated[str, Field(min_length=1, max_length=128), _parsed(money.parse_identifier)]
-Id = Annotated[_Text, AfterValidator(partial(_name, forbidden="|/"))]
+# Tenant isolation requires each kind of name to exclude one of these characters; see `oceanway.api.store.Session`.
+Id = Annotated[_Text, AfterValidator(partial(_name, forbidden="/"))]
 Name = Annotated[_Text, AfterValidator(partial(_name, forbidden="|"))]
 Unit = Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]{0,62}$")]
 Currency = Annotated[str, _parsed(money.parse_currency), Field(examples=["USD"])]
@@ -193,7 +194,7 @@ class Run(_Response):
     outcome: Outcome | Literal["expired"] | None
     usage: dict[str, Number] | None
     reserved: Number
-    total: Number
+    total: Number = Field(description="The cost of the run, including debt.")
     lines: list[Line]
     occurred_at: datetime
     expires_at: datetime
@@ -231,7 +232,9 @@ class Statement(_Response):
     pending_runs: int = Field(description="Runs in the period that are not settled, so the total can still change.")
     top_ups: Number
     lines: list[Line]
-    total: Number
+    charged: Number = Field(description="Debited from the balance.")
+    debt: Number = Field(description="Corrections that the balance did not cover, and that have not been waived.")
+    total: Number = Field(description="The cost of the period: charged + debt.")
     total_rounded: Decimal = Field(description="The total in the currency's minor unit, rounded half to even.")
 
 

@@ -40,8 +40,24 @@ def test_tenants_are_isolated(api, client, http, tenant):
         assert other.top_up("acme", 7, reference="first").available == 7
     assert client.account("acme").deposited == 1
     default = {"authorization": f"Bearer {api.key('default')}"}
-    for path in (f"/v1/accounts/{tenant}|acme", f"/v1/accounts/{tenant}|acme/statement.csv", f"/v1/runs/{tenant}|r"):
-        assert http.get(path, headers=default).status_code == 422
+    for path in ("/v1/accounts/{}|acme", "/v1/accounts/{}|acme/statement.csv", "/v1/runs/{}|r"):
+        for prefix in (tenant, f"ow.api%2F{tenant}"):
+            assert http.get(path.format(prefix), headers=default).status_code == 404
+    for field in ("id", "account", "price_book"):
+        body = RUN | {field: f"ow.api/{tenant}|{RUN[field]}"}
+        assert http.post("/v1/runs", json=body, headers=default).status_code == 422
+
+
+def test_the_longest_names_are_billed(api):
+    """The tenant's prefix leaves room for 128 characters, and an ID can contain a vertical bar."""
+    name, book = "auth0|".ljust(128, "4"), "b" * 128
+    with Client(api.url, api.key("t" * 63), retry_seconds=0) as client:
+        client.create_account(name)
+        client.top_up(name, 5, reference=book)
+        client.publish_prices(book, {"images": 2})
+        client.close_run(client.admit(name, book, reserve=3, run_id=name).id, {"images": 1})
+        api.settle()
+        assert client.statement(name).total == 2
 
 
 def test_an_idempotency_key_replays_the_first_response(api, client, http, tenant):

@@ -1,6 +1,8 @@
 """Runs, from admission to the statement, through the public client."""
 
 import csv
+import json
+import re
 from concurrent.futures import ThreadPoolExecutor
 from datetime import date
 from decimal import Decimal
@@ -10,6 +12,7 @@ import psycopg
 import pytest
 
 from oceanway.api import forwarder
+from oceanway.cli import main
 from oceanway.client import Client, Conflict, InsufficientFunds, InvalidRequest, UsageRecord
 
 pytestmark = pytest.mark.req("REF-37")
@@ -177,10 +180,10 @@ def test_a_slow_forwarder_cannot_undo_a_correction(api, client, monkeypatch):
 def test_a_bad_run_does_not_hold_up_its_batch(api, client, tenant):
     """The run shows its error, and is billed after the repair."""
     client.record([record("bad"), record("good")])
-    api.sql("update api.run set units = '{other}' where run_id = %s", f"{tenant}|bad")
+    api.sql("update api.run set units = '{other}' where run_id = %s", f"ow.api/{tenant}|bad")
     api.settle()
     assert (client.run("good").state, client.run("bad").error) == ("settled", "InvalidArgument")
-    api.sql("update api.run set units = '{input_tokens,output_tokens}' where run_id = %s", f"{tenant}|bad")
+    api.sql("update api.run set units = '{input_tokens,output_tokens}' where run_id = %s", f"ow.api/{tenant}|bad")
     api.settle()
     assert (client.run("bad").total, client.run("bad").error) == (COST, None)
 
@@ -224,7 +227,33 @@ def test_a_statement_rounds_once_and_exports_no_formula(api, client):
     rows = csv.DictReader(client.statement_csv(*january).splitlines())
     assert [(row["type"], row["price_book"], row["quantity"], row["amount"]) for row in rows] == [
         *[("charge", "'=1+1;'@x", "1", "0.004")] * 2,
+        ("charged", "", "", "0.008"),
+        ("debt", "", "", "0"),
         ("total", "", "", "0.008"),
         ("total_rounded", "", "", "0.01"),
         ("pending_runs", "", "0", ""),
     ]
+
+
+def test_every_statement_format_includes_debt(api, client, tenant, monkeypatch, capfd):
+    """Usage of 1.515 USD is owed in full, although the balance did not cover the correction."""
+    monkeypatch.setenv("OCEANWAY_API_URL", api.url)
+    monkeypatch.setenv("OCEANWAY_API_KEY", api.key(tenant))
+    client.record([record("r", {"input_tokens": 2000})])
+    api.settle()
+    client.correct("r", {"input_tokens": 10_100_000})
+    api.settle()
+
+    def printed(*options):
+        capfd.readouterr()
+        assert main.run(["statement", "acme", *options]) == 0
+        return capfd.readouterr().out
+
+    expected = {"charged": "0.0003", "debt": "1.5147", "total": "1.515", "total_rounded": "1.52"}
+    assert json.loads(printed("--json")).items() >= expected.items()
+    assert {(row["type"], row["amount"]) for row in csv.DictReader(printed("--csv").splitlines())} >= expected.items()
+    table = printed()
+    assert re.search(r"0\.0003\W+1\.5147", table)
+    for name, amount in expected.items():
+        assert re.search(rf"{name.replace('_', ' ')}\W+{amount} USD", table)
+    assert client.run("r").total == Decimal("1.515")

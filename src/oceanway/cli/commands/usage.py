@@ -110,6 +110,7 @@ def statement(
 ) -> ExitCode:
     """Show an account's charges for a period. Finds the API as `oceanway import` does."""
     from oceanway.client import Client
+    from oceanway.client.models import STATEMENT_TOTALS
 
     if as_csv and as_json:
         raise typer.BadParameter("cannot be combined with --json", param_hint="--csv")
@@ -119,9 +120,9 @@ def statement(
             write_stdout(client.statement_csv(account, *period))
             return ExitCode.DONE
         found = client.statement(account, *period).model_dump(mode="json")
-    names = ("price_book", "price_book_version", "unit", "quantity", "unit_price", "amount")
-    headings = ("price book", "version", "unit", "quantity", "unit price", "amount")
-    totals = {name.replace("_", " "): f"{found[name]} {found['currency']}" for name in ("total", "total_rounded")}
+    names = ("price_book", "price_book_version", "unit", "quantity", "unit_price", "amount", "debt", "waived")
+    headings = ("price book", "version", "unit", "quantity", "unit price", "amount", "debt", "waived")
+    totals = {name.replace("_", " "): f"{found[name]} {found['currency']}" for name in STATEMENT_TOTALS}
     Output(as_json=as_json).emit(
         found,
         Table(headings, [[line[name] for name in names] for line in found["lines"]]),

@@ -19,6 +19,6 @@ as $$
         where f.state = 'reconciliation_required'
     ) as c (id, kind, billing_reservation_id, amount)
     join billing.reservation as r using (billing_reservation_id)
-    where left(r.billing_account_id, strpos(r.billing_account_id, '|')) = p_prefix
+    where coalesce(substring(r.billing_account_id from '^ow[.]api/[^|]+[|]'), '') = p_prefix
     order by r.admitted_at, c.id offset p_offset limit p_limit
 $$;

@@ -17,8 +17,8 @@ begin
     select a.run_id, a.account, a.price_book, a.price_book_version, a.units, r.currency,
         case when a.outcome is null then 'open'
              when r.state = 'open' or (a.outcome = 'succeeded' and b.differs) then 'pending' else 'settled' end,
-        a.outcome, a.reports -> -1, r.reserved_amount, r.settled, coalesce(b.lines, '[]'), a.occurred_at, a.expires_at,
-        a.forward_error
+        a.outcome, a.reports -> -1, r.reserved_amount, r.settled + r.exposure_open, coalesce(b.lines, '[]'),
+        a.occurred_at, a.expires_at, a.forward_error
     from api.run as a
     join billing.reservation as r using (run_id)
     cross join lateral (
