@@ -298,3 +298,20 @@ def test_the_record_of_a_removal_is_kept(database: TestDatabase, lean_kernel: Ke
         with pytest.raises(psycopg.Error) as caught:
             kernel.run(statement)  # pyright: ignore[reportArgumentType]
         assert caught.value.sqlstate == "SP020"
+
+
+@pytest.mark.req("RET-05", "DLY-01")
+def test_delayed_events_block_a_purge_only_above_the_limit(database, lean_kernel):
+    """A partition of only delayed events does not hold back later ones, and its events are still delivered."""
+    kernel, clock = lean_kernel, Clock(lean_kernel.connection)
+    due = clock.now + 3 * old_events.OLD
+    kernel.run("select seapost.outbox_append_v2(%s, %s)", old_events.envelopes(clock.now, 2), [due] * 2)
+    old_events.split(kernel)
+    clock.advance(old_events.OLD.total_seconds())
+    assert removed(database).stay_counts == {"scheduled": 2}
+    reason = store.refusal(kernel.connection, 20_000, '{"scheduled": 10001}')
+    assert "set keep_days above the longest delay" in reason
+    clock.set(due)
+    assert "unfinished 2" in refusal(database)
+    claims = kernel.claim()
+    assert (len(claims), kernel.acknowledge(*claims)) == (2, [])

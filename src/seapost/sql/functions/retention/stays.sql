@@ -22,7 +22,9 @@ begin
     return query
     select r.event_id, r.reason
     from (select s.event_id, case
-        when exists (select from seapost.delivery_ready as d where d.event_id = s.event_id offset 0) then 'unfinished'
+        when exists (select from seapost.delivery_ready as d where d.event_id = s.event_id offset 0) then (
+            select case when bool_and(d.scheduled and d.available_at > v_moment) then 'scheduled' else 'unfinished' end
+            from seapost.delivery_ready as d where d.event_id = s.event_id)
         when exists (select from seapost.delivery_lease as l where l.event_id = s.event_id offset 0) then 'leased'
         when exists (select from seapost.outbox_quarantine as q where q.event_id = s.event_id offset 0) then 'quarantined'
         when v_all_held
