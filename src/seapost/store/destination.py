@@ -115,3 +115,8 @@ async def blocked_keys(
     """List up to 1,000 blocked keys of an ordered destination, in key order after the key `after` (KEY-02)."""
     query = "select * from seapost.ordering_blocked_keys_v1(%s, %s::int, %s)"
     return await records_async(connection, BlockedKey, query, (destination, limit, after))
+
+
+async def shorten_waits(connection: psycopg.AsyncConnection[Any], *, destinations: list[str], seconds: float) -> None:
+    """Make pending deliveries due earlier. For tests; needs the schema owner's rights."""
+    _ = await call_async(connection, "select seapost.destination_shorten_waits(%s, %s)", (destinations, seconds))

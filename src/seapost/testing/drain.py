@@ -12,6 +12,7 @@ import time
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field, replace
+from datetime import timedelta
 from typing import TYPE_CHECKING, Final
 from uuid import UUID
 
@@ -32,6 +33,7 @@ from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving, needs_sync_pool
 from seapost.model.delivery import Claim
 from seapost.model.outcome import Outcome, Retryable
+from seapost.store.destination import shorten_waits
 from seapost.testing.consumer import FakeConsumer
 from seapost.transport.inprocess import InProcessTransport
 from seapost.transport.protocol import Receiver
@@ -69,6 +71,7 @@ def run_until_idle(
     attempts_max: int = ATTEMPTS_MAX,
     receipts: ReceiptRegistry = DEFAULT_RECEIPTS,
     set_roles: bool = True,
+    advance: timedelta | None = None,
 ) -> Drained:
     """Deliver events to the given consumers until none is due.
 
@@ -79,6 +82,7 @@ def run_until_idle(
         attempts_max: maximum attempts per delivery in this call.
         receipts: the accepted receipt types.
         set_roles: run as `seapost_dispatcher` and `seapost_consumer` where the database uses these roles.
+        advance: first shorten these consumers' delays (`not_before`) and retry waits by this much.
     """
     return asyncio.run(
         run_until_idle_async(
@@ -88,6 +92,7 @@ def run_until_idle(
             attempts_max=attempts_max,
             receipts=receipts,
             set_roles=set_roles,
+            advance=advance,
         )
     )
 
@@ -99,8 +104,11 @@ async def run_until_idle_async(
     attempts_max: int = ATTEMPTS_MAX,
     receipts: ReceiptRegistry = DEFAULT_RECEIPTS,
     set_roles: bool = True,
+    advance: timedelta | None = None,
 ) -> Drained:
     """The same as `run_until_idle`, inside an event loop."""
+    if advance is not None:
+        await _advance(database, [consumer.destination for consumer in consumers], advance)
     consumer_database = consumer_database or database
     role = _role(database, "seapost_dispatcher") if set_roles else None
     consumer_role = _role(consumer_database, "seapost_consumer") if set_roles else None
@@ -129,6 +137,13 @@ def drain_context(pool: AsyncPool, receipts: ReceiptRegistry) -> Context:
     return Context(
         pool=pool, settings=settings, receipts=receipts, owner=new_owner(), stopping=stopping, rng=random.Random()
     )
+
+
+async def _advance(database: TestDatabase, destinations: list[str], by: object) -> None:
+    if not isinstance(by, timedelta) or by < timedelta(0):
+        raise ValueError(f"advance must be a timedelta of zero or more, not {by!r}.")
+    async with await psycopg.AsyncConnection.connect(database.dsn) as connection:
+        await shorten_waits(connection, destinations=destinations, seconds=by.total_seconds())
 
 
 def _role(database: TestDatabase, name: str) -> str | None:
