@@ -15,7 +15,7 @@ from seapost.contracts.receipts import (
 from seapost.model.errors import ContractError, UnknownContract
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Sequence
 
     from seapost.contracts.envelope import Envelope
 
@@ -137,3 +137,14 @@ def kernel_receipts() -> ReceiptRegistry:
 
 DEFAULT_RECEIPTS = kernel_receipts().close()
 """For applications that register no receipt types of their own."""
+
+
+def merged_receipts(registries: Sequence[ReceiptRegistry]) -> ReceiptRegistry:
+    """The receipt types of several applications; raises `ContractError` if two define one name or kind differently."""
+    if len(set(registries)) <= 1:
+        return registries[0] if registries else DEFAULT_RECEIPTS
+    merged = ReceiptRegistry()
+    for registry in registries:
+        for one in registry:
+            _ = merged.register(one.model, ack_kind=one.ack_kind, compare=one.compare)
+    return merged.close()

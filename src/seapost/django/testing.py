@@ -4,21 +4,26 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
+
 from django.db import connections
 
 from seapost import testing
-from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
+from seapost.contracts.receipt_registry import merged_receipts
 from seapost.django import project
 from seapost.inbox.inbox import Inbox
 from seapost.testing.drain import ATTEMPTS_MAX
 
 
-def run_until_idle(*consumers: Inbox | testing.FakeConsumer, attempts_max: int = ATTEMPTS_MAX) -> testing.Drained:
+def run_until_idle(
+    *consumers: Inbox | testing.FakeConsumer, attempts_max: int = ATTEMPTS_MAX, advance: timedelta | None = None
+) -> testing.Drained:
     """Deliver committed events until none is due. Use it in a `TransactionTestCase`.
 
     Args:
         consumers: by default the project's inboxes. Other destinations are skipped.
         attempts_max: maximum attempts per delivery in this call.
+        advance: first shorten these consumers' delays and retry waits by this much.
     """
     connection, found = connections[project.options().database], project.discover()
     if connection.in_atomic_block:
@@ -27,6 +32,7 @@ def run_until_idle(*consumers: Inbox | testing.FakeConsumer, attempts_max: int =
         testing.TestDatabase(connection.settings_dict["NAME"], project.dsn()),
         *(consumers or found.inboxes),
         attempts_max=attempts_max,
-        receipts=found.applications[0].receipts if found.applications else DEFAULT_RECEIPTS,
+        receipts=merged_receipts([one.receipts for one in found.applications]),
         set_roles=False,
+        advance=advance,
     )

@@ -9,7 +9,7 @@ from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 
-from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, ReceiptRegistry
+from seapost.contracts.receipt_registry import ReceiptRegistry, merged_receipts
 from seapost.database.pool import open_pool
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.settings import pool_size
@@ -58,7 +58,7 @@ def plan_work(settings: Settings, *, names: Sequence[str], loaded: Sequence[Load
         settings=settings,
         destinations=chosen_destinations(settings, names, inboxes),
         inboxes=inboxes,
-        receipts=registries[0] if registries else DEFAULT_RECEIPTS,
+        receipts=merged_receipts(registries),
         wait_seconds=wait_seconds,
     )
 
