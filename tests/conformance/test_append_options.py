@@ -32,6 +32,15 @@ def test_revisions_are_assigned_and_delays_stored(producer, shop):
     ) == [(9, False), (10, True), (11, False)]
 
 
+@pytest.mark.req("APP-01")
+def test_an_event_without_a_key_is_its_own_aggregate(producer, shop):
+    """Equal payloads are separate events, each keyed by its ID."""
+    with producer.transaction():
+        ids = [producer.append(Counted(n=1)) for _ in range(2)]
+    stored = "select aggregate_id, aggregate_revision from seapost.outbox_events where event_id = any (%s)"
+    assert sorted(shop.kernel.rows(stored, ids)) == sorted((str(one), 1) for one in ids)
+
+
 @pytest.mark.parametrize(
     ("options", "field"),
     [
