@@ -2,15 +2,22 @@
 
 import asyncio
 import json
+from datetime import timedelta
 
 import psycopg
 import pytest
 from pydantic import Field, create_model
 
 import seapost
+from seapost import runtime
 from seapost.cli.main import run
+from seapost.contracts.receipt_registry import ReceiptRegistry
+from seapost.contracts.receipts import ConsumerReceipt
 from seapost.outbox import routes
-from seapost.testing import run_until_idle
+from seapost.telemetry import logging
+from seapost.testing import FakeConsumer, run_until_idle, run_until_idle_async
+from tests.kit.eventually import eventually_async
+from tests.kit.redelivery import Jobs
 
 pytestmark = pytest.mark.req("SET-17", "REF-11")
 ENTRY = {"source_release": "1.0", "actor": "ann"}
@@ -141,3 +148,72 @@ async def test_the_producer_name_never_changes_under_a_projection(database):
     named.route(kind, view)
     await routes.deploy(connection, named, **ENTRY)
     assert json.loads(seapost.prepare(kind()).envelope)["producer"] == "shop"
+
+
+def test_a_consumer_catches_up_with_another_applications_version(database, strict_database, cli, capsys):
+    """The deployment warns, the retries name the cause, and `--version` registers even a superseded delivery set."""
+    shop, inbox = app("shop", placed="mail"), seapost.Inbox("mail")
+    [kind] = shop.events
+    inbox.consumer(kind)(lambda _transaction, _event: None)
+    logging.configure()
+    assert runtime.apply_routes(shop, database.dsn).warnings == []
+    runtime.apply_routes(app("users", joined="log"), database.dsn)
+    logging.configure()  # flushes
+    assert "--consumer --version 2" in capsys.readouterr().err
+    with database.connect() as connection:
+        seapost.append(connection, kind())
+    users, flags = app("users", left="log"), ("--consumer", "--dsn", strict_database.dsn, "--json", "--version")
+    ahead, applied = cli("apply", users, *flags, "3"), cli("apply", users, "--json")
+    assert json.loads(ahead[1])["deliverySetDefinitionDigest"] == json.loads(applied[1])["deliverySetDefinitionDigest"]
+    assert run_until_idle(database, inbox, consumer_database=strict_database, attempts_max=1).waiting == 1
+    references = database.connect(autocommit=True).execute("select error_ref from seapost.delivery_attempt_finish")
+    assert references.fetchall() == [("delivery_set_unregistered",)]
+    assert cli("apply", shop, *flags, "2")[0] == 0
+    assert (
+        run_until_idle(database, inbox, consumer_database=strict_database, advance=timedelta(days=1)).acknowledged == 1
+    )
+
+
+def test_a_version_is_registered_without_access_to_the_producer(database, cli, monkeypatch):
+    """The application is then assumed to be the only one."""
+    monkeypatch.setenv("SEAPOST_DATABASE_DSN", psycopg.conninfo.make_conninfo(database.dsn, dbname="missing"))
+    shop = app("shop", placed="mail")
+    code, text = cli("apply", shop, "--consumer", "--dsn", database.dsn, "--version", "4", "--json")
+    assert code == 0
+    assert shop.definition("4").delivery_set_definition_digest in text
+
+
+async def test_a_worker_accepts_the_receipt_types_of_every_application(database):
+    """Only the second application knows this receipt type. Conflicting definitions are refused."""
+    first, shop = seapost.Application("first", receipts=ReceiptRegistry()), app("shop", placed="mail")
+    [kind], inbox = shop.events, seapost.Inbox("mail")
+    inbox.consumer(kind)(lambda _transaction, _event: None)
+    database.route(shop)
+    with database.connect() as connection:
+        event_id = seapost.append(connection, kind())
+
+    async def published():
+        return (await runtime.Operator(database.dsn).event(event_id)).event.published_at
+
+    async with runtime.Worker(first, shop, inbox, dsn=database.dsn).lifespan():
+        await eventually_async(published, what="the acknowledgement")
+    first.receipts.register(ConsumerReceipt, ack_kind="other")
+    with pytest.raises(seapost.ContractError, match="ConsumerReceipt@1"):
+        async with runtime.Worker(first, shop, inbox, dsn=database.dsn):
+            pass
+
+
+@pytest.mark.req("WHK-02")
+async def test_a_backlog_reaches_a_webhook_under_a_new_name(database):
+    """Converting in place warns, and the remedy in the warning still works afterwards."""
+    database.route(app("shop", placed="partner"))
+    with database.connect() as connection:
+        seapost.append(connection, event("placed")())
+    jobs = await Jobs.open(database)
+    same, renamed = (app("shop", placed=seapost.Destination(name, webhook=True)) for name in ("partner", "hook"))
+    [warning] = (await routes.deploy(jobs.connection, same, **ENTRY)).warnings
+    assert "retire partner" in warning
+    assert (await routes.deploy(jobs.connection, renamed, **ENTRY)).warnings == []
+    assert await jobs.run("replay", destination="hook", undelivered=True) == 1
+    assert await jobs.run("retire", destination="partner") == 1
+    assert (await run_until_idle_async(database, FakeConsumer("hook", webhook=True))).acknowledged == 1

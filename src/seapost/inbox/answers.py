@@ -10,7 +10,7 @@ from seapost.inbox.examine import Accepted, Refused
 from seapost.inbox.failures import HandlerFailed, HandlerTimedOut, TransactionLost, outcome_of
 from seapost.inbox.inbox import Inbox
 from seapost.model.errors import Reject, Retry
-from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
+from seapost.model.outcome import RECEIPT_EXPIRED, Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.store.inbox import KnownReceipt
 from seapost.telemetry import metrics
 from seapost.telemetry.catalog import LogEvent
@@ -46,7 +46,7 @@ class Answers:
         )
 
     def _conflict(self, item: Accepted, known: KnownReceipt) -> Outcome:
-        reference = new_reference() if known.event_digest else "receipt_expired"
+        reference = new_reference() if known.event_digest else RECEIPT_EXPIRED
         _log.error(
             LogEvent.DIGEST_CONFLICT,
             consumer=self.inbox.name,
@@ -90,9 +90,9 @@ class Answers:
 
     def refused(self, delivery: IncomingDelivery, refused: Refused) -> Outcome:
         """Log a delivery that never reached a transaction; the outcome refers to the record."""
-        reference = new_reference()
         outcome = refused.outcome
         assert not isinstance(outcome, Acknowledged)  # noqa: S101 - only a commit acknowledges
+        reference = outcome.reference or new_reference()
         _log.warning(
             LogEvent.EVENT_REFUSED,
             consumer=self.inbox.name,

@@ -59,7 +59,7 @@ class MemberDirectory:
         """The member with exactly these coordinates, or the outcome of a delivery that names none."""
         known = self._definitions.get(definition.digest)
         if known is None or known.version != definition.version:
-            return Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE)
+            return Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, "delivery_set_unregistered")
         if known != definition:
             return NonRetryable(ErrorCode.DIGEST_CONFLICT)
         member = self._members.get((definition, event_type, schema_version, destination))

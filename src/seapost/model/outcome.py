@@ -6,6 +6,9 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
+RECEIPT_EXPIRED = "receipt_expired"
+"""The reference of a `digest_conflict` whose event is older than the consumer's horizon."""
+
 
 class ErrorCode(StrEnum):
     """Normalized, low-cardinality reason of a finish that is not an acknowledgement (REF-07)."""

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from psycopg.pq import TransactionStatus
 
 from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember, derive
+from seapost.contracts.receipt_registry import WEBHOOK_RECEIPT
 from seapost.model.errors import ContractError
 from seapost.outbox import declarations
 from seapost.outbox.declarations import BreakingChange, Declaration
@@ -62,6 +63,29 @@ class RoutePlan:
         """Whether there is anything to apply."""
         differs = self.added or self.removed or self.events_added or self.events_removed or self.fair_lanes
         return bool(differs or self.ordered) or self.active_version != self.definition.delivery_set_version
+
+    @property
+    def warnings(self) -> list[str]:
+        """Deliveries that can stall after this change, and the remedy."""
+        version, found = self.definition.delivery_set_version, list[str]()
+        if version == self.active_version:
+            return found
+        if others := sorted({one.destination for one in self.kept if one.mandatory and not _is_webhook(one)}):
+            found.append(
+                f"other applications keep their routes to {', '.join(others)}; a consumer with its own database "
+                f"receives no new events until you run `seapost routes apply APP --consumer --version {version}` for it"
+            )
+        before = {(one.destination, _is_webhook(one)) for one in self.removed}
+        converted = {one.destination for one in self.added if (one.destination, not _is_webhook(one)) in before}
+        return found + [
+            f"{name} changes to or from a webhook, but its backlog keeps the old receipt type and will not be sent; "
+            f"drain it first, or use a new destination name, replay to that and retire {name}"
+            for name in sorted(converted)
+        ]
+
+
+def _is_webhook(member: DeliverySetMember) -> bool:
+    return member.expected_receipt_type == WEBHOOK_RECEIPT.name
 
 
 async def plan(
@@ -149,7 +173,7 @@ async def deploy(
     """Plan, register and activate an application's routes in one transaction; return the plan that was carried out.
 
     Concurrent calls run one after another. If nothing has changed, appends are not blocked. Callers should show the
-    plan's `removed` and `breaking`.
+    plan's `removed`, `breaking` and `warnings`.
 
     Args:
         version, exclusive: see `plan`.

@@ -68,6 +68,8 @@ async def apply_routes_async(
         _log.warning(LogEvent.ROUTE_REMOVED, event_type=route.event_type, destination=route.destination)
     for change in plan.breaking:
         _log.warning(LogEvent.BREAKING_CHANGE, event_type=change.event_type, pointer=change.pointer)
+    for warning in plan.warnings:
+        _log.warning(LogEvent.ROUTES_MAY_STALL, reason=warning)
     return plan
 
 
@@ -81,7 +83,7 @@ def apply_routes(
         actor: the name recorded in the audit log; by default the operating system user.
 
     Returns:
-        What changed, including the routes that were `added` and `removed`.
+        What changed, including the routes that were `added` and `removed`. Its `warnings` are also logged.
     """
     with ThreadPoolExecutor(1) as thread:  # the caller's thread may be running an event loop
         return thread.submit(asyncio.run, apply_routes_async(application, dsn, settings=settings, actor=actor)).result()

@@ -229,6 +229,7 @@ class LogEvent(StrEnum):
     DIGEST_CONFLICT = "inbox.digest_conflict"
     INBOX_UNAVAILABLE = "inbox.unavailable"
     ROUTE_REMOVED = "routes.removed"
+    ROUTES_MAY_STALL = "routes.may_stall"
     BREAKING_CHANGE = "routes.breaking_change"
     MAINTENANCE_FINISHED = "maintenance.finished"
     MAINTENANCE_FAILED = "maintenance.failed"

@@ -46,6 +46,10 @@ RESPONSE_SECONDS_MAX: Final = 0.5
 _ENDPOINT_STATUSES: Final = frozenset({*range(300, 400), 401, 405, 407, 410, 429, 502, 503})
 """These count towards the circuit breaker. Others may concern one event, which must not stop the rest."""
 _UNREACHABLE: Final = (AddressRefused, httpcore.ConnectError, httpcore.ConnectTimeout, httpcore.ProxyError)
+_NOT_A_WEBHOOK: Final = (
+    "the event was appended for a route that expects a consumer receipt; "
+    "declare a new destination with webhook=True, replay to it and retire this one"
+)
 _HEADER_VALUE: Final = re.compile(r"[!-~]([ -~]{0,8000}[!-~])?")
 
 
@@ -133,7 +137,7 @@ class WebhookTransport:
     async def _send(self, claim: Claim, outcomes: list[Outcome], position: int) -> None:
         """Store the outcome before reading the body, so that a timeout there cannot undo a 2xx."""
         if claim.member.receipt_type != WEBHOOK_RECEIPT.name:
-            reference = _report(claim, "the route expects a consumer receipt; declare it with webhook=True")
+            reference = "route_not_webhook-" + _report(claim, _NOT_A_WEBHOOK)
             outcomes[position] = Retryable(ErrorCode.ACK_INVALID, reference)
             return
         try:

@@ -183,6 +183,8 @@ def test_a_worker_maintains_and_its_inbox_refuses_expired_events(shop):
         shop.done("destination", "replay", "billing", "--case", "C", "--yes")
         worker.logged("dispatcher.delivery_quarantined")
     assert kernel.value("select sanitized_error_ref from seapost.outbox_quarantine") == "receipt_expired"
+    for command, cause in ((["list"], "receipt_expired"), (["show", str(event_id), "billing"], "horizon_days")):
+        assert cause in shop.run("quarantine", *command).stdout
     assert shop.invoices.execute("table public.invoice").fetchall() == [("one",)]
 
 

@@ -60,6 +60,7 @@ async def test_a_2xx_satisfies_only_a_webhook_route():
         accepted, refused = await _deliver(url, [HOOK, PLAIN])
         assert _codes([refused, *await http.deliver([HOOK], timeout_seconds=10)]) == ["ack_invalid"] * 2
     assert len(requests) == 1
+    assert refused.reference.startswith("route_not_webhook-")
     assert verify_acknowledgement(DEFAULT_RECEIPTS, HOOK, accepted).receipt_type == "WebhookReceipt"
     with pytest.raises(ContractError):
         verify_acknowledgement(DEFAULT_RECEIPTS, PLAIN, accepted)

@@ -18,6 +18,7 @@ from pydantic.alias_generators import to_camel
 
 from seapost.cli.commands.redeliver import redeliver
 from seapost.model.errors import InvalidSetting
+from seapost.model.outcome import RECEIPT_EXPIRED
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import (
     ActorOption,
@@ -38,6 +39,11 @@ app = typer.Typer(
     no_args_is_help=True,
 )
 _ = app.command()(redeliver)
+
+_EXPIRED = (
+    "The event is older than the consumer's horizon (maintenance.horizon_days), so the inbox cannot tell whether it "
+    "was applied. A redelivery would be refused too."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +102,7 @@ def list_(
             [
                 (
                     DeliveryKey(one.event_id, one.destination),
-                    one.reason,
+                    f"{one.reason} ({RECEIPT_EXPIRED})" if one.sanitized_error_ref == RECEIPT_EXPIRED else one.reason,
                     one.quarantined_at,
                     one.acknowledged_at,
                     one.case_id,
@@ -161,6 +167,7 @@ def show(
     Output(as_json=as_json).emit(
         _document(found),
         Fields({name.replace("_", " "): value for name, value in dataclasses.asdict(found).items()}),
+        *([_EXPIRED] if found.sanitized_error_ref == RECEIPT_EXPIRED else []),
     )
     return ExitCode.DONE
 

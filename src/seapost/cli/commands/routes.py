@@ -7,10 +7,11 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Annotated
 
+import psycopg
 import typer
 
 from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember
-from seapost.model.errors import InvalidSetting, NoActiveDeliverySet, UnknownDeliverySet
+from seapost.model.errors import InvalidSetting, NoActiveDeliverySet, SeapostError, UnknownDeliverySet
 from seapost.outbox import routes as registry
 from seapost.outbox.application import Application
 from seapost.outbox.routes import RoutePlan
@@ -147,17 +148,41 @@ def _consumer_settings(dsn: str | None, config: Path | None, version: str | None
 async def _register_at_consumer(
     settings: Settings, routed: Application, version: str | None, *, exclusive: bool, entry: tuple[str, str]
 ) -> RoutePlan | DeliverySetDefinition:
-    """With a version, the producer's database is not read, so there is no plan."""
+    """With a version, the producer's database is optional, so there is no plan."""
     found = None
     if version is None:
         async with looking(settings.database) as connection:
             found = await registry.plan(connection, routed, exclusive=exclusive)
-        definition = found.definition
+        definitions = [found.definition]
     else:
-        definition = routed.definition(version)
-    async with acting(settings.consumer, "consumer") as connection:
-        await registry.register_at_consumer(connection, definition, source_release=entry[0], actor=entry[1])
-    return found or definition
+        definitions = [routed.definition(version)]  # always registered: [database] may belong to another producer
+        if (actual := await _producer_definition(settings, routed, version, exclusive=exclusive)) is None:
+            typer.echo(
+                f"note: the producer's database was not read; this assumes that {routed.name} is its only application",
+                err=True,
+            )
+        elif actual not in definitions:
+            definitions.insert(0, actual)
+    async with acting(settings.consumer, "consumer") as connection, connection.transaction():
+        for one in definitions:
+            await registry.register_at_consumer(connection, one, source_release=entry[0], actor=entry[1])
+    return found or definitions[0]
+
+
+async def _producer_definition(
+    settings: Settings, routed: Application, version: str, *, exclusive: bool
+) -> DeliverySetDefinition | None:
+    """The producer's delivery set of this version, stored or planned; None without access to its database."""
+    if settings.is_one_database or not (settings.database.dsn or settings.database.embedded):
+        return None
+    try:
+        async with looking(settings.database) as connection:
+            for one in await store.versions(connection):
+                if one.delivery_set_version == version:
+                    return DeliverySetDefinition.from_candidate(one.candidate)
+            return (await registry.plan(connection, routed, version=version, exclusive=exclusive)).definition
+    except (psycopg.Error, SeapostError):
+        return None
 
 
 def _report(output: Output, done: RoutePlan | DeliverySetDefinition, *, activating: bool, accepted: bool) -> None:
@@ -167,7 +192,7 @@ def _report(output: Output, done: RoutePlan | DeliverySetDefinition, *, activati
     lines = [_said(name, activated=activated, activating=activating)]
     if found is not None:
         lines += _setting_changes(found) if activating else []
-        lines += [*_removals(found), *_kept(found), *_breaking(found, accepted=accepted)]
+        lines += [*_removals(found), *found.warnings, *_breaking(found, accepted=accepted)]
     output.emit(
         {
             **(_plan_document(found) if found else {}),
@@ -278,6 +303,7 @@ def _plan_document(found: RoutePlan) -> dict[str, object]:
         "eventsAdded": [list(pair) for pair in found.events_added],
         "eventsRemoved": [list(pair) for pair in found.events_removed],
         "kept": [member.to_json() for member in found.kept],
+        "warnings": found.warnings,
         "unchecked": [list(pair) for pair in found.unchecked],
         "breaking": [
             {
@@ -305,15 +331,7 @@ def _plan_blocks(found: RoutePlan) -> list[Fields | str | Table]:
         blocks.append(Table(("", *_COLUMNS), rows))
     blocks += [f"+ event {kind}, schema version {version}" for kind, version in found.events_added]
     blocks += [f"- event {kind}, schema version {version}" for kind, version in found.events_removed]
-    return [*blocks, *_setting_changes(found), *_kept(found)]
-
-
-def _kept(found: RoutePlan) -> list[str]:
-    version = found.definition.delivery_set_version
-    if not found.kept or version == found.active_version:
-        return []
-    names = ", ".join(sorted({member.destination for member in found.kept}))
-    return [f"other applications keep their routes to {names}; those consumers need delivery set {version} too"]
+    return [*blocks, *_setting_changes(found), *found.warnings]
 
 
 def _removals(found: RoutePlan) -> list[str]:
