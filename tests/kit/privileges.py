@@ -301,6 +301,7 @@ INVOKER_FUNCTIONS = {
     "destination_check",
     "destination_lock_key",
     "destination_read_setting",
+    "destination_shorten_waits",
     "ordering_admit",
     "ordering_advance",
     "ordering_enqueue",
