@@ -69,7 +69,7 @@ def close_subscription(
     discard: bool = False,
     idempotency_key: str | None = None,
 ) -> Call[Subscription]:
-    """Close for good, freeing the slot and name. Raises Conflict if results are unacknowledged, unless `discard`."""
+    """Close permanently, freeing the slot and name. Raises Conflict if results are unacknowledged, unless `discard`."""
     members = {"expected_revision": expected_revision, "reason": reason, "discard": discard}
     return keyed(f"{_one(subscription_id)}/close", reading(Subscription), members, idempotency_key)
 

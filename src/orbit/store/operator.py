@@ -87,7 +87,7 @@ async def set_enabled(database: Database, namespace: str, application: str | Non
 async def close_subscription(
     database: Database, subscription_id: str, *, reason: str, discard: bool = False
 ) -> Members:
-    """Close a subscription for good (P6-09)."""
+    """Close a subscription permanently (P6-09)."""
     return await _one(
         database, "select orbit.admin_close_subscription_v1(%s, %s, %s)", subscription_id, reason, discard
     )

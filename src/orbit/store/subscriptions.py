@@ -135,7 +135,7 @@ async def resume(connection: AsyncConnection[Any], token_sha256: bytes, order: S
 async def close(
     connection: AsyncConnection[Any], token_sha256: bytes, order: StatusChange, *, discard: bool
 ) -> Managed:
-    """Close a subscription for good (P6-09)."""
+    """Close a subscription permanently (P6-09)."""
     query = "select * from orbit.subscription_close_v1(%s, %s, %s, %s, %s, %s, %s)"
     return await _managed(connection, query, (*_of_change(token_sha256, order), discard))
 

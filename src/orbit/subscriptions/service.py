@@ -101,7 +101,7 @@ class Subscriptions:
         return await self._managed(lambda connection: store.resume(connection, token.sha256, order))
 
     async def close(self, token: TokenDigest, change: store.StatusChange, *, discard: bool) -> Answer:
-        """Close a subscription for good (P6-09)."""
+        """Close a subscription permanently (P6-09)."""
         return await self._managed(lambda connection: store.close(connection, token.sha256, change, discard=discard))
 
     async def rebind(self, token: TokenDigest, change: store.StatusChange, *, new_credential_id: str) -> Answer:

@@ -11,7 +11,7 @@ from orbit.wire.bodies import Name, Reason, RequestBody, Revision
 
 
 class SubscriptionClose(RequestBody):
-    """Close a subscription for good."""
+    """Close a subscription permanently."""
 
     expected_revision: Revision
     reason: Reason

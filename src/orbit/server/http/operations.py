@@ -319,7 +319,7 @@ OPERATIONS: Final = (
         "closeSubscription",
         "POST",
         SUBSCRIPTION + "/close",
-        "Close a subscription for good and free its slot and name",
+        "Close a subscription permanently and free its slot and name",
         Action.EVENTS_MANAGE,
         answers.Subscription,
         body=administration.SubscriptionClose,

@@ -94,7 +94,7 @@ class SubscriptionEndpoints:
         return answered(answer)
 
     async def close(self, request: Request) -> Response:
-        """Close a subscription for good (P6-09)."""
+        """Close a subscription permanently (P6-09)."""
         call = await read_keyed_call(request, administration.SubscriptionClose)
         body = call.body
         change = StatusChange(path_id(request, "subscription_id"), body.expected_revision, body.reason, **call.identity)

@@ -1,4 +1,4 @@
--- Purpose: closes a subscription for good, which frees its slot and name and releases the journal (P6-09). Results that
+-- Purpose: closes a subscription permanently, which frees its slot and name and releases the journal (P6-09). Results that
 --   it has not acknowledged are given up only with p_discard. A null credential is an operator.
 -- Locks: none; the caller holds the subscription row
 -- Errors: OB017 already closed, OB020 unacknowledged results or expired history, OB026 reason

@@ -1,4 +1,4 @@
--- Purpose: stops a running job for good. Deliveries that it has queued are still delivered. Idempotent.
+-- Purpose: stops a running job permanently. Deliveries that it has queued are still delivered. Idempotent.
 -- Locks: the job's row.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.redelivery_cancel_v1(p_job_id uuid, p_actor text)

@@ -43,7 +43,7 @@ begin
         update seapost.redelivery_job as j set last_event_id = p_last, processed = j.processed + v_count where j.job_id = p_job_id;
     elsif v_job.kind = 'retire' and (exists (select from seapost.delivery_queue as w where w.destination = v_destination)
             or exists (select from seapost.outbox_quarantine as q where q.destination = v_destination)) then
-        perform seapost.delivery_recover_v1(10000);  -- the destination's dispatcher may be gone for good
+        perform seapost.delivery_recover_v1(10000);  -- the destination's dispatcher may be gone permanently
         update seapost.redelivery_job as j set last_event_id = default where j.job_id = p_job_id;
     else
         update seapost.redelivery_job as j set state = 'finished', ended_at = seapost.clock_now() where j.job_id = p_job_id;
