@@ -35,8 +35,10 @@ ACTOR: Final = "seapost.testing"
 DEFECTS_SHOWN: Final = 3
 _PLAN_QUICKLY: Final = """
 set local join_collapse_limit = 1; set local from_collapse_limit = 1;
+set local enable_nestloop = off; set local jit = off;
 set local enable_mergejoin = off; set local max_parallel_workers_per_gather = 0"""
-"""On the few rows of a test, the audit spends its time in the planner."""
+"""On the few rows of a test, the audit spends its time in the planner. Nested loops are off because stale
+statistics make them quadratic."""
 
 
 @dataclass
