@@ -1,0 +1,84 @@
+"""How a destination is doing: its workers, its recent activity and the diagnosis."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Literal
+from uuid import UUID
+
+Severity = Literal["ok", "warning", "error"]
+DiagnosisCode = Literal[
+    "paused",
+    "no_dispatcher",
+    "dispatcher_stuck",
+    "breaker_open",
+    "blocked_key",
+    "backing_off",
+    "old_snapshot",
+    "unknown",
+    "quarantined",
+    "delivering",
+    "idle",
+]
+
+
+@dataclass(frozen=True, slots=True)
+class Diagnosis:
+    """Why a destination is or is not moving.
+
+    Attributes:
+        code: stable across releases, unlike `message`. Only `delivering` and `idle` have the severity `ok`.
+        message: one sentence. It may contain an aggregate key or a session's application name.
+        event_id: an event whose delivery to this destination shows the problem.
+        error_code, error_ref: that delivery's last error, and the reference to search the logs for.
+    """
+
+    code: DiagnosisCode
+    severity: Severity
+    message: str
+    event_id: UUID | None = None
+    error_code: str | None = None
+    error_ref: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class WorkerRecord:
+    """A dispatcher that serves a destination and has sent a heartbeat in the last 20 seconds.
+
+    Attributes:
+        owner: the lease owner in its attempts.
+        state: `throttled` means that the endpoint asked for a pause, and `stuck` that it cannot claim or settle.
+    """
+
+    destination: str
+    owner: str
+    host: str
+    process_id: int
+    lanes: int
+    state: Literal["running", "breaker_open", "throttled", "stuck"]
+    started_at: datetime
+    seen_at: datetime
+
+
+@dataclass(frozen=True, slots=True)
+class ActivityPoint:
+    """What dispatchers reported for one interval.
+
+    Attributes:
+        at, seconds: the start and length of the interval. The last one is still running, so it is shorter.
+        acknowledged, failed: finished attempts; None if no dispatcher reported.
+        p50_seconds, p95_seconds: the time from append to acknowledgement, estimated from a sample.
+    """
+
+    at: datetime
+    seconds: float
+    acknowledged: int | None
+    failed: int | None
+    p50_seconds: float | None
+    p95_seconds: float | None
+
+    @property
+    def per_second(self) -> float | None:
+        """The rate of acknowledgements."""
+        return None if self.acknowledged is None else self.acknowledged / self.seconds
