@@ -25,6 +25,7 @@ from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction
 from seapost.outbox.append import EventOptions, Key, Revision, batch_of, prepare
+from seapost.outbox.spans import appending, appending_one
 from seapost.store import other_drivers as store
 from seapost.store.inbox import NewReceipt
 from seapost.store.other_drivers import AsyncpgConnection
@@ -43,20 +44,22 @@ async def append_async(
     Raises:
         AppendOutsideTransaction: no transaction is open; the event would commit alone.
     """
-    prepared = prepare(event, key=key, revision=revision, **options)
-    _ = await append_many_async(connection, (prepared,))
+    with appending_one(event):
+        prepared = prepare(event, key=key, revision=revision, **options)
+        _ = await append_many_async(connection, (prepared,))
     return prepared.event_id
 
 
 async def append_many_async(connection: AsyncpgConnection, events: Iterable[PreparedEvent]) -> int:
     """Append up to 10,000 prepared events in one round trip; return how many were new. See `append_async`."""
     batch = batch_of(events)
-    if not connection.is_in_transaction():
-        raise AppendOutsideTransaction(
-            "Append needs an open transaction: use `async with connection.transaction():` "
-            "around the business change and the append"
-        )
-    return await store.append(connection, *batch) if batch.envelopes else 0
+    with appending(batch.envelopes):
+        if not connection.is_in_transaction():
+            raise AppendOutsideTransaction(
+                "Append needs an open transaction: use `async with connection.transaction():` "
+                "around the business change and the append"
+            )
+        return await store.append(connection, *batch) if batch.envelopes else 0
 
 
 class Pool(Protocol):

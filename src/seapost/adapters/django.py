@@ -27,6 +27,7 @@ from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
 from seapost.outbox.append import EventOptions, Key, Revision, batch_of, prepare
+from seapost.outbox.spans import appending, appending_one
 from seapost.store import inbox as store
 from seapost.store.inbox import NewReceipt
 from seapost.store.other_drivers import APPEND_FORMAT, APPEND_V2_FORMAT, translated_cause
@@ -52,28 +53,30 @@ def append(
         AppendOutsideTransaction: no transaction is open; the event would commit alone.
         InvalidSetting: the database is not PostgreSQL.
     """
-    prepared = prepare(event, key=key, revision=revision, **options)
-    _ = append_many((prepared,), using=using)
+    with appending_one(event):
+        prepared = prepare(event, key=key, revision=revision, **options)
+        _ = append_many((prepared,), using=using)
     return prepared.event_id
 
 
 def append_many(events: Iterable[PreparedEvent], *, using: str = db.DEFAULT_DB_ALIAS) -> int:
     """Append up to 10,000 prepared events in one round trip; return how many were new. See `append` for errors."""
     batch = batch_of(events)
-    connection = _connection(using)
-    if connection.get_autocommit():
-        raise AppendOutsideTransaction(
-            "Append needs an open transaction: use `with transaction.atomic(using=...):` "
-            "around the business change and the append"
-        )
-    if not batch.envelopes:
-        return 0
-    with translated_cause(), connection.cursor() as cursor:
-        if batch.not_before is None:
-            cursor.execute(APPEND_FORMAT, [batch.envelopes, batch.generated])
-        else:
-            cursor.execute(APPEND_V2_FORMAT, list(batch))
-        return int(cursor.fetchone()[0])
+    with appending(batch.envelopes):
+        connection = _connection(using)
+        if connection.get_autocommit():
+            raise AppendOutsideTransaction(
+                "Append needs an open transaction: use `with transaction.atomic(using=...):` "
+                "around the business change and the append"
+            )
+        if not batch.envelopes:
+            return 0
+        with translated_cause(), connection.cursor() as cursor:
+            if batch.not_before is None:
+                cursor.execute(APPEND_FORMAT, [batch.envelopes, batch.generated])
+            else:
+                cursor.execute(APPEND_V2_FORMAT, list(batch))
+            return int(cursor.fetchone()[0])
 
 
 @dataclass(frozen=True, slots=True)

@@ -31,6 +31,7 @@ from sqlalchemy.pool import ConnectionPoolEntry, Pool
 from sqlalchemy.types import UserDefinedType
 from typing_extensions import override
 
+from seapost.adapters.session_watch import SessionWatch
 from seapost.contracts.envelope import PreparedEvent
 from seapost.contracts.events import Event
 from seapost.database.statement_monitor import Scope
@@ -39,6 +40,7 @@ from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
 from seapost.outbox.append import Batch, EventOptions, Key, Revision, batch_of, prepare
+from seapost.outbox.spans import appending, appending_one
 from seapost.store import inbox as store
 from seapost.store import other_drivers
 from seapost.store.arrays import ByteaArray
@@ -84,8 +86,9 @@ def append(
             transaction is two-phase (PostgreSQL cannot prepare one that has run NOTIFY).
         InvalidSetting: the engine does not use PostgreSQL with psycopg or asyncpg.
     """
-    prepared = prepare(event, key=key, revision=revision, **options)
-    _ = append_many(target, (prepared,))
+    with appending_one(event):
+        prepared = prepare(event, key=key, revision=revision, **options)
+        _ = append_many(target, (prepared,))
     return prepared.event_id
 
 
@@ -98,25 +101,29 @@ async def append_async(
     **options: Unpack[EventOptions],
 ) -> UUID:
     """The same as `append`, on an AsyncSession or AsyncConnection."""
-    prepared = prepare(event, key=key, revision=revision, **options)
-    _ = await append_many_async(target, (prepared,))
+    with appending_one(event):
+        prepared = prepare(event, key=key, revision=revision, **options)
+        _ = await append_many_async(target, (prepared,))
     return prepared.event_id
 
 
 def append_many(target: AppendTarget, events: Iterable[PreparedEvent]) -> int:
     """Append up to 10,000 prepared events in one round trip; return how many were new. See `append` for errors."""
-    if isinstance(target, Connection):
-        return _append(target, batch_of(events))
-    return _append_session(target() if isinstance(target, scoped_session) else target, batch_of(events))
+    batch = batch_of(events)
+    with appending(batch.envelopes):
+        if isinstance(target, Connection):
+            return _append(target, batch)
+        return _append_session(target() if isinstance(target, scoped_session) else target, batch)
 
 
 async def append_many_async(target: AsyncAppendTarget, events: Iterable[PreparedEvent]) -> int:
     """The same as `append_many`, on an AsyncSession or AsyncConnection."""
     batch = batch_of(events)
-    if isinstance(target, AsyncConnection):
-        return await target.run_sync(_append, batch)
-    session: AsyncSession = target() if isinstance(target, async_scoped_session) else target
-    return await session.run_sync(_append_session, batch)
+    with appending(batch.envelopes):
+        if isinstance(target, AsyncConnection):
+            return await target.run_sync(_append, batch)
+        session: AsyncSession = target() if isinstance(target, async_scoped_session) else target
+        return await session.run_sync(_append_session, batch)
 
 
 def _append_session(session: Session, batch: Batch) -> int:
@@ -170,7 +177,7 @@ class SessionTransaction:
 
     handed: Session
     link: Link | None = None
-    watch: _SessionWatch | None = None
+    watch: SessionWatch | None = None
 
     def receive(self, consumer: str, receipts: Sequence[NewReceipt]) -> Known:
         """Write receipts for new events; return the existing receipts by event, and `committed_at`."""
@@ -198,7 +205,7 @@ class AsyncSessionTransaction:
 
     handed: AsyncSession
     link: Link | None = None
-    watch: _SessionWatch | None = None
+    watch: SessionWatch | None = None
 
     async def receive(self, consumer: str, receipts: Sequence[NewReceipt]) -> Known:
         """Write receipts for new events; return the existing receipts by event, and `committed_at`."""
@@ -312,50 +319,8 @@ def _on_checkin(_connection: object, record: ConnectionPoolEntry) -> None:
         record.invalidate()
 
 
-class _SessionWatch:
-    """Finds the state that a handler leaves in a Session without sending a statement."""
-
-    def __init__(self, session: Session, link: Link) -> None:
-        self.link = link
-        self._session = session
-        self._transaction = session.get_transaction()
-        self._state = self._read()
-        self._has_listeners = any(self._count_listeners())
-        if self._has_listeners:  # they may act on what a failed handler left in memory
-            link.monitor.floor = Scope.DATA
-
-    def note(self) -> None:
-        """Call after each handler; raises if it ended the transaction."""
-        session = self._session
-        if session.get_transaction() is not self._transaction:
-            raise TransactionLost
-        if self._read() != self._state:
-            self.link.monitor.widen(Scope.TRANSACTION)
-        elif session.new or session.dirty or session.deleted:
-            self.link.monitor.widen(Scope.DATA)
-        elif not self._has_listeners:  # an `after_commit` listener cannot reload an expired object
-            session.expire_all()  # the next handler reads rows, not this one's objects
-
-    @contextmanager
-    def committing(self) -> Generator[None]:
-        """Surround the commit, so that an error of an `after_commit` listener is told from a failed commit."""
-        with self.link.committing() as committed:
-            events.listen(self._session, "after_commit", committed, insert=True)
-            try:
-                yield
-            finally:
-                events.remove(self._session, "after_commit", committed)
-
-    def _read(self) -> tuple[object, ...]:
-        return dict(self._session.info), self._session.autoflush, self._count_listeners()
-
-    def _count_listeners(self) -> tuple[int, ...]:
-        listeners = cast("Any", self._session.dispatch)
-        return len(listeners.before_commit), len(listeners.after_commit), len(listeners.after_transaction_end)
-
-
 @contextmanager
-def _watched(session: Session, connection: Connection) -> Generator[_SessionWatch]:
+def _watched(session: Session, connection: Connection) -> Generator[SessionWatch]:
     """Observe the Session and its connection while handlers run."""
     pooled = connection.connection
     driver: Any = pooled.driver_connection
@@ -375,7 +340,7 @@ def _watched(session: Session, connection: Connection) -> Generator[_SessionWatc
         else:
             stack.enter_context(link.monitor.attached(driver))
         stack.callback(_LINK.reset, _LINK.set(link))
-        yield _SessionWatch(session, link)
+        yield SessionWatch(session, link)
 
 
 @contextmanager

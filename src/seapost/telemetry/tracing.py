@@ -1,32 +1,52 @@
-"""W3C Trace Context from the producer's transaction to the consumer's handler.
+"""Spans that follow OpenTelemetry's messaging conventions, and the W3C trace context that an envelope carries.
 
-The envelope's correlation carries a `traceparent`. OpenTelemetry is used when the application has it
-installed (extra `otel`); without it the context is only carried: what a handler appends belongs to the
-trace of the event it handles.
-
-A consumer's span is *linked* to the producer's span and does not become its child: the event may arrive
-minutes later and many times, and a trace that never ends helps nobody.
+Without a tracer provider no span is created, but an event that a handler appends still inherits the trace context of
+the event being handled. Spans never contain payloads, keys, tenants or exception messages.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Generator, Mapping
+from collections.abc import Generator, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
 from dataclasses import dataclass
-from typing import Any, Final
+from enum import Enum
+from functools import lru_cache
+from itertools import islice
+from typing import TYPE_CHECKING, Final
 
 try:
     from opentelemetry import trace as opentelemetry_trace
 except ImportError:  # the extra is not installed
     opentelemetry_trace = None
 
+if TYPE_CHECKING:
+    from opentelemetry.trace import Span, SpanContext, Tracer, TracerProvider
+
 TRACER: Final = "seapost"
+MESSAGE_ID: Final = "messaging.message.id"
+MESSAGE_COUNT: Final = "messaging.batch.message_count"
+LINKS_MAX: Final = 128  # the SDK's default limit
+NOTHING: Final = nullcontext()
+
+Attributes = Mapping[str, str | int]
+Origin = tuple[str | None, str]
+"""The `traceparent` and ID of an event."""
 
 _FORM: Final = re.compile(r"([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})", re.ASCII)
-_NOTHING: Final = nullcontext()
 _carried: ContextVar[str | None] = ContextVar("seapost_traceparent", default=None)
+
+
+class Operation(Enum):
+    """The `messaging.operation.name`, `messaging.operation.type` and kind of each span."""
+
+    APPEND = ("append", "send", "PRODUCER")
+    APPEND_MANY = ("append", "send", "CLIENT")
+    CLAIM = ("claim", "receive", "CLIENT")
+    DELIVER = ("deliver", "send", "CLIENT")
+    PROCESS = ("process", "process", "CONSUMER")
+    SETTLE = ("settle", "settle", "CLIENT")
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,54 +87,107 @@ def current_traceparent() -> str | None:
     return _carried.get()
 
 
-def handling(name: str, traceparent: str | None, attributes: Mapping[str, str | int]) -> AbstractContextManager[None]:
-    """Run a handler as a consumer span linked to the producer's; only carry the context when nobody records spans.
+def is_recording() -> bool:
+    """Whether the application has set a tracer provider."""
+    api = opentelemetry_trace
+    return api is not None and type(api.get_tracer_provider()) not in (api.ProxyTracerProvider, api.NoOpTracerProvider)
 
-    Attributes must be low in sensitivity: event type, consumer, attempt number; no payload.
-    """
-    recording = is_recording()
-    if traceparent is None and not recording:
-        return _NOTHING
-    return _handling(name, parse_traceparent(traceparent), attributes, is_recording=recording)
+
+def handling(name: str, traceparent: str | None, attributes: Attributes) -> AbstractContextManager[object]:
+    """Run the handler of one event in a `process` span, as a child of the producer's span."""
+    return _handling(name, traceparent, attributes) if traceparent is not None or is_recording() else NOTHING
+
+
+def handling_batch(name: str, events: Sequence[Origin], attributes: Attributes) -> AbstractContextManager[object]:
+    """Run a batch handler in a `process` span that links to the producer of each event."""
+    attributes = {**attributes, MESSAGE_COUNT: len(events)}
+    if len(events) == 1:
+        return handling(name, events[0][0], {**attributes, MESSAGE_ID: events[0][1]})
+    return span(Operation.PROCESS, name, attributes, links=events) if is_recording() else NOTHING
 
 
 @contextmanager
-def _handling(
-    name: str, context: TraceContext | None, attributes: Mapping[str, str | int], *, is_recording: bool
-) -> Generator[None]:
+def _handling(name: str, traceparent: str | None, attributes: Attributes) -> Generator[None]:
+    context = parse_traceparent(traceparent)
     token = _carried.set(None if context is None else context.traceparent())
+    links = [(traceparent, str(attributes.get(MESSAGE_ID, "")))]
     try:
-        if is_recording and opentelemetry_trace is not None:
-            tracer = opentelemetry_trace.get_tracer(TRACER)
-            with tracer.start_as_current_span(
-                name,
-                kind=opentelemetry_trace.SpanKind.CONSUMER,
-                links=_links(context),
-                attributes=attributes,
-                record_exception=False,  # its message may quote the payload
-                set_status_on_exception=False,
-            ):
-                yield
-        else:
+        with span(Operation.PROCESS, name, attributes, parent=traceparent, links=links) if is_recording() else NOTHING:
             yield
     finally:
         _carried.reset(token)
 
 
-def is_recording() -> bool:
-    """Whether the application has set up OpenTelemetry; without that, spans cost time and go nowhere."""
-    return opentelemetry_trace is not None and not isinstance(
-        opentelemetry_trace.get_tracer_provider(), opentelemetry_trace.ProxyTracerProvider
-    )
+@contextmanager
+def span(
+    operation: Operation,
+    destination: str | None,
+    attributes: Attributes,
+    *,
+    parent: str | None = None,
+    links: Iterable[Origin] = (),
+    start_time: int | None = None,
+) -> Generator[Span]:
+    """Make a span current, and mark it as failed if the block raises. Requires `is_recording()`.
+
+    An append is a child of the caller's span. The others are children of `parent` or start a trace, because they run in
+    long-lived tasks whose inherited context is unrelated.
+    """
+    from opentelemetry import trace  # noqa: PLC0415 - optional
+
+    name, operation_type, kind = operation.value
+    inherits = operation in (Operation.APPEND, Operation.APPEND_MANY)
+    stored = trace.NonRecordingSpan(_span_context(parent) or trace.INVALID_SPAN_CONTEXT)
+    linked = (trace.Link(found, {MESSAGE_ID: event_id}) for text, event_id in links if (found := _span_context(text)))
+    with _tracer(trace.get_tracer_provider()).start_as_current_span(
+        f"{name} {destination}" if destination else name,
+        context=None if inherits else trace.set_span_in_context(stored),
+        kind=trace.SpanKind[kind],
+        attributes={
+            "messaging.system": "seapost",
+            "messaging.operation.name": name,
+            "messaging.operation.type": operation_type,
+            **({"messaging.destination.name": destination} if destination else {}),
+            **attributes,
+        },
+        links=list(islice(linked, LINKS_MAX)),
+        start_time=start_time,
+        record_exception=False,  # the message may quote the payload
+        set_status_on_exception=False,
+    ) as current:
+        try:
+            yield current
+        except BaseException as error:
+            fail(current, f"{type(error).__module__}.{type(error).__qualname__}".removeprefix("builtins."))
+            raise
 
 
-def _links(context: TraceContext | None) -> list[Any]:
+def fail(failed: Span, error_type: str) -> None:
+    """Set the error status, with an exception class or error code as `error.type`."""
+    from opentelemetry.trace import StatusCode  # noqa: PLC0415 - optional
+
+    failed.set_attribute("error.type", error_type)
+    failed.set_status(StatusCode.ERROR)
+
+
+def fail_current(error_type: str) -> None:
+    """Mark the current span as failed, where a failure is a result and not an exception."""
+    if opentelemetry_trace is not None and is_recording():
+        fail(opentelemetry_trace.get_current_span(), error_type)
+
+
+@lru_cache(maxsize=1)
+def _tracer(provider: TracerProvider) -> Tracer:
+    return provider.get_tracer(TRACER)
+
+
+def _span_context(traceparent: str | None) -> SpanContext | None:
+    context = parse_traceparent(traceparent)
     if context is None or opentelemetry_trace is None:
-        return []
-    span_context = opentelemetry_trace.SpanContext(
+        return None
+    return opentelemetry_trace.SpanContext(
         trace_id=int(context.trace_id, 16),
         span_id=int(context.parent_id, 16),
         is_remote=True,
         trace_flags=opentelemetry_trace.TraceFlags(int(context.flags, 16)),
     )
-    return [opentelemetry_trace.Link(span_context)]

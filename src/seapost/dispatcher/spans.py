@@ -1,0 +1,83 @@
+"""The `claim`, `deliver` and `settle` spans: one trace per batch, linked to the producer of each event."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Awaitable, Sequence
+from contextlib import AbstractContextManager
+from typing import TYPE_CHECKING, Final
+
+from seapost.contracts.envelope_head import head_of
+from seapost.model.outcome import Acknowledged, ErrorCode
+from seapost.telemetry import tracing
+from seapost.telemetry.tracing import Operation
+
+if TYPE_CHECKING:
+    from opentelemetry.trace import Span
+
+    from seapost.dispatcher.batch import Batch
+    from seapost.dispatcher.deliver import Delivered
+    from seapost.dispatcher.settle import Settled
+    from seapost.model.delivery import Claim
+
+_NOT_FAILURES: Final = frozenset({ErrorCode.DEFERRED, ErrorCode.WORKER_STOPPED})
+
+
+async def claim(destination: str, claiming: Awaitable[Batch | None]) -> Batch | None:
+    """Await a claim. Its span is recorded afterwards, so that idle polling produces none."""
+    if not tracing.is_recording():
+        return await claiming
+    started = time.time_ns()
+    try:
+        batch = await claiming
+    except Exception:
+        with tracing.span(Operation.CLAIM, destination, {}, start_time=started):
+            raise
+    if batch is not None:
+        with _span(Operation.CLAIM, batch.claims, None, started):
+            batch.traceparent = tracing.current_traceparent()
+    return batch
+
+
+async def deliver(batch: Batch, delivering: Awaitable[Delivered]) -> Delivered:
+    """Await a call to the consumer. The span fails if any delivery does."""
+    if batch.traceparent is None:
+        return await delivering
+    with _span(Operation.DELIVER, batch.claims, batch.traceparent) as span:
+        delivered = await delivering
+        codes = [outcome.code for _, outcome in delivered.outcomes if not isinstance(outcome, Acknowledged)]
+        codes += [ErrorCode.LEASE_EXPIRED] * (len(batch.claims) - len(delivered.outcomes))
+        if failures := [code for code in codes if code not in _NOT_FAILURES]:
+            span.set_attribute("seapost.deliveries.failed", len(failures))
+            tracing.fail(span, str(failures[0]))
+        return delivered
+
+
+async def settle(batch: Batch, settling: Awaitable[Settled]) -> Settled:
+    """Await the recording of outcomes. The span fails if one of them was rejected or could not be written."""
+    if batch.traceparent is None:
+        return await settling
+    with _span(Operation.SETTLE, batch.claims, batch.traceparent) as span:
+        settled = await settling
+        span.set_attribute("seapost.deliveries.acknowledged", settled.acknowledged)
+        span.set_attribute("seapost.deliveries.retried", settled.postponed)
+        span.set_attribute("seapost.deliveries.quarantined", settled.isolated)
+        if settled.abandoned:
+            tracing.fail(span, "settle_failed")
+        elif settled.stale:
+            tracing.fail(span, ErrorCode.LEASE_EXPIRED.value)
+        return settled
+
+
+def _span(
+    operation: Operation, claims: Sequence[Claim], parent: str | None, start_time: int | None = None
+) -> AbstractContextManager[Span]:
+    heads = (head_of(one.envelope) for one in claims)
+    return tracing.span(
+        operation,
+        claims[0].destination,
+        {tracing.MESSAGE_COUNT: len(claims)},
+        parent=parent,
+        links=((head.traceparent, head.event_id) for head in heads),
+        start_time=start_time,
+    )
