@@ -45,6 +45,7 @@ class Batch:
     renew_every_seconds: float
     suspects: bool = False
     epoch: int = 0
+    traceparent: str | None = None  # of the claim span
     believed_until: float = field(init=False)
     renew_at: float = field(init=False)
     lost: set[UUID] = field(init=False, default_factory=set[UUID])

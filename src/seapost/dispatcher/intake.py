@@ -12,6 +12,7 @@ import asyncio
 import math
 from typing import Final
 
+from seapost.dispatcher import spans
 from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.breaker import Breaker, BreakerState
 from seapost.dispatcher.claim import Claimer
@@ -84,7 +85,8 @@ class Intake:
         epoch = self._breaker.begin()
         try:
             with self._context.watching(f"claim {self._settings.name}"):
-                batch = await self._claimer.run_once(limit, probing=self._breaker.state is BreakerState.HALF_OPEN)
+                claiming = self._claimer.run_once(limit, probing=self._breaker.state is BreakerState.HALF_OPEN)
+                batch = await spans.claim(self._settings.name, claiming)
         except Exception as error:  # noqa: BLE001 - whatever it is, the destination goes on
             self._breaker.abandoned(epoch)
             self._failures += 1

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
-from seapost.dispatcher import policy
+from seapost.dispatcher import policy, spans
 from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.breaker import Breaker, BreakerState
 from seapost.dispatcher.context import Context
@@ -71,10 +71,10 @@ class Lane:
         """Deliver and settle one claimed batch."""
         if self._breaker.held:  # the hold began while this batch was being claimed
             self._breaker.abandoned(batch.epoch)
-            return await self._settler.run_once(batch, [(claim, NOT_SENT) for claim in batch.claims])
+            return await spans.settle(batch, self._settler.run_once(batch, [(one, NOT_SENT) for one in batch.claims]))
         self.pulse.expect(self._settings.call_seconds_max + CANCEL_SECONDS_MAX)
         try:
-            delivered = await self._deliverer.run_once(batch)
+            delivered = await spans.deliver(batch, self._deliverer.run_once(batch))
         except BaseException:
             self._breaker.abandoned(batch.epoch)
             raise
@@ -85,7 +85,7 @@ class Lane:
             _LOG.warning(LogEvent.DESTINATION_HELD, destination=self._settings.name, seconds=round(seconds, 3))
         elif not batch.suspects:  # their calls say more about them than about the consumer
             self._intake.size.observe(delivered.answers, delivered.seconds)
-        settled = await self._settler.run_once(batch, delivered.outcomes)
+        settled = await spans.settle(batch, self._settler.run_once(batch, delivered.outcomes))
         if any(retry.code is ErrorCode.DEFERRED for retry in retries):
             self._wake.nudge()
         return settled

@@ -32,6 +32,7 @@ from seapost.model.errors import ContractError
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.store import delivery
 from seapost.store.delivery import Isolation, Postponement, Settlement
+from seapost.telemetry import tracing
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 
@@ -162,6 +163,7 @@ class Settler:
             exc_info=error,
         )
         self._context.metrics.refused(self._settings.name, 1)
+        tracing.fail_current(ErrorCode.ACK_INVALID.value)
         return Retryable(ErrorCode.ACK_INVALID, reference)
 
     def _decide(self, plan: Plan, claim: Claim, outcome: Retryable | NonRetryable) -> None:

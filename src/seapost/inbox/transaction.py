@@ -179,17 +179,17 @@ class HandlerTransaction:
         monitor.reset()
         started = self._step(position)
         try:
-            try:
-                with span(self._inbox, item) if self._is_traced or item.opened.traceparent else _NOTHING:
+            with span(self._inbox, item) if self._is_traced or item.opened.traceparent else _NOTHING:
+                try:
                     result = self._call(position)
                     if item.handler.is_async:
                         await result
-            except Exception:
-                if monitor.scope is _UNUSED:  # the library may hold work that it has not sent
-                    await _resolved(getattr(self._opened, "note_unsent", self._opened.flush)())
-                raise
-            if (flushing := self._opened.flush()) is not None:
-                await flushing
+                except Exception:
+                    if monitor.scope is _UNUSED:  # the library may hold work that it has not sent
+                        await _resolved(getattr(self._opened, "note_unsent", self._opened.flush)())
+                    raise
+                if (flushing := self._opened.flush()) is not None:
+                    await flushing
         except BaseException as error:
             if isinstance(error, TransactionLost | asyncio.CancelledError):
                 monitor.widen(Scope.SESSION)
@@ -233,7 +233,7 @@ def new_receipt(inbox: Inbox, item: Accepted) -> NewReceipt:
     return NewReceipt(delivery.event_id, delivery.digest, inbox.receipts.reference(item.subject), item.candidate)
 
 
-def span(inbox: Inbox, item: Accepted) -> AbstractContextManager[None]:
+def span(inbox: Inbox, item: Accepted) -> AbstractContextManager[object]:
     """The trace context that a handler runs in."""
     attributes = {"seapost.event_type": item.subject.event_type, "seapost.attempt_number": item.delivery.attempt_number}
-    return tracing.handling(inbox.name, item.traceparent, attributes)
+    return tracing.handling(inbox.name, item.traceparent, {**attributes, tracing.MESSAGE_ID: item.opened.event_id})
