@@ -1,0 +1,140 @@
+"""Authentication, permissions, and the Host and CSRF checks."""
+
+from __future__ import annotations
+
+import hmac
+import inspect
+import os
+import re
+import secrets
+import time
+from collections.abc import Awaitable, Callable, Collection
+from dataclasses import KW_ONLY, dataclass
+from typing import Final
+
+import jwt
+from starlette.concurrency import run_in_threadpool
+from starlette.requests import Request
+from starlette.responses import Response
+
+from seapost.console.problems import Problem
+from seapost.model.errors import InvalidSetting
+from seapost.runtime.identity import actor_name
+
+VARIABLE: Final = "SEAPOST_CONSOLE_TOKEN"
+CSRF_COOKIE: Final = "seapost_csrf"
+SESSION_SECONDS: Final = 12 * 3_600
+_LOOPBACK: Final = ("localhost", "127.0.0.1", "[::1]")
+_HOST: Final = r"[a-z0-9_.-]{1,253}|\[[0-9a-f:.]{2,45}\]"
+
+
+@dataclass(frozen=True, slots=True)
+class User:
+    """An authenticated user.
+
+    Attributes:
+        name: recorded in the audit log.
+        actions: may make changes.
+        payloads: may see payloads and other application data.
+    """
+
+    name: str
+    _: KW_ONLY
+    actions: bool = False
+    payloads: bool = False
+
+    def __post_init__(self) -> None:
+        if not isinstance(self.name, str) or not self.name.strip():
+            raise InvalidSetting("User.name: must be a non-empty string.")
+        # A string such as "false", or a coroutine that was not awaited, must not grant a permission.
+        if not isinstance(self.actions, bool) or not isinstance(self.payloads, bool):
+            raise InvalidSetting("User.actions, User.payloads: must be True or False.")
+
+
+Authenticate = Callable[[Request], Awaitable[User | Response | None] | User | Response | None]
+
+
+class Access:
+    """Who may use a console: the holders of a login token, or the users that a hook returns.
+
+    Args:
+        token: by default `SEAPOST_CONSOLE_TOKEN`, or else a random one.
+        actor, actions, payloads: the `User` that the token logs in; by default the OS user, read-only.
+        authenticate: replaces the token. Called for every request; returns a `User`, None to refuse, or a response
+            such as a redirect. A synchronous function runs in a thread.
+        hosts: accepted names in the Host header, besides localhost and the loopback addresses.
+    """
+
+    def __init__(
+        self,
+        *,
+        token: str | None = None,
+        actor: str | None = None,
+        actions: bool = False,
+        payloads: bool = False,
+        authenticate: Authenticate | None = None,
+        hosts: Collection[str] | None = None,
+    ) -> None:
+        if authenticate is not None and (token is not None or actor or actions or payloads):
+            raise InvalidSetting("authenticate: must not be combined with token, actor, actions or payloads.")
+        if token is None and authenticate is None:
+            token = os.environ.get(VARIABLE, "").strip() or None
+        if token is not None and not re.fullmatch(r"[!-~]{16,512}", token):
+            raise InvalidSetting(f"token ({VARIABLE}): must be 16 to 512 ASCII characters without spaces.")
+        self._hosts = {*_LOOPBACK, *(host.lower() for host in hosts or ())}
+        if isinstance(hosts, str) or not all(re.fullmatch(_HOST, host) for host in self._hosts):
+            raise InvalidSetting("hosts (--allow-host): must be a list of host names without scheme, port or wildcard.")
+        self.authenticate = authenticate
+        self.token_is_random = token is None and authenticate is None
+        self.token = token or secrets.token_urlsafe(24)
+        self._user = User(actor_name(actor), actions=actions, payloads=payloads)
+        self._key = hmac.digest(self.token.encode(), b"seapost console session", "sha256")
+
+    def check_host(self, request: Request) -> None:
+        """Refuse an unknown Host header, which is how DNS rebinding reaches a loopback server."""
+        match = re.fullmatch(rf"({_HOST})(:[0-9]{{1,5}})?", request.headers.get("host", "").lower())
+        if match is None or match[1] not in self._hosts:
+            raise Problem(400, "Unknown host", "Allow this host name with --allow-host or Access(hosts=[...]).")
+
+    def accepts(self, token: str) -> bool:
+        """Whether this is the login token."""
+        return self.authenticate is None and hmac.compare_digest(token.encode(), self.token.encode())
+
+    def new_session(self) -> str:
+        """A session cookie's value. It is valid in every process that has the same token."""
+        return jwt.encode({"exp": int(time.time()) + SESSION_SECONDS}, self._key, "HS256")
+
+    async def identify(self, request: Request) -> User | Response | None:
+        """The request's user, the hook's own response, or None."""
+        if self.authenticate is not None:
+            found = await run_in_threadpool(self.authenticate, request)
+            found = await found if inspect.isawaitable(found) else found
+            if found is not None and not isinstance(found, User | Response):
+                raise Problem(500, "Authentication failed", "authenticate: must return a User, a Response or None.")
+            return found
+        scheme, _, token = request.headers.get("authorization", "").partition(" ")
+        if scheme.lower() == "bearer" and self.accepts(token):
+            return self._user
+        try:
+            jwt.decode(request.cookies.get(session_cookie(request), ""), self._key, ["HS256"])
+        except jwt.InvalidTokenError:
+            return None
+        return self._user
+
+
+def session_cookie(request: Request) -> str:
+    """The session cookie's name. Browsers share cookies between ports, so it includes the port."""
+    port = request.headers.get("host", "").rpartition(":")[2]
+    return f"seapost_session_{port}" if port.isdecimal() else "seapost_session"
+
+
+def check_csrf(request: Request, submitted: str) -> None:
+    """Refuse a form that another origin sent, or whose token differs from the CSRF cookie."""
+    site, origin = request.headers.get("sec-fetch-site"), request.headers.get("origin")
+    if site is not None:
+        same_origin = site == "same-origin"
+    else:
+        same_origin = origin is None or origin.partition("://")[2] == request.headers["host"]
+    expected = request.cookies.get(CSRF_COOKIE, "")
+    if not (same_origin and expected and hmac.compare_digest(submitted.encode(), expected.encode())):
+        raise Problem(403, "Form not accepted", "It expired or came from another site. Reload the page and try again.")

@@ -1,0 +1,28 @@
+"""Options of the commands that serve a console. Importable without the `console` extra."""
+
+from __future__ import annotations
+
+from importlib.util import find_spec
+from typing import Annotated
+
+import typer
+
+from seapost.model.errors import InvalidSetting
+
+HostOption = Annotated[str, typer.Option("--host", metavar="ADDRESS", help="Address to listen on.")]
+PortOption = Annotated[int, typer.Option("--port", min=0, max=65_535, help="Port to listen on; 0 picks a free one.")]
+AllowHostOption = Annotated[
+    list[str] | None,
+    typer.Option("--allow-host", metavar="NAME", help="Host name that browsers use, besides localhost. Repeatable."),
+]
+PrefixOption = Annotated[
+    str, typer.Option("--prefix", metavar="PATH", help="Path under which a reverse proxy publishes the console.")
+]
+ActionsOption = Annotated[bool, typer.Option("--allow-actions", help="Allow changes; by default it is read-only.")]
+PayloadsOption = Annotated[bool, typer.Option("--allow-payloads", help="Show payloads and other application data.")]
+
+
+def require_extra() -> None:
+    """Raise `InvalidSetting` unless the console's libraries are installed."""
+    if missing := [name for name in ("jinja2", "starlette", "uvicorn") if find_spec(name) is None]:
+        raise InvalidSetting(f"The console needs {', '.join(missing)}: run pip install '.[console]' in the checkout.")

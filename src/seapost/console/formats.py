@@ -1,0 +1,54 @@
+"""Template filters. Each returns plain text, which the template escapes."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from typing import Final
+
+MISSING: Final = "–"
+
+
+def number(value: float | Decimal | None) -> str:
+    """A number with thousands separators and at most two decimals."""
+    if value is None:
+        return MISSING
+    return f"{value:,}" if isinstance(value, int) else f"{value:,.2f}".rstrip("0").rstrip(".")
+
+
+def duration(value: float | Decimal | timedelta | None) -> str:
+    """Seconds or a timedelta, in the largest unit that fits."""
+    if value is None:
+        return MISSING
+    seconds = max(0.0, value.total_seconds() if isinstance(value, timedelta) else float(value))
+    for unit, size in (("d", 86_400), ("h", 3_600), ("min", 60), ("s", 1)):
+        if seconds >= size:
+            return f"{number(round(seconds / size, 1 if seconds < 10 * size else 0))} {unit}"
+    return f"{seconds * 1_000:.0f} ms"
+
+
+def timestamp(value: datetime | None) -> str:
+    """A time in UTC, to the second."""
+    return MISSING if value is None else f"{value.astimezone(UTC):%Y-%m-%d %H:%M:%S}"
+
+
+def ago(value: datetime | None) -> str:
+    """A time relative to now."""
+    if value is None:
+        return MISSING
+    seconds = round((datetime.now(UTC) - value).total_seconds())
+    if seconds == 0:
+        return "now"
+    return f"{duration(seconds)} ago" if seconds > 0 else f"in {duration(-seconds)}"
+
+
+def pretty(value: object) -> str:
+    """Indented JSON."""
+    return json.dumps(value, indent=2, ensure_ascii=False, default=str)
+
+
+FILTERS: Final[Mapping[str, Callable[..., str]]] = {
+    one.__name__: one for one in (number, duration, timestamp, ago, pretty)
+}

@@ -1,0 +1,131 @@
+"""One request, as a view sees it."""
+
+from __future__ import annotations
+
+import re
+import secrets
+from datetime import UTC, datetime
+from typing import Final, Literal
+from urllib.parse import parse_qsl, quote, unquote, urlencode
+from uuid import UUID
+
+from jinja2 import Environment
+from starlette.requests import Request
+from starlette.responses import HTMLResponse, RedirectResponse, Response
+
+from seapost.console.access import CSRF_COOKIE, User, check_csrf
+from seapost.console.problems import Problem
+from seapost.model.errors import InvalidSetting
+
+FORM_BYTES_MAX: Final = 16_384
+VALUE_LENGTH_MAX: Final = 2_048
+ANONYMOUS: Final = User("anonymous")
+_NOTICE_COOKIE: Final = "seapost_notice"
+
+
+class Visit:
+    """Gives a view its user and input, and builds its links and response.
+
+    Attributes:
+        path: the request's path within the console.
+        section: the path of the current section.
+    """
+
+    def __init__(self, request: Request, templates: Environment, *, prefix: str, path: str) -> None:
+        self.request = request
+        self.user = ANONYMOUS
+        self.path = path
+        self.section: str | None = None
+        self.base = ""
+        self.path_params: dict[str, str] = {}
+        self._templates = templates
+        self._prefix = quote(prefix)
+        self._values = dict(request.query_params)
+
+    def get(self, name: str) -> str | None:
+        """A path parameter, or else a query parameter (GET) or form field (POST). None if absent or empty."""
+        value = self.path_params.get(name) or self._values.get(name, "")
+        if len(value) > VALUE_LENGTH_MAX or "\0" in value:
+            raise InvalidSetting(f"{name}: must have at most {VALUE_LENGTH_MAX} characters and no NUL.")
+        return value or None
+
+    def text(self, name: str) -> str:
+        """A required value."""
+        if (value := self.get(name)) is None:
+            raise InvalidSetting(f"{name}: must be given.")
+        return value
+
+    def uuid(self, name: str) -> UUID:
+        """A required UUID."""
+        try:
+            return UUID(self.text(name).strip())
+        except ValueError:
+            raise InvalidSetting(f"{name}: must be a UUID.") from None
+
+    def time(self, name: str) -> datetime | None:
+        """An optional ISO 8601 timestamp; UTC unless it has an offset."""
+        if (value := self.get(name)) is None:
+            return None
+        try:
+            parsed = datetime.fromisoformat(value)
+            return parsed.astimezone(UTC) if parsed.tzinfo else parsed.replace(tzinfo=UTC)
+        except (ValueError, OverflowError):
+            raise InvalidSetting(f"{name}: must be a timestamp such as 2026-01-31T09:30.") from None
+
+    def require(self, permission: Literal["actions", "payloads"]) -> None:
+        """Answer 403 unless the user has this permission."""
+        if not getattr(self.user, permission):
+            detail = f"It is granted by `--allow-{permission}` or by the application's authentication hook."
+            raise Problem(403, f"You need the {permission} permission", detail)
+
+    def url(self, path: str, /, **query: object) -> str:
+        """A link within the console, without the parameters that are None. Put arbitrary text in the query."""
+        return self.root_url(self.base + path, **query)
+
+    def root_url(self, path: str, /, **query: object) -> str:
+        """Like `url`, but ignores the section's `base`."""
+        encoded = urlencode({name: value for name, value in query.items() if value is not None})
+        return f"{self._prefix}/{quote(path.lstrip('/'))}{'?' if encoded else ''}{encoded}"
+
+    def here(self, **changes: object) -> str:
+        """A link to this page with some query parameters changed; None removes one."""
+        return self.root_url(self.path, **{**self.request.query_params, **changes})
+
+    def render(self, template: str, /, **context: object) -> Response:
+        """Render a template, which also receives `visit`, `user`, `url` and `now`."""
+        cookies = self.request.cookies
+        known = cookies.get(CSRF_COOKIE, "")
+        csrf = known if re.fullmatch(r"[0-9a-f]{32}", known) else secrets.token_hex(16)
+        notice = "" if "hx-request" in self.request.headers else unquote(cookies.get(_NOTICE_COOKIE, ""))
+        shell = {"visit": self, "user": self.user, "url": self.url, "now": datetime.now(UTC), "csrf": csrf}
+        page = self._templates.get_template(template).render(
+            shell | context, notice=notice, logged_in=self.user is not ANONYMOUS
+        )
+        response = HTMLResponse(page.encode(errors="replace"))
+        if csrf != known:
+            self.set_cookie(response, CSRF_COOKIE, csrf)
+        if notice:
+            self.set_cookie(response, _NOTICE_COOKIE, "", seconds=0)
+        return response
+
+    def redirect(self, url: str, notice: str = "") -> Response:
+        """Redirect to a link made by `url`, and show `notice` there once."""
+        response = RedirectResponse(url, 303)
+        if notice:
+            self.set_cookie(response, _NOTICE_COOKIE, quote(notice[:300], safe=""), seconds=60)
+        return response
+
+    def set_cookie(self, response: Response, name: str, value: str, *, seconds: int | None = None) -> None:
+        """Set an HttpOnly cookie for the console's path."""
+        secure = "https" in (self.request.scope.get("scheme"), self.request.headers.get("x-forwarded-proto"))
+        response.set_cookie(name, value, seconds, path=self._prefix or "/", secure=secure, httponly=True)
+
+    async def read_form(self) -> None:
+        """Read a POST body and check its CSRF token. The shell calls this before an action."""
+        body = b""
+        async for chunk in self.request.stream():
+            body += chunk
+            if len(body) > FORM_BYTES_MAX:
+                raise Problem(413, "Form too large", f"A form must have at most {FORM_BYTES_MAX} bytes.")
+        self._values = dict(parse_qsl(body.decode(errors="replace")))
+        check_csrf(self.request, self._values.get("csrf", ""))
