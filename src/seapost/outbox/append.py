@@ -34,6 +34,7 @@ from seapost.contracts.prepared import (
     marked,
 )
 from seapost.model.errors import AppendOutsideTransaction, ContractError, InvalidEnvelope, InvalidSetting, LimitExceeded
+from seapost.outbox.spans import appending, appending_one
 from seapost.store import outbox
 from seapost.telemetry.tracing import current_traceparent
 
@@ -174,8 +175,9 @@ def append(
         BackPressure: a destination's backlog has reached its limit.
         ContractError: a value is invalid.
     """
-    prepared = prepare(event, key=key, revision=revision, **options)
-    _ = append_many(connection, (prepared,))
+    with appending_one(event):
+        prepared = prepare(event, key=key, revision=revision, **options)
+        _ = append_many(connection, (prepared,))
     return prepared.event_id
 
 
@@ -188,8 +190,9 @@ async def append_async(
     **options: Unpack[EventOptions],
 ) -> UUID:
     """The same as `append`, on an async connection."""
-    prepared = prepare(event, key=key, revision=revision, **options)
-    _ = await append_many_async(connection, (prepared,))
+    with appending_one(event):
+        prepared = prepare(event, key=key, revision=revision, **options)
+        _ = await append_many_async(connection, (prepared,))
     return prepared.event_id
 
 
@@ -199,15 +202,17 @@ def append_many(connection: psycopg.Connection[Any], events: Iterable[PreparedEv
     Raises the same errors as `append`.
     """
     batch = batch_of(events)
-    _require_transaction(connection)
-    return outbox.append(connection, *batch) if batch.envelopes else 0
+    with appending(batch.envelopes):
+        _require_transaction(connection)
+        return outbox.append(connection, *batch) if batch.envelopes else 0
 
 
 async def append_many_async(connection: psycopg.AsyncConnection[Any], events: Iterable[PreparedEvent]) -> int:
     """The same as `append_many`, on an async connection."""
     batch = batch_of(events)
-    _require_transaction(connection)
-    return await outbox.append_async(connection, *batch) if batch.envelopes else 0
+    with appending(batch.envelopes):
+        _require_transaction(connection)
+        return await outbox.append_async(connection, *batch) if batch.envelopes else 0
 
 
 class Batch(NamedTuple):
