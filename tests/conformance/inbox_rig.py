@@ -75,6 +75,7 @@ class Rig:
         self.driver = self.transactions = self.pools = self.transport = self.receiving = None
         self.is_async = kind == "psycopg-async" or issubclass(INBOXES.get(kind, object), Awaiting)
         self.acts, self.calls, self.release = {}, Counter(), threading.Event()
+        self.batches = []
 
     def claim(self, word="apply"):
         """A new event. A word that starts with `early` runs its act before the insert."""
@@ -133,6 +134,18 @@ class Rig:
         with suppress(StopIteration):
             self._handle(handed, event, received).send(None)
 
+    async def _handle_batch(self, handed, events, received):
+        self.batches.append([one.event_id for one in received])
+        handle, rows = Handle(self, handed), ", ".join(f"('{one.event_id}')" for one in received)
+        await handle.sql(f"insert into public.effect (event_id) values {rows}")  # noqa: S608
+        for event in events:
+            if event.do in self.acts:
+                await self.acts[event.do](handle)
+
+    def _block_batch(self, handed, events, received):
+        with suppress(StopIteration):
+            self._handle_batch(handed, events, received).send(None)
+
     def _inbox(self, options):
         def mutate(handed, event, context):
             self._block(handed, event, context.received)
@@ -148,8 +161,12 @@ class Rig:
             inbox = DecidingInbox(deciding.JUDGE, destination=deciding.SCALES, **options)
             inbox.consumer(deciding.Weighed)(lambda tx, event, it: mutate(tx, event, it) or deciding.accepted(it))
             return inbox
+        is_batch = options.pop("batch", False)
         inbox = Inbox(consumer.NAME, transactions=self.transactions, **options)
-        inbox.consumer(consumer.Ordered)(self._handle if self.is_async else self._block)
+        if is_batch:
+            inbox.batch(consumer.Ordered)(self._handle_batch if self.is_async else self._block_batch)
+        else:
+            inbox.consumer(consumer.Ordered)(self._handle if self.is_async else self._block)
         return inbox
 
 

@@ -12,6 +12,7 @@ from time import monotonic
 from typing import Any, Final
 
 from seapost.inbox.examine import Accepted
+from seapost.inbox.inbox import Handler
 from seapost.inbox.pacing import EVENTS_MAX, Pace
 from seapost.model.outcome import Outcome
 
@@ -112,7 +113,7 @@ class Backlog:
         return next((event for queue in self._queues.values() for event in queue if event.partition not in busy), None)
 
     def take(self, call: Call, busy: set[Hashable]) -> list[Pending]:
-        """The events of the call's next transaction, all synchronous or all asynchronous."""
+        """The events of the call's next transaction."""
         taken: list[Pending] = []
         skipped: list[Pending] = []
         events, size, pace = self._queues[call], EVENTS_MAX, None
@@ -124,7 +125,7 @@ class Backlog:
                 skipped.append(events.popleft())
                 continue
             if event.pace is not pace:
-                if taken and event.item.handler.is_async is not taken[0].item.handler.is_async:
+                if taken and not _can_share(event.item.handler, taken[0].item.handler):
                     break
                 pace = event.pace
                 size = min(size, pace.size)
@@ -136,3 +137,8 @@ class Backlog:
         self.put_back(skipped)
         taken.sort(key=_BY_ORDER)
         return taken
+
+
+def _can_share(one: Handler, other: Handler) -> bool:
+    """Whether two different handlers can run in one transaction."""
+    return one.is_async is other.is_async and not (one.batch_max or other.batch_max)

@@ -198,6 +198,13 @@ class DecidingInbox(Inbox):
         """Not supported: this inbox builds its receipts inside a transaction."""
         raise InvalidSetting(f"{event.event_type}: DecidingInbox does not support effect handlers; use a plain Inbox.")
 
+    def batch(self, event: type[Event], **_options: Any) -> NoReturn:
+        """Not supported: each handler call returns the receipt of one event."""
+        raise InvalidSetting(
+            f"{event.event_type}: DecidingInbox does not support batch handlers; "
+            "override `begin`, or use `Projection.on_many`."
+        )
+
     @property
     def prepares(self) -> Mapping[type[Event], Prepare]:
         """The `prepare` hooks by event type and schema version. They run before the transaction."""

@@ -37,11 +37,13 @@ class DatabaseTraits:
     Attributes:
         parameters: compared before and after the handlers.
         has_subtransactions: a function has an EXCEPTION block, so any statement may open a subtransaction.
+        hide_lock_waits: event classes whose batch handler could catch the short lock timeout, and so runs without it.
     """
 
     def __init__(self) -> None:
         self.parameters: tuple[str, ...] = _BUILT_IN
         self.has_subtransactions = False
+        self.hide_lock_waits: set[type] = set()
         self._inspected_at = -math.inf
 
     async def refresh(self, connection: store.AnyConnection) -> None:
@@ -60,7 +62,7 @@ class Guard:
     """The guard of one open transaction.
 
     Args:
-        is_shared: more than one event runs in the transaction.
+        is_shared: more than one handler call runs in the transaction.
     """
 
     def __init__(

@@ -28,6 +28,7 @@ from typing import Final, Protocol, Self, TypeVar, cast
 from seapost.contracts.events import Event, EventRegistry
 from seapost.contracts.identifiers import check_name
 from seapost.inbox.drivers import AsyncTransactions, Transactions
+from seapost.inbox.pacing import EVENTS_MAX
 from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptWriter
 from seapost.inbox.received import Received
 from seapost.model.delivery_set import ProjectionTarget
@@ -49,7 +50,7 @@ class Applied(Protocol):
     """What is being applied; `received` is put together only for a handler that wants it."""
 
     @property
-    def received(self) -> Received:
+    def received(self) -> Received | list[Received]:
         """The third argument of a handler."""
         ...
 
@@ -73,7 +74,7 @@ class Upcaster:
 
 @dataclass(frozen=True, slots=True)
 class Handler:
-    """One registered handler; `effect` is set for one that runs outside a transaction."""
+    """One registered handler; `effect` is set for one that runs outside a transaction, `batch_max` for a list."""
 
     event: type[Event]
     function: Callable[..., object]
@@ -81,6 +82,7 @@ class Handler:
     wants_received: bool
     effect: EffectLimits | None = None
     upcasters: tuple[Upcaster, ...] = ()
+    batch_max: int | None = None
 
     @property
     def source(self) -> type[Event]:
@@ -98,11 +100,11 @@ class Handler:
             event = result
         return event
 
-    def call(self, transaction: object, event: Event, item: Applied) -> None:
+    def call(self, transaction: object, event: Event | list[Event], item: Applied) -> None:
         """Run a synchronous handler; context variables that it sets do not reach the next one."""
         require_finished(copy_context().run(self._call, transaction, event, item))
 
-    async def call_async(self, transaction: object, event: Event, item: Applied) -> None:
+    async def call_async(self, transaction: object, event: Event | list[Event], item: Applied) -> None:
         """Run an asynchronous handler."""
         result = await cast("Awaitable[object]", self._call(transaction, event, item))
         if result is not None:
@@ -111,7 +113,7 @@ class Handler:
             if not inspect.isawaitable(result):
                 require_finished(result)
 
-    def _call(self, transaction: object, event: Event, item: Applied) -> object:
+    def _call(self, transaction: object, event: Event | list[Event], item: Applied) -> object:
         if self.effect is not None:
             return self.function(event, item.received) if self.wants_received else self.function(event)
         if self.wants_received:
@@ -184,7 +186,26 @@ class Inbox:
             InvalidSetting: the event already has a handler, the function has the wrong signature or does not match the
                 adapter, or the inbox has started.
         """
+        return self._transactional(event, None)
 
+    def batch(self, event: type[Event], *, size_max: int = EVENTS_MAX) -> Callable[[Function], Function]:
+        """Like `consumer`, but the function takes a list of events, to write them with one `executemany` or COPY.
+
+        It takes `(transaction, events)` or `(transaction, events, received)`, where `received[i]` describes
+        `events[i]`. The list is never empty and omits events that were already applied. If the function raises, it is
+        rolled back and called with parts of the list; an event is retried or quarantined only if it fails alone.
+
+        Args:
+            size_max: the most events per call, from 1 to 256.
+
+        Raises:
+            InvalidSetting: `size_max` is out of range, or as for `consumer`.
+        """
+        if type(size_max) is not int or not 1 <= size_max <= EVENTS_MAX:
+            raise InvalidSetting(f"size_max: must be an integer from 1 to {EVENTS_MAX}, not {size_max!r}.")
+        return self._transactional(event, size_max)
+
+    def _transactional(self, event: type[Event], batch_max: int | None) -> Callable[[Function], Function]:
         def register(function: Function) -> Function:
             wants_async = isinstance(self.transactions, AsyncTransactions)
             if self.transactions is not None and wants_async is not is_async(function):
@@ -192,7 +213,7 @@ class Inbox:
                 raise InvalidSetting(
                     f"The handlers of the inbox {self.name} must be {kind}, to match its `transactions` adapter."
                 )
-            self._register(event, function)
+            self._register(event, function, batch_max=batch_max)
             return function
 
         return register
@@ -269,7 +290,11 @@ class Inbox:
         return pair
 
     def _register(
-        self, event: type[Event], function: Callable[..., object], effect: EffectLimits | None = None
+        self,
+        event: type[Event],
+        function: Callable[..., object],
+        effect: EffectLimits | None = None,
+        batch_max: int | None = None,
     ) -> Handler:
         """Keep the handler of an event; raises as `consumer` does."""
         pair = self._require_unhandled(event)
@@ -279,6 +304,7 @@ class Inbox:
             is_async=is_async(function),
             wants_received=count_arguments(function, is_effect=effect is not None) == ARGUMENTS_MAX,
             effect=effect,
+            batch_max=batch_max,
         )
         self._events.register(event)
         self._handlers[pair] = handler

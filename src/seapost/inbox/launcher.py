@@ -8,14 +8,15 @@ from collections.abc import Sequence
 from functools import partial
 
 from seapost.database.pool import AsyncPool, SyncPool
+from seapost.inbox.batch_transaction import BatchTransaction
 from seapost.inbox.deciding import TRANSACTION_EVENTS_MAX, DecidingInbox
 from seapost.inbox.deciding_transaction import DecidingTransaction
 from seapost.inbox.drivers import CONCURRENCY, Transactions
 from seapost.inbox.examine import Accepted
 from seapost.inbox.guard import DatabaseTraits
-from seapost.inbox.inbox import Inbox
+from seapost.inbox.inbox import Handler, Inbox
 from seapost.inbox.link import open_transaction, open_transaction_async
-from seapost.inbox.pacing import DECIDING_TRANSACTION_SECONDS, EVENTS_MAX, TRANSACTION_SECONDS, Pace
+from seapost.inbox.pacing import DECIDING_TRANSACTION_SECONDS, EVENTS_MAX, TRANSACTION_SECONDS, BatchPace, Pace
 from seapost.inbox.transaction import HandlerTransaction, Open
 from seapost.inbox.workers import Ended, Workers, error_of
 
@@ -53,8 +54,10 @@ class Launcher:
             else (HandlerTransaction, TRANSACTION_SECONDS, EVENTS_MAX)
         )
 
-    def new_pace(self) -> Pace:
+    def new_pace(self, handler: Handler) -> Pace:
         """The pace of a handler that has not run yet."""
+        if handler.batch_max is not None:
+            return BatchPace(1 if self._inbox.transaction_per_event else handler.batch_max)
         pace = Pace(self._seconds, 1 if self._inbox.transaction_per_event else self._events_max)
         if self._kind is DecidingTransaction:
             pace.seconds = 0.0  # its slow work is in `prepare`, which wants whole batches from the start
@@ -65,7 +68,8 @@ class Launcher:
     ) -> tuple[HandlerTransaction, Ended]:
         """Start a transaction for these events."""
         is_async = items[0].handler.is_async if items else next(iter(self._opens))
-        transaction = self._kind(self._inbox, items, self._traits, seconds=2 * budget_seconds, deadline=deadline)
+        kind = BatchTransaction if items and items[0].handler.batch_max else self._kind
+        transaction = kind(self._inbox, items, self._traits, seconds=2 * budget_seconds, deadline=deadline)
         return transaction, self.workers.start(partial(transaction.run, self._opens[is_async]), is_async=is_async)
 
     async def probe(self) -> None:

@@ -17,6 +17,8 @@ import math
 from time import monotonic
 from typing import Final
 
+from typing_extensions import override
+
 TRANSACTION_SECONDS: Final = 0.1
 DECIDING_TRANSACTION_SECONDS: Final = 0.5
 """Longer, because a round reads and writes for all its events at once."""
@@ -97,3 +99,36 @@ class Pace:
     def isolate(self, events: int = ISOLATED_EVENTS) -> None:
         """Give each of the next events a transaction of its own."""
         self._isolated = max(self._isolated, events)
+
+
+class BatchPace(Pace):
+    """The pace of a batch handler: full batches from the start, smaller ones only after slow calls or conflicts."""
+
+    def __init__(self, events_max: int) -> None:
+        super().__init__(TRANSACTION_SECONDS, events_max)
+
+    @property
+    @override
+    def size(self) -> int:
+        return self._events
+
+    @property
+    @override
+    def width(self) -> float:
+        if self.is_serial:
+            return 1
+        return math.inf if (self.seconds or 0.0) >= SLOW_SECONDS else WIDTH_MIN
+
+    def called(self, seconds: float, events: int, *, target_seconds: float) -> None:
+        """Record a successful call. Its cost may be mostly fixed, so only one above the target lowers the size."""
+        self.measured(seconds, 1, was_serial=False)
+        self.budget_seconds = max(TRANSACTION_SECONDS, self.seconds or 0.0)
+        fitting = max(1, int(events * target_seconds / max(seconds, 1e-6)))
+        if seconds > target_seconds:
+            self._events = min(self._events, fitting)
+        else:
+            self._events = max(self._events, min(fitting, self._events_max, self._events + 1 + self._events // 4))
+
+    @override
+    def committed(self, overhead_seconds: float) -> None:
+        """`called` adjusts the size instead."""

@@ -1,7 +1,8 @@
 """A transaction in progress, and what its end means for its events.
 
 An event gets a failure as its outcome only if it was alone in the transaction, or raised before using it. After any
-other failure the suspected event runs again alone; if no event is suspected, the transaction is halved.
+other failure the suspected event runs again alone; if no event is suspected, the transaction is halved. A batch
+handler's failure names no event, so its batch is halved too, unless that would take too long.
 """
 
 from __future__ import annotations
@@ -15,12 +16,13 @@ from seapost.inbox.answers import Answers
 from seapost.inbox.backlog import Call, Pending
 from seapost.inbox.deciding_transaction import DecidingTransaction
 from seapost.inbox.failures import HandlerFailed, HandlerTimedOut, StateChanged, is_lock_conflict
-from seapost.inbox.pacing import ISOLATED_EVENTS_AFTER_ROLLBACK, Pace
+from seapost.inbox.pacing import ISOLATED_EVENTS_AFTER_ROLLBACK, BatchPace, Pace
 from seapost.inbox.transaction import HandlerTransaction
 from seapost.inbox.workers import Ended
 from seapost.telemetry import metrics
 
 STALL_SECONDS: Final = 2.0
+BATCH_STALL_SECONDS: Final = 10.0
 
 
 @dataclass(slots=True, eq=False)
@@ -48,8 +50,15 @@ class Running:
     @property
     def current(self) -> Pending | None:
         """The event that the present step belongs to, if it is a single event's."""
-        position = 0 if len(self.events) == 1 else self.transaction.position
-        return None if position is None else self.events[position]
+        if len(self.events) == 1:
+            return self.events[0]
+        position = self.transaction.position
+        return None if position is None or self.transaction.is_batch else self.events[position]
+
+    @property
+    def is_shared_batch(self) -> bool:
+        """Whether one handler call covers several events, so that no failure can be attributed to one of them."""
+        return self.transaction.is_batch and len(self.events) > 1
 
     @property
     def step_seconds(self) -> float:
@@ -59,7 +68,11 @@ class Running:
     @property
     def is_stalled(self) -> bool:
         """Whether the step has taken so long that other events should stop waiting for it."""
-        return self.step_seconds > min(STALL_SECONDS, self.call.timeout_seconds / 3)
+        return self.step_seconds > self._stall_seconds
+
+    @property
+    def _stall_seconds(self) -> float:
+        return min(BATCH_STALL_SECONDS if self.transaction.is_batch else STALL_SECONDS, self.call.timeout_seconds / 3)
 
     @property
     def is_overdue(self) -> bool:
@@ -68,6 +81,10 @@ class Running:
 
     def measure(self) -> None:
         """Tell each handler's pace what the transaction observed."""
+        if isinstance(pace := self.events[0].pace, BatchPace):
+            if applied := len(self.transaction.results):
+                pace.called(self.transaction.durations[0], applied, target_seconds=self._stall_seconds / 2)
+            return
         durations: defaultdict[Pace, list[float]] = defaultdict(list)
         for position, seconds in self.transaction.durations.items():
             durations[self.events[position].pace].append(seconds)
@@ -104,7 +121,13 @@ class Running:
         events, answers = self.events, self.answers
         if len(events) == 1:
             events[0].answer(answers.failed(events[0].item.delivery, error, by_handler=False))
-            return
+        elif self.transaction.is_batch:
+            self._split_batch(error)
+        else:
+            self._split(error)
+
+    def _split(self, error: BaseException) -> None:
+        events, answers = self.events, self.answers
         if not isinstance(self.transaction, DecidingTransaction):
             for position, result in self.transaction.results.copy().items():
                 if isinstance(result, BaseException):
@@ -124,3 +147,17 @@ class Running:
                 pace.isolate(ISOLATED_EVENTS_AFTER_ROLLBACK)
             else:
                 pace.rolled_back(len(events))
+
+    def _split_batch(self, error: BaseException) -> None:
+        count, pace = len(self.events), self.events[0].pace
+        self.answers.split(None, error, count)
+        cause = error.__cause__ if isinstance(error, HandlerFailed) else error
+        bisect_seconds = self.step_seconds * count.bit_length()
+        is_slow = isinstance(cause, HandlerTimedOut) or bisect_seconds > self.call.deadline - monotonic()
+        for event in self.events:
+            event.size_max = 1 if is_slow else (count + 1) // 2
+        is_conflict = cause is not None and is_lock_conflict(cause)
+        if is_conflict:
+            pace.conflicted(was_serial=False)
+        if is_slow or is_conflict:
+            pace.rolled_back(count)

@@ -50,7 +50,7 @@ class Scheduler:
         self._inbox = inbox
         self._launcher = launcher
         self._answers = Answers(inbox)
-        self._paces = {handler.event: launcher.new_pace() for handler in inbox.handlers.values()}
+        self._paces = {handler.event: launcher.new_pace(handler) for handler in inbox.handlers.values()}
         self._backlog = Backlog()
         self._running: list[Running] = []
         self._aborting: set[asyncio.Task[None]] = set()
@@ -121,7 +121,7 @@ class Scheduler:
             self._timer = None
         await self._launcher.aclose()
 
-    async def _still_running(self, call: Call, items: Mapping[int, Accepted]) -> set[int]:
+    async def _still_running(self, call: Call, items: Mapping[int, Accepted]) -> dict[int, Running]:
         """The events whose transaction outlived an earlier call; another one would only wait for its locks."""
         late = {
             event.item.event_id.int: running
@@ -132,15 +132,20 @@ class Scheduler:
         }
         if late and (found := late.keys() & {item.event_id.int for item in items.values()}):
             await asyncio.wait({late[key].ended for key in found}, timeout=min(JOIN_SECONDS, call.timeout_seconds / 4))
-            return {key for key in found if late[key] in self._running}
-        return set()
+            return {key: late[key] for key in found if late[key] in self._running}
+        return {}
 
-    def _admit(self, call: Call, items: Mapping[int, Accepted], still_running: set[int]) -> list[Pending]:
+    def _admit(self, call: Call, items: Mapping[int, Accepted], still_running: dict[int, Running]) -> list[Pending]:
         inbox, refuses = self._inbox, self._launcher.workers.refuses
         events: list[Pending] = []
         for position, item in items.items():
             event_id, handler = item.delivery.event_id, item.handler
-            event = Pending(item, call, position, self._paces[handler.event], (handler.is_async, event_id.int))
+            if event_id.int in still_running and still_running[event_id.int].is_shared_batch:
+                call.outcomes[position] = DEFERRED
+                continue
+            pace = self._paces[handler.event]
+            group = id(pace) if handler.batch_max else handler.is_async  # keeps the events of a batch together
+            event = Pending(item, call, position, pace, (group, event_id.int))
             try:
                 if event_id.int in still_running or refuses(event_id):
                     raise HandlerTimedOut
@@ -163,7 +168,7 @@ class Scheduler:
             self._withdraw(call, events)
             call.outcomes.update((event.position, outcome) for event in events)
         for running in self._running:
-            if running.call is call and not running.transaction.is_waiting:
+            if running.call is call and not running.transaction.is_waiting and not running.is_shared_batch:
                 current = running.current
                 for event in [current] if current else running.events if running.is_stalled else []:
                     if not event.is_answered:
@@ -237,9 +242,9 @@ class Scheduler:
             self._limit, self._reduced_at = 1, monotonic()
         else:
             running.failed(error)
-            if len(running.events) == 1:
-                self._suspects[running.events[0].item.event_id.int] = None
-                if len(self._suspects) > SUSPECTS_MAX:
+            if len(running.events) == 1 or (running.is_shared_batch and running.events[0].size_max == 1):
+                self._suspects.update((event.item.event_id.int, None) for event in running.events)
+                while len(self._suspects) > SUSPECTS_MAX:
                     del self._suspects[next(iter(self._suspects))]
         self._backlog.put_back(running.events)
 

@@ -60,6 +60,8 @@ class HandlerTransaction:
         callback_error: what a commit callback raised.
     """
 
+    is_batch = False
+
     def __init__(
         self, inbox: Inbox, items: Sequence[Accepted], traits: DatabaseTraits, *, seconds: float, deadline: float
     ) -> None:
@@ -100,7 +102,8 @@ class HandlerTransaction:
                 if self.link is None:
                     await self._apply_unguarded()
                 else:
-                    guard = Guard(self.link.connection, self._monitor, self._traits, is_shared=len(self.items) > 1)
+                    is_shared = len(self.items) > 1 and not self.is_batch
+                    guard = Guard(self.link.connection, self._monitor, self._traits, is_shared=is_shared)
                     await self._apply(guard)
                     if guard.found_change and self.isolate is None:
                         self.isolate = 0
@@ -152,6 +155,9 @@ class HandlerTransaction:
                 if is_shared and self._may_have_caught_lock_timeout(position):
                     raise HandlerFailed(position) from LockWaitHidden()
                 break
+        await self._finish(guard, receipts)
+
+    async def _finish(self, guard: Guard, receipts: Sequence[NewReceipt]) -> None:
         self._step(None)
         if self.isolate is not None:
             await guard.restore(at_commit=True)
@@ -179,7 +185,7 @@ class HandlerTransaction:
         monitor.reset()
         started = self._step(position)
         try:
-            with span(self._inbox, item) if self._is_traced or item.opened.traceparent else _NOTHING:
+            with self._span(item) if self._is_traced or item.opened.traceparent else _NOTHING:
                 try:
                     result = self._call(position)
                     if item.handler.is_async:
@@ -214,6 +220,9 @@ class HandlerTransaction:
         item = self.items[position]
         call = item.handler.call_async if item.handler.is_async else item.handler.call
         return call(self._opened.handed, item.event, item)
+
+    def _span(self, item: Accepted) -> AbstractContextManager[object]:
+        return span(self._inbox, item)
 
     def _step(self, position: int | None) -> float:
         if self.is_aborted:

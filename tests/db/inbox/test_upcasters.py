@@ -46,7 +46,7 @@ def produce(database, destination, *events):
         seapost.append_many(connection, map(seapost.prepare, events))
 
 
-@pytest.mark.parametrize("kind", ["consumer", "effect", "projection"])
+@pytest.mark.parametrize("kind", ["consumer", "batch", "effect", "projection"])
 def test_a_chain_of_upcasters_reaches_one_handler(database, kind):
     """The producer accepts each receipt, so it names the original version and bytes, unknown field included."""
     seen, view = [], seapost.Projection("books", "1")
@@ -58,6 +58,8 @@ def test_a_chain_of_upcasters_reaches_one_handler(database, kind):
     inbox.upcaster(Euros, Dimes)(lambda old: Dimes(dimes=old.euros * 10))
     if kind == "consumer":
         inbox.consumer(Cents)(lambda _transaction, event, received: note(event, received))
+    elif kind == "batch":
+        inbox.batch(Cents)(lambda _transaction, events, received: list(map(note, events, received)))
     elif kind == "effect":
         inbox.effect(Cents)(note)
     else:

@@ -1,0 +1,65 @@
+"""The transaction of a batch handler: one call for all new events, then their receipts.
+
+An exception does not say which event caused it, so it always rolls back; `running` then narrows it down.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import AbstractContextManager
+from dataclasses import dataclass
+
+from typing_extensions import override
+
+from seapost.inbox.examine import Accepted
+from seapost.inbox.failures import HandlerFailed, LockWaitHidden
+from seapost.inbox.guard import Guard
+from seapost.inbox.received import Received
+from seapost.inbox.transaction import HandlerTransaction, new_receipt
+from seapost.telemetry import tracing
+
+
+@dataclass(frozen=True, slots=True)
+class _Metadata:
+    items: Sequence[Accepted]
+
+    @property
+    def received(self) -> list[Received]:
+        return [item.received for item in self.items]
+
+
+class BatchTransaction(HandlerTransaction):
+    """Applies events that have the same batch handler. The call is recorded under position 0."""
+
+    is_batch = True
+    _new: Sequence[Accepted] = ()
+
+    @override
+    async def _apply(self, guard: Guard) -> None:
+        kind = self.items[0].handler.event
+        short_locks = len(self.items) > 1 and kind not in self._traits.hide_lock_waits
+        positions = await self._begin(guard, short_locks=short_locks)
+        self._new = [self.items[position] for position in positions]
+        if positions:
+            _ = await self._handle(0)
+            if short_locks and self._may_have_caught_lock_timeout(0):
+                self._traits.hide_lock_waits.add(kind)
+                raise HandlerFailed(0) from LockWaitHidden()
+        self.results = dict.fromkeys(positions)
+        await self._finish(guard, [new_receipt(self._inbox, item) for item in self._new])
+
+    @override
+    async def _apply_unguarded(self) -> None:
+        self._new = self.items[:1]
+        await super()._apply_unguarded()
+
+    @override
+    def _call(self, position: int) -> object:
+        handler = self.items[position].handler
+        call = handler.call_async if handler.is_async else handler.call
+        return call(self._opened.handed, [item.event for item in self._new], _Metadata(self._new))
+
+    @override
+    def _span(self, item: Accepted) -> AbstractContextManager[object]:
+        events = [(one.traceparent, one.opened.event_id) for one in self._new]
+        return tracing.handling_batch(self._inbox.name, events, {"seapost.event_type": item.subject.event_type})
