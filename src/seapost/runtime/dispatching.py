@@ -44,6 +44,8 @@ class Work:
     wait_seconds: float
     on_outcome: Observer | None = None
     maintain: bool = False
+    on_started: Callable[[int | None], None] | None = None
+    """Tells a supervisor that everything is open, with the monitor's port."""
 
 
 def plan_work(settings: Settings, *, names: Sequence[str], loaded: Sequence[Loaded], wait_seconds: float) -> Work:
@@ -63,9 +65,11 @@ def plan_work(settings: Settings, *, names: Sequence[str], loaded: Sequence[Load
     )
 
 
-async def run(work: Work) -> tuple[dict[str, object], ExitCode]:
-    """Work until told to stop; the report and the exit code."""
+async def run(work: Work, control: Callable[[StopOrders], None] | None = None) -> tuple[dict[str, object], ExitCode]:
+    """Work until told to stop; the report and the exit code. `control` lets a supervisor stop it too."""
     with stop_orders() as orders:
+        if control is not None:
+            control(orders)
         try:
             return await _work(work, orders)
         except asyncio.CancelledError:
@@ -114,19 +118,23 @@ async def opened_dispatcher(work: Work) -> AsyncGenerator[Dispatcher]:
             receipts=work.receipts,
         )
         metrics.worker("dispatcher", region=settings.monitor.region)
+        port = None
         if settings.monitor.port is not None:
             obstacles = _readiness(dispatcher, Probe(receiving.ready for receiving in receivings))
             port = stack.enter_context(
                 monitoring(settings.monitor.host, settings.monitor.port, dispatcher.progress, obstacles)
             )
             address = f"http://{settings.monitor.host}:{port}"
-            logging.get_logger("seapost.monitor").info(LogEvent.SERVER_STARTED, address=address)
+            if work.on_started is None:  # a supervisor logs its own address
+                logging.get_logger("seapost.monitor").info(LogEvent.SERVER_STARTED, address=address)
             backlog = asyncio.create_task(show_backlog(pool, every_seconds=settings.monitor.backlog_seconds))
             stack.push_async_callback(_ended, backlog)
         if work.maintain:
             from seapost.runtime.maintenance import maintaining  # noqa: PLC0415 - loads archives and projections
 
             await stack.enter_async_context(maintaining(settings))
+        if work.on_started is not None:
+            work.on_started(port)
         yield dispatcher
 
 
