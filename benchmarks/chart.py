@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from html import escape
 from typing import Final
 
-from benchmarks.contest import APPEND_MANY, APPEND_ONE, DRAIN, LATENCY
+from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, LATENCY
 from benchmarks.results import Results, median
 
 WIDTH: Final = 920

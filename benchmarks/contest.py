@@ -7,25 +7,22 @@ takes about as long. A drain runs from the first job in its handler until the da
 
 from __future__ import annotations
 
+import statistics
 from collections.abc import Callable, Generator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
+from itertools import product
 from typing import Final
 
-from benchmarks.entrants import OVERLAPPED, Entrant
+from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, DRAIN_TWO, LATENCY, Entrant
 from benchmarks.hosting import Hosted, SystemFailed
 from benchmarks.server import fresh_database
 from benchmarks.settings import Settings
 
 FILL_BATCH: Final = 1_000
-TRIAL: Final = {"append 1/tx": (100, 1), "append 100/tx": (2_000, 100)}
-TRIAL_GROWTH: Final = 4
+TRIAL: Final = {APPEND_ONE: (200, 1), APPEND_MANY: (2_000, 100)}
 JOBS_MIN: Final = 200
 LATENCY_PER_SECOND: Final = 50.0
-APPEND_ONE: Final = "append 1/tx"
-APPEND_MANY: Final = "append 100/tx"
-DRAIN: Final = "drain"
-LATENCY: Final = "latency"
 WORKER_CPU: Final = "worker CPU"
 LESS_IS_BETTER: Final = frozenset({LATENCY, WORKER_CPU})
 
@@ -39,7 +36,8 @@ class Measured:
     Attributes:
         absent: why it did not run at all, or what went wrong; None otherwise.
         figures: by workload, one figure per repetition: jobs per second, microseconds of CPU per job, or the
-            milliseconds of each event for the latency.
+            median latency in milliseconds.
+        latencies: milliseconds of each event, of all repetitions.
     """
 
     entrant: Entrant
@@ -47,15 +45,11 @@ class Measured:
     versions: dict[str, str] = field(default_factory=dict[str, str])
     absent: str | None = None
     figures: dict[str, list[float]] = field(default_factory=dict[str, list[float]])
+    latencies: list[float] = field(default_factory=list[float])
 
     def note(self, workload: str, figure: float) -> None:
         """Add the figure of one repetition."""
         self.figures.setdefault(workload, []).append(figure)
-
-
-def drain_of(processes: int) -> str:
-    """The name of the drain by so many processes."""
-    return DRAIN if processes == 1 else f"{DRAIN}, {processes} processes"
 
 
 def run(settings: Settings, dsn: str, entrants: Sequence[Entrant], say: Say) -> list[Measured]:
@@ -66,29 +60,25 @@ def run(settings: Settings, dsn: str, entrants: Sequence[Entrant], say: Say) -> 
         for one in measured:
             if one.absent is None:
                 say(f"starting {one.entrant.name}")
-                with _excused(one):
+                with _excused(one, say):
                     turns.append(_Turn(one, settings, stack, dsn))
-        for repetition in range(1, settings.repetitions + 1):
-            for turn in turns:
-                if turn.measured.absent is None:
-                    say(f"{turn.measured.entrant.name}, repetition {repetition}")
-                    with _excused(turn.measured):
-                        turn.repeat()
-        for turn in turns:
-            if turn.measured.absent is None:
-                say(f"{turn.measured.entrant.name}, several processes")
-                with _excused(turn.measured):
-                    turn.once()
+        for repetition, workload in product(range(1, settings.repetitions + 1), (*TRIAL, DRAIN, DRAIN_TWO, LATENCY)):
+            for turn in turns if repetition % 2 else reversed(turns):
+                if turn.measured.absent is None and workload in turn.measured.entrant.workloads:
+                    say(f"{workload}, {turn.measured.entrant.name}, repetition {repetition}")
+                    with _excused(turn.measured, say):
+                        turn.measure(workload)
     return measured
 
 
 @contextmanager
-def _excused(measured: Measured) -> Generator[None]:
+def _excused(measured: Measured, say: Say) -> Generator[None]:
     """A system that fails is reported as failed; the others go on."""
     try:
         yield
-    except SystemFailed as error:
+    except Exception as error:  # noqa: BLE001 - reported in the system's row
         measured.absent = f"failed: {error}"
+        say(measured.absent)
 
 
 class _Turn:
@@ -102,74 +92,51 @@ class _Turn:
         self._host = stack.enter_context(Hosted(measured.entrant))
         about = self._host.call("setup", dsn=self._database, install=True)
         measured.versions, measured.settings = about["versions"], about["settings"]
+        self._second: Hosted | None = None
         self._jobs: dict[str, int] = {}
-        if measured.entrant.appends:
-            self._jobs = {name: self._try_append(count, batch) for name, (count, batch) in TRIAL.items()}
-            self._host.call("clear")
-        if measured.entrant.drains:
-            self._jobs[DRAIN] = self._try_drain()
+        for name, (count, batch) in TRIAL.items():  # the trials warm up and size the measurements
+            self._jobs[name] = self._enough(self._append(min(count, settings.jobs_max), batch))
+        if DRAIN in measured.entrant.workloads:
+            rate, _ = self._drain(min(measured.entrant.trial, settings.jobs_max), [self._host])
+            self._jobs[DRAIN] = self._enough(rate)
 
-    def repeat(self) -> None:
-        """One repetition of append, drain and latency."""
-        for name, (_, batch) in TRIAL.items() if self.measured.entrant.appends else ():
-            count = self._jobs[name]
-            self.measured.note(name, count / self._host.call("append", count=count, batch=batch))
-            self._host.call("clear")
-        if self.measured.entrant.drains:
-            count = self._jobs[DRAIN]
-            self._fill(count)
-            rate, cpu = self._drain(count)
-            self.measured.note(DRAIN, rate)
+    def measure(self, workload: str) -> None:
+        """One repetition of one workload."""
+        if workload in TRIAL:
+            figure = self._append(self._jobs[workload], TRIAL[workload][1])
+        elif workload == DRAIN:
+            figure, cpu = self._drain(self._jobs[DRAIN], [self._host])
             self.measured.note(WORKER_CPU, cpu)
-            self._jobs[DRAIN] = max(count, self._enough(rate))  # a warm system may be much faster than the trial
-        if self.measured.entrant.is_rival or self.measured.entrant == OVERLAPPED:
+            self._jobs[DRAIN] = max(self._jobs[DRAIN], self._enough(figure))  # it may be much faster when warm
+        elif workload == DRAIN_TWO:
+            if self._second is None:
+                self._second = self._stack.enter_context(Hosted(self.measured.entrant))
+                self._second.call("setup", dsn=self._database, install=False)
+            figure, _ = self._drain(self._jobs[DRAIN], [self._host, self._second])
+        else:
             events = max(1, self._settings.latency_events // self._settings.repetitions)
-            for found in self._host.call("latency", count=events, per_second=LATENCY_PER_SECOND):
-                self.measured.note(LATENCY, found)
+            found: list[float] = self._host.call("latency", count=events, per_second=LATENCY_PER_SECOND)
+            self.measured.latencies += found
+            figure = statistics.median(found)
+        self.measured.note(workload, figure)
 
-    def once(self) -> None:
-        """What is measured once per run: several processes."""
-        entrant = self.measured.entrant
-        processes_all = self._settings.rival_processes if entrant.is_rival else self._settings.processes
-        for processes in processes_all if entrant.drains and entrant.crowds else ():
-            self.measured.note(drain_of(processes), self._drain_together(processes))
-
-    def _try_append(self, count: int, batch: int) -> int:
-        return self._enough(count / self._host.call("append", count=count, batch=batch))
-
-    def _try_drain(self) -> int:
-        """Drain ever more, until it takes about as long as a measurement should; what starts up must not count."""
-        count = self.measured.entrant.trial
-        while True:
-            self._fill(count)
-            enough = max(count, self._enough(self._drain(count)[0]))
-            if count * 2 >= enough:
-                return enough
-            count = min(enough, count * TRIAL_GROWTH)
+    def _append(self, count: int, batch: int) -> float:
+        seconds = self._host.call("append", count=count, batch=batch)
+        self._host.call("clear")
+        return count / seconds
 
     def _enough(self, rate: float) -> int:
         jobs = int(rate * self._settings.seconds)
         return min(self._settings.jobs_max, max(JOBS_MIN, jobs - jobs % 100))
 
-    def _fill(self, count: int) -> None:
+    def _drain(self, count: int, hosts: Sequence[Hosted]) -> tuple[float, float]:
+        """Deliveries per second, and microseconds of the workers' CPU for each."""
         self._host.call("append", count=count, batch=FILL_BATCH)
-
-    def _drain(self, count: int) -> tuple[float, float]:
-        """Deliveries per second, and microseconds of the worker's CPU for each."""
-        done = self._host.call("drain", count=count, shared=False)
-        handled = done["handled"]
-        return handled / (done["last"] - done["first"]), done["cpu"] * 1_000_000 / handled
-
-    def _drain_together(self, processes: int) -> float:
-        count = self._jobs[DRAIN] * 2
-        self._fill(count)
-        with ExitStack() as stack:
-            others = [stack.enter_context(Hosted(self.measured.entrant)) for _ in range(processes - 1)]
-            for other in others:
-                other.call("setup", dsn=self._database, install=False)
-            hosts = [self._host, *others]
-            for host in hosts:
-                host.ask("drain", count=count, shared=True)
-            done = [answer for host in hosts if (answer := host.answer("drain"))["handled"]]
-        handled = sum(one["handled"] for one in done)
-        return handled / (max(one["last"] for one in done) - min(one["first"] for one in done))
+        for host in hosts:
+            host.ask("drain", count=count, shared=len(hosts) > 1)
+        done = [answer for host in hosts if (answer := host.answer("drain"))["handled"]]
+        if (handled := sum(one["handled"] for one in done)) < count:
+            message = f"handled {handled} of {count} jobs"
+            raise SystemFailed(message)
+        seconds = min(one["last"] for one in done) - min(one["first"] for one in done)  # first to see an empty queue
+        return count / seconds, sum(one["cpu"] for one in done) * 1_000_000 / count

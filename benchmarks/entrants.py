@@ -6,7 +6,7 @@ import os
 import shutil
 import subprocess
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from pathlib import Path
 from typing import Final
@@ -16,6 +16,13 @@ RIVAL_PYTHON: Final = ROOT / "build" / "bench-venv" / "bin" / "python"
 RIVAL_NODE: Final = ROOT / "build" / "bench-node"
 SYSTEMS: Final = "benchmarks.systems"
 PROBE_SECONDS_MAX: Final = 60
+
+APPEND_ONE: Final = "append 1/tx"
+APPEND_MANY: Final = "append 100/tx"
+DRAIN: Final = "drain"
+DRAIN_TWO: Final = "drain, 2 processes"
+LATENCY: Final = "latency"
+APPENDS: Final = (APPEND_ONE, APPEND_MANY)
 
 
 class Kind(StrEnum):
@@ -36,8 +43,7 @@ class Entrant:
         arguments: of its constructor.
         package: what must be installed for a rival.
         python: lowest Python version of a rival, `(major, minor)`.
-        appends, drains: what is measured; a form of a system need not repeat what another form shows.
-        crowds: whether it drains with several processes too.
+        workloads: what is measured.
         trial: jobs of its first drain, from which follows how many it can do.
     """
 
@@ -47,9 +53,7 @@ class Entrant:
     arguments: tuple[str, ...] = ()
     package: str = ""
     python: tuple[int, int] = (3, 11)
-    appends: bool = True
-    drains: bool = True
-    crowds: bool = True
+    workloads: tuple[str, ...] = (*APPENDS, DRAIN, DRAIN_TWO, LATENCY)
     trial: int = 4_000
 
     @property
@@ -67,8 +71,9 @@ class Entrant:
         return [python, "-m", f"{SYSTEMS}.host", f"{SYSTEMS}.{module}", name, *self.arguments]
 
     def environment(self) -> dict[str, str]:
-        """Its environment: this process's, and where the Node packages are."""
-        return dict(os.environ) | {"BENCH_NODE_MODULES": str(RIVAL_NODE), "PYTHONDONTWRITEBYTECODE": "1"}
+        """This process's environment without Seapost settings, and with the location of the Node packages."""
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith("SEAPOST_")}
+        return inherited | {"BENCH_NODE_MODULES": str(RIVAL_NODE)}
 
     def missing(self) -> str | None:
         """Why it cannot run here; None when it can."""
@@ -90,7 +95,7 @@ class Entrant:
     def _missing_on_python(self) -> str | None:
         if not RIVAL_PYTHON.exists():
             return "not run: the rivals' environment does not exist"
-        code = "import importlib.util as u, sys; print(*sys.version_info[:2], u.find_spec(sys.argv[1]) is not None)"
+        code = "import importlib.util as u, sys; print(u.find_spec(sys.argv[1]) is not None, sys.version)"
         done = subprocess.run(
             [str(RIVAL_PYTHON), "-c", code, self.package.replace("-", "_")],
             capture_output=True,
@@ -100,42 +105,20 @@ class Entrant:
         )
         if done.returncode != 0:
             return "not run: the rivals' environment is broken"
-        major, minor, found = done.stdout.split()
-        if (int(major), int(minor)) < self.python:
+        found, _, interpreter = done.stdout.strip().partition(" ")
+        if interpreter != sys.version.strip():
+            return f"not run: installed for Python {interpreter}, not Seapost's {sys.version}; run `make -B rivals`"
+        if sys.version_info < self.python:
             return f"not run: needs Python ≥ {self.python[0]}.{self.python[1]}"
         return None if found == "True" else f"not run: the package {self.package} is not installed"
 
 
-RAW: Final = Entrant(name="raw SQL, batch 100", kind=Kind.OWN, target="raw:Raw", arguments=("100",))
-RAW_LARGE: Final = Entrant(
-    name="raw SQL, batch 500", kind=Kind.OWN, target="raw:Raw", arguments=("500",), appends=False, crowds=False
+RAW: Final = Entrant(name="raw SQL", kind=Kind.OWN, target="raw:Raw", arguments=("500",), workloads=(*APPENDS, DRAIN))
+SEAPOST: Final = Entrant(name="seapost", kind=Kind.OWN, target="seapost:Seapost")
+ASYNCPG: Final = replace(
+    SEAPOST, name="seapost, asyncpg producer", arguments=("asyncpg",), workloads=(*APPENDS, LATENCY)
 )
-SYNCHRONOUS: Final = Entrant(
-    name="seapost, synchronous, batch 100",
-    kind=Kind.OWN,
-    target="seapost:Seapost",
-    arguments=("100", "1"),
-    appends=False,
-    crowds=False,
-)
-OVERLAPPED: Final = Entrant(
-    name="seapost, overlapped, batch 500", kind=Kind.OWN, target="seapost:Seapost", arguments=("500", "2")
-)
-TWICE: Final = Entrant(
-    name="seapost, 2 destinations",
-    kind=Kind.OWN,
-    target="seapost:Seapost",
-    arguments=("500", "2", "two"),
-    drains=False,
-)
-HTTP: Final = Entrant(
-    name="seapost over HTTP, batch 500",
-    kind=Kind.OWN,
-    target="seapost:Seapost",
-    arguments=("500", "2", "http"),
-    appends=False,
-    crowds=False,
-)
+TWICE: Final = replace(SEAPOST, name="seapost, 2 destinations", arguments=("psycopg", "2"), workloads=APPENDS)
 PGQUEUER: Final = Entrant(name="pgqueuer", kind=Kind.PYTHON, target="rival_pgqueuer:PgQueuer", package="pgqueuer")
 FASTSTREAM: Final = Entrant(
     name="faststream-outbox",
@@ -158,4 +141,4 @@ RIVALS: Final = (
     Entrant(name="graphile-worker", kind=Kind.NODE, target="graphile-worker.mjs", package="graphile-worker"),
     Entrant(name="pg-boss", kind=Kind.NODE, target="pg-boss.mjs", package="pg-boss"),
 )
-ENTRANTS: Final = (RAW, RAW_LARGE, SYNCHRONOUS, OVERLAPPED, TWICE, HTTP, *RIVALS)
+ENTRANTS: Final = (RAW, TWICE, SEAPOST, ASYNCPG, *RIVALS)

@@ -12,7 +12,7 @@ import psycopg
 from benchmarks.server import fresh_database
 from seapost.contracts.envelope import SINGLE_TENANT, PreparedEvent, build_envelope
 from seapost.contracts.events import Event
-from seapost.database.installer import GuardLevel, migrate
+from seapost.database.installer import migrate
 from seapost.outbox import routes
 from seapost.outbox.application import Application
 
@@ -59,8 +59,8 @@ def kernel_database(dsn: str) -> Generator[str]:
 
 
 def install(dsn: str) -> None:
-    """Migrate an empty database at guard level lean and activate the routes; not inside an event loop."""
-    _ = migrate(dsn, guards=GuardLevel.LEAN)
+    """Migrate an empty database and activate the routes; not inside an event loop."""
+    _ = migrate(dsn)
     asyncio.run(_activate(dsn))
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import statistics
 from collections.abc import Iterable, Sequence
 from decimal import Decimal
 from typing import Final
@@ -15,6 +16,12 @@ def quantity(value: float | None, unit: str = "") -> str:
         return "–"
     number = f"{value:,.0f}" if abs(value) >= 10 ** (DIGITS - 1) else f"{Decimal(f'{value:.{DIGITS}g}'):f}"
     return number + unit if unit.startswith("/") else f"{number} {unit}".strip()
+
+
+def spread(values: Sequence[float], unit: str = "") -> str:
+    """The median and, of several values, the range: `1,200/s (1,100–1,250)`."""
+    text = quantity(statistics.median(values) if values else None, unit)
+    return f"{text} ({quantity(min(values))}–{quantity(max(values))})" if len(values) > 1 else text
 
 
 def table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

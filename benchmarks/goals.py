@@ -6,8 +6,7 @@ import statistics
 from dataclasses import dataclass
 from typing import Final
 
-from benchmarks.contest import APPEND_MANY, APPEND_ONE, DRAIN
-from benchmarks.entrants import FASTSTREAM, OVERLAPPED, PGQUEUER, RAW, RAW_LARGE, SYNCHRONOUS, TWICE, Entrant
+from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, FASTSTREAM, RAW, SEAPOST, TWICE, Entrant
 from benchmarks.events import ENVELOPE_BYTES
 from benchmarks.formatting import quantity
 from benchmarks.results import Results
@@ -88,11 +87,8 @@ def _drains(results: Results) -> list[Goal]:
 
     cost = results.cost
     return [
-        _at_least("synchronous with inbox, batch 100, against the raw loop", 0.45, ratio(SYNCHRONOUS, RAW)),
-        _at_least("the same, against pgqueuer at its best batch", 1.2, ratio(SYNCHRONOUS, PGQUEUER)),
-        _at_least("overlapped with inbox, batch 500, against the raw loop of 500", 0.6, ratio(OVERLAPPED, RAW_LARGE)),
-        _at_least("the same, against pgqueuer", 2.0, ratio(OVERLAPPED, PGQUEUER)),
-        _at_least("the same, against faststream-outbox", 3.0, ratio(OVERLAPPED, FASTSTREAM)),
+        _at_least("drain, against raw SQL", 0.6, ratio(SEAPOST, RAW)),
+        _at_least("drain, against faststream-outbox", 3.0, ratio(SEAPOST, FASTSTREAM)),
         _at_most(
             "server CPU of claim and settle at batch 100, against the raw loop",
             2.0,
@@ -106,9 +102,9 @@ def _appends(results: Results) -> list[Goal]:
         return _ratio(results.median(entrant, workload), results.median(RAW, workload))
 
     return [
-        _at_least("append 1 per transaction, 1 destination", 0.58, against_raw(OVERLAPPED, APPEND_ONE)),
+        _at_least("append 1 per transaction, 1 destination", 0.58, against_raw(SEAPOST, APPEND_ONE)),
         _at_least("append 1 per transaction, 2 destinations", 0.58, against_raw(TWICE, APPEND_ONE)),
-        _at_least("append 100 per transaction, 1 destination", 0.22, against_raw(OVERLAPPED, APPEND_MANY)),
+        _at_least("append 100 per transaction, 1 destination", 0.22, against_raw(SEAPOST, APPEND_MANY)),
         _at_least("append 100 per transaction, 2 destinations", 0.18, against_raw(TWICE, APPEND_MANY)),
     ]
 

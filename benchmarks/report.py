@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import statistics
 from collections.abc import Iterable, Sequence
 
-from benchmarks.contest import LATENCY, LESS_IS_BETTER, WORKER_CPU, Measured
-from benchmarks.entrants import RAW
-from benchmarks.formatting import quantity, table
+from benchmarks.contest import LESS_IS_BETTER, WORKER_CPU, Measured
+from benchmarks.entrants import APPENDS, DRAIN, DRAIN_TWO, LATENCY
+from benchmarks.formatting import quantity, spread, table
 from benchmarks.goals import Goal, goals
 from benchmarks.orbit.chapter import chapter
-from benchmarks.results import Results, median, workloads
+from benchmarks.results import Results, median
 from seapost.harness.percentiles import percentile
 
 CHART = "bench.svg"
@@ -18,7 +17,8 @@ LEGEND = (
     "Medians; in parentheses, the ratio to raw SQL at batch 100. Worker CPU is the CPU time of the worker process per "
     "delivery. Latency runs from the call of append to the handler."
 )
-HEADS = {LATENCY: "latency, p50 / p99", WORKER_CPU: "worker CPU per delivery"}
+COLUMNS = (*APPENDS, DRAIN, DRAIN_TWO, WORKER_CPU, LATENCY)
+HEADS = {LATENCY: "latency, p50", WORKER_CPU: "worker CPU per delivery"}
 UNITS = {LATENCY: "ms", WORKER_CPU: "µs"}
 
 
@@ -32,7 +32,7 @@ def page(results: Results) -> str:
         _goals(goals(results)),
         "## Throughput and latency",
         LEGEND,
-        _systems(results),
+        systems_table(results.systems),
         "## Where other systems are faster",
         _losses(results),
         "## Concurrent producers",
@@ -65,34 +65,23 @@ def _goals(rows: Sequence[Goal]) -> str:
     return table(("goal", "target", "measured", "result"), [(one.text, *one.cells) for one in rows])
 
 
-def _systems(results: Results) -> str:
-    names = workloads(results)
+def systems_table(systems: Sequence[Measured]) -> str:
+    """One row for each system; one that did not run has the reason."""
     rows: list[tuple[str, ...]] = []
-    for one in results.systems:
+    for one in systems:
+        cells = [spread(one.figures.get(name, []), UNITS.get(name, "/s")) for name in COLUMNS]
         if one.absent is not None and not one.figures:
-            rows.append((one.entrant.name, one.absent.splitlines()[0], *[""] * (len(names) - 1)))
-        else:
-            rows.append((one.entrant.name, *(_cell(results, one, name) for name in names)))
-    heads = [HEADS.get(name, name) for name in names]
-    return table(("system", *heads), rows)
-
-
-def _cell(results: Results, one: Measured, workload: str) -> str:
-    figures = one.figures.get(workload)
-    if not figures:
-        return ""
-    if workload == LATENCY:
-        return f"{statistics.median(figures):.1f} / {percentile(figures, 99):.1f} ms"
-    if workload == WORKER_CPU:
-        return quantity(statistics.median(figures), "µs")
-    rate, limit = statistics.median(figures), results.median(RAW, workload)
-    return quantity(rate, "/s") + (f" ({rate / limit:.2f})" if limit else "")
+            cells[0] = one.absent.splitlines()[0]
+        rows.append(
+            (one.entrant.name, *cells, quantity(percentile(one.latencies, 99) if one.latencies else None, "ms"))
+        )
+    return table(("system", *(HEADS.get(name, name) for name in COLUMNS), "latency, p99"), rows)
 
 
 def losses(results: Results) -> list[tuple[str, str, float, str, float]]:
     """Where a rival beats our best form: workload, rival, its figure, our form, our figure."""
     found: list[tuple[str, str, float, str, float]] = []
-    for workload in workloads(results):
+    for workload in COLUMNS:
         slower = workload in LESS_IS_BETTER
         ours = [
             (value, one.entrant.name)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import statistics
 from dataclasses import asdict, dataclass, field
 
-from benchmarks.contest import APPEND_MANY, APPEND_ONE, DRAIN, LATENCY, WORKER_CPU, Measured, drain_of
+from benchmarks.contest import Measured
 from benchmarks.cost import Cost
 from benchmarks.decay import Decay
 from benchmarks.entrants import Entrant
@@ -74,9 +74,3 @@ def median(measured: Measured, workload: str) -> float | None:
     """The median of a workload; None when it was not measured."""
     found = measured.figures.get(workload)
     return statistics.median(found) if found else None
-
-
-def workloads(results: Results) -> list[str]:
-    """The workloads of the contest, in the order of the report."""
-    extra = sorted({name for one in results.systems for name in one.figures if name.startswith(drain_of(2)[:7])})
-    return [APPEND_ONE, APPEND_MANY, DRAIN, *(name for name in extra if name != DRAIN), WORKER_CPU, LATENCY]

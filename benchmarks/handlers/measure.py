@@ -1,7 +1,7 @@
 """Drains each backlog with each system in turn, on a fresh database of one server.
 
-The clock starts at the first handler call. It stops when the last row is committed or, for a handler that writes
-nothing, when the last event is recorded as done.
+The clock starts at the first handler call. It stops when the queue is empty or, if some events always fail, when
+the last row is committed.
 """
 
 from __future__ import annotations
@@ -13,10 +13,11 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 import psycopg
+from typing_extensions import override
 
-from benchmarks import meters
+from benchmarks import entrants, meters
 from benchmarks.handlers.workers import Workers
-from benchmarks.handlers.workloads import INCREMENT, SCHEMA, Workload
+from benchmarks.handlers.workloads import INCREMENT, SCHEMA, WORKLOADS, Workload
 from benchmarks.hosting import SystemFailed
 from benchmarks.server import fresh_database
 from benchmarks.systems.seapost import LEFT
@@ -24,7 +25,6 @@ from benchmarks.systems.seapost import LEFT
 SEAPOST: Final = "Seapost"
 PGQUEUER: Final = "PgQueuer"
 DRAIN_SECONDS_MAX: Final = 40.0
-QUICK_SCALE: Final = 0.2
 EVENTS_MIN: Final = 20
 
 QUEUED: Final = {SEAPOST: LEFT, PGQUEUER: "select count(*) from pgqueuer"}
@@ -52,7 +52,10 @@ class Drain:
     seconds: float
     returns: int
     peak_mib: float | None
-    versions: dict[str, str] = field(default_factory=dict[str, str])
+
+    @override
+    def __str__(self) -> str:
+        return f"{self.done:,} of {self.expected:,} in {self.seconds:.2f} s"
 
 
 @dataclass(slots=True)
@@ -63,50 +66,80 @@ class Comparison:
     drains: dict[str, list[Drain]] = field(default_factory=dict[str, list[Drain]])
     failures: dict[str, str] = field(default_factory=dict[str, str])
 
+    def note(self, system: str, result: Drain | str) -> None:
+        """Add a repetition, or the reason why the system has no rate."""
+        if isinstance(result, str):
+            self.failures[system] = result.splitlines()[0]
+            _ = self.drains.pop(system, None)
+        else:
+            self.drains.setdefault(system, []).append(result)
+
+    def rates(self, system: str) -> list[float]:
+        """Events per second of each repetition."""
+        return [one.done / one.seconds for one in self.drains.get(system, [])]
+
 
 def compare(
     dsn: str, workloads: Sequence[Workload], say: Callable[[str], None], *, scale: float, repetitions: int
 ) -> list[Comparison]:
     """Measure the workloads with their backlogs multiplied by `scale`; a failure stops nothing else."""
-    found = [Comparison(replace(one, events=max(EVENTS_MIN, round(one.events * scale)))) for one in workloads]
+
+    def scaled(workload: Workload) -> Workload:
+        return replace(workload, events=max(EVENTS_MIN, round(workload.events * scale)))
+
+    found = [Comparison(scaled(one)) for one in workloads]
+    turns: dict[tuple[str, Workload], list[Comparison]] = {}
     for one in found:
-        for system in [SEAPOST] if one.workload.is_memory else [SEAPOST, PGQUEUER] * repetitions:
-            if system in one.failures:
+        turns[SEAPOST, one.workload] = [one]
+        if not one.workload.is_memory:
+            baseline = scaled(WORKLOADS[one.workload.baseline or one.workload.name])
+            turns.setdefault((PGQUEUER, baseline), []).append(one)
+    for repetition in range(repetitions):
+        for (system, workload), rows in reversed(turns.items()) if repetition % 2 else turns.items():
+            if system in rows[0].failures or (workload.is_memory and repetition):
                 continue
             try:
-                result = drain(dsn, one.workload, system)
-            except SystemFailed as error:
-                one.failures[system] = str(error).splitlines()[0]
-                _ = one.drains.pop(system, None)
-                say(f"{one.workload.name}, {system}: {error}")
-            else:
-                one.drains.setdefault(system, []).append(result)
-                say(f"{one.workload.name}, {system}: {result.done:,} of {result.expected:,} in {result.seconds:.2f} s")
+                result = missing(workload, system) or drain(dsn, workload, system)
+            except Exception as error:  # noqa: BLE001 - reported in the workload's row
+                result = f"failed: {error}"
+            say(f"{workload.name}, {system}: {result}")
+            for row in rows:
+                row.note(system, result)
     return found
+
+
+def missing(workload: Workload, system: str) -> str | None:
+    """Why this machine cannot run the measurement; None when it can."""
+    return entrants.PGQUEUER.missing() if system == PGQUEUER else None
 
 
 def drain(dsn: str, workload: Workload, system: str) -> Drain:
     """One measurement. Raises SystemFailed when the worker fails or its results are wrong."""
     expected = sum(not workload.fails(number) for number in range(workload.events))
-    with fresh_database(dsn) as database, psycopg.connect(database, autocommit=True) as watcher, ExitStack() as stack:
-        _ = watcher.execute(SCHEMA.encode())
-        workers = Workers(stack, database, workload)
+    with ExitStack() as stack:
+        database = stack.enter_context(fresh_database(dsn))
+        consumer = stack.enter_context(fresh_database(dsn)) if workload.is_separate else database
+        queue, effects = (stack.enter_context(psycopg.connect(one, autocommit=True)) for one in (database, consumer))
+        _ = effects.execute(SCHEMA.encode())
+        workers = Workers(stack, database, workload, consumer)
         process_id = workers.start_seapost() if system == SEAPOST else workers.start_pgqueuer()
         progress = workers.progress
 
         def is_done() -> bool:
             if progress.returns < expected:
                 return False
-            if workload.statement:
-                return meters.scalar(watcher, WRITTEN) >= expected
-            return meters.scalar(watcher, QUEUED[system]) == 0
+            if workload.fails_every:
+                return meters.scalar(effects, WRITTEN) >= expected
+            return meters.scalar(queue, QUEUED[system]) == 0
 
         workers.wait_for_start(lambda: progress.started_at)
         _ = workers.wait(is_done, DRAIN_SECONDS_MAX)
         seconds = time.monotonic() - progress.started_at
-        done = meters.scalar(watcher, WRITTEN if workload.statement else SUCCEEDED[system])
-        verify(watcher, workload)
-        return Drain(expected, done, seconds, progress.returns, meters.peak_mib(process_id), workers.versions)
+        done = expected if workload.fails_every else meters.scalar(queue, SUCCEEDED[system])
+        if workload.statement:
+            done = min(done, meters.scalar(effects, WRITTEN))
+        verify(effects, workload)
+        return Drain(expected, done, seconds, progress.returns, meters.peak_mib(process_id))
 
 
 def verify(connection: meters.Connection, workload: Workload) -> None:

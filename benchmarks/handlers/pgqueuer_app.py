@@ -26,6 +26,7 @@ async def serve(dsn: str, events: int) -> None:
     statement, filler = work.workload.statement.replace("%s", "$1"), "x" * work.workload.filler_bytes
     driver = AsyncpgDriver(await asyncpg.connect(dsn))
     payloads = [json.dumps({"number": number, "filler": filler}).encode() for number in range(events)]
+    await Queries(driver).install()
     _ = await Queries(driver).enqueue([ENTRYPOINT] * events, payloads, [0] * events)
     pool: Any = await asyncpg.create_pool(dsn)
     queue = PgQueuer(driver)

@@ -33,6 +33,17 @@ if work.workload.is_external:
         pool = await own_pool()
         await work.run(event.number, lambda: pool.execute(numbered, event.number))
 
+elif work.workload.is_batch:
+
+    @inbox.batch(Measured)
+    async def apply_batch(transaction: AsyncConnection[Any], events: list[Measured]) -> None:
+        """Write the rows of the `insert` workload with one COPY."""
+        work.progress.note_call()
+        async with transaction.cursor().copy("copy effect (number) from stdin") as copy:
+            for event in events:
+                await copy.write_row((event.number,))
+        work.progress.note_return(len(events))
+
 else:
 
     @inbox.consumer(Measured)

@@ -17,10 +17,10 @@ import psycopg
 
 import seapost
 from benchmarks.drain import DESTINATION
-from benchmarks.entrants import PGQUEUER, RIVAL_PYTHON, ROOT
+from benchmarks.entrants import RIVAL_PYTHON, ROOT, SEAPOST
 from benchmarks.events import Measured, install
 from benchmarks.handlers.workloads import Progress, Workload
-from benchmarks.hosting import LOG_BYTES_MAX, Hosted, SystemFailed
+from benchmarks.hosting import LOG_BYTES_MAX, SystemFailed
 from seapost.harness.scratch import free_port
 from seapost.runtime.keys import ensure_pair
 
@@ -37,18 +37,21 @@ class Workers:
     They are killed when `stack` closes.
     """
 
-    def __init__(self, stack: ExitStack, dsn: str, workload: Workload) -> None:
+    def __init__(self, stack: ExitStack, dsn: str, workload: Workload, consumer_dsn: str) -> None:
         self._stack, self._dsn, self._workload = stack, dsn, workload
         self._folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="seapost-bench-")))
         self._processes: list[subprocess.Popen[bytes]] = []
-        self._environment = {name: value for name, value in os.environ.items() if not name.startswith("SEAPOST_")} | {
+        self._environment = SEAPOST.environment() | {
             "PYTHONPATH": os.pathsep.join(filter(None, (str(ROOT), os.environ.get("PYTHONPATH")))),
             "BENCH_WORKLOAD": workload.name,
             "BENCH_PROGRESS": str(self._folder / "progress"),
-            **dict.fromkeys(("BENCH_DSN", "SEAPOST_DATABASE_DSN", "SEAPOST_CONSUMER_DSN"), dsn),
+            "BENCH_DSN": consumer_dsn,
+            "SEAPOST_DATABASE_DSN": dsn,
         }
         self.progress = Progress(self._folder / "progress")
-        self.versions: dict[str, str] = {}
+        if consumer_dsn != dsn:
+            install(consumer_dsn)
+            self._environment["SEAPOST_CONSUMER_DSN"] = consumer_dsn
 
     def start_seapost(self) -> int:
         """Append the backlog and start the dispatcher; returns its process id."""
@@ -62,17 +65,16 @@ class Workers:
                     for number in numbers[first : first + batch]
                 ]
                 _ = seapost.append_many(connection, events)
-        if not self._workload.over_http:
+        if self._workload.transport == "in process":
             return self._start(PROGRAM, "dispatch", "--app", APP)
+        if self._workload.transport == "NATS":
+            message = "no broker"
+            raise SystemFailed(message)
         self._start_receiver()
         return self._start(PROGRAM, "dispatch")
 
     def start_pgqueuer(self) -> int:
-        """Install the schema and start the worker, which enqueues its backlog first; returns its process id."""
-        if (reason := PGQUEUER.missing()) is not None:
-            raise SystemFailed(reason)
-        with Hosted(PGQUEUER) as host:
-            self.versions = host.call("setup", dsn=self._dsn, install=True)["versions"]
+        """Start the worker, which first installs its schema and enqueues its backlog; returns its process id."""
         return self._start(RIVAL_PYTHON, "-m", "benchmarks.handlers.pgqueuer_app", str(self._workload.events))
 
     def wait(self, condition: Callable[[], object], seconds_max: float) -> bool:

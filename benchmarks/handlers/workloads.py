@@ -1,4 +1,4 @@
-"""The workloads, and the handler body that both systems run. Imports only the standard library."""
+"""The workloads, and the handler body that both systems run. Imports no third-party package."""
 
 from __future__ import annotations
 
@@ -7,9 +7,11 @@ import mmap
 import os
 import time
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Final
+from typing import Final, Literal
+
+from benchmarks.systems.system import FILLER
 
 COUNTERS: Final = 200
 SCHEMA: Final = f"""
@@ -33,6 +35,9 @@ class Workload:
         fails_every: the handler always raises for one event in so many; 0 is never.
         is_external: Seapost runs the handler as an external effect, outside any transaction.
         is_memory: the goal is the dispatcher's peak memory, so PgQueuer does not run.
+        is_batch: Seapost's handler takes a list of events.
+        is_separate: the consumer has a database of its own, on the same server.
+        baseline: the workload whose PgQueuer measurement applies, because PgQueuer would do the same in both.
         ratio_min: the goal against PgQueuer, unless the handler waits inside its transaction.
     """
 
@@ -42,10 +47,13 @@ class Workload:
     statement: str = ""
     wait_seconds: float = 0.0
     fails_every: int = 0
-    filler_bytes: int = 500
+    filler_bytes: int = len(FILLER)
     is_external: bool = False
     is_memory: bool = False
-    over_http: bool = False
+    is_batch: bool = False
+    is_separate: bool = False
+    transport: Literal["in process", "HTTP", "NATS"] = "in process"
+    baseline: str = ""
     ratio_min: float = 1.0
     pgqueuer_batch: int = 100
 
@@ -54,21 +62,30 @@ class Workload:
         return bool(self.fails_every) and number % self.fails_every == 0
 
 
+_INSERT: Final = Workload("insert", "inserts a row", 12_000, INSERT, baseline="insert", ratio_min=2.0)
+_EMPTY: Final = Workload("no-op", "does nothing", 24_000, baseline="no-op", ratio_min=1.5, pgqueuer_batch=500)
+_MEMORY: Final = Workload("memory", "does nothing; 900 kB events", 400, filler_bytes=900_000, is_memory=True)
 WORKLOADS: Final = {
     one.name: one
     for one in (
-        Workload("no-op", "does nothing", 30_000, pgqueuer_batch=500),
-        Workload("insert", "inserts a row", 20_000, INSERT, ratio_min=1.6),
-        Workload("hot-counters", f"inserts, and updates one of {COUNTERS} counters", 10_000, INCREMENT),
-        Workload("failing-5%", "inserts; always raises for 5% of events", 10_000, INSERT, fails_every=20),
-        Workload("wait-20ms", "waits 20 ms, then inserts", 3_000, INSERT, wait_seconds=0.02),
-        Workload("wait-200ms", "waits 200 ms, then inserts", 1_500, INSERT, wait_seconds=0.2),
-        Workload("effect-20ms", "`wait-20ms` as an external effect", 10_000, INSERT, 0.02, is_external=True),
-        Workload("effect-200ms", "`wait-200ms` as an external effect", 10_000, INSERT, 0.2, is_external=True),
+        _INSERT,
+        replace(
+            _INSERT, name="batch", description="inserts a batch with COPY", events=24_000, is_batch=True, ratio_min=4.0
+        ),
+        replace(_INSERT, name="insert-separate", is_separate=True),
+        Workload("hot-counters", f"inserts, and updates one of {COUNTERS} counters", 6_000, INCREMENT),
+        Workload("failing-5%", "inserts; always raises for 5% of events", 6_000, INSERT, fails_every=20),
+        Workload("wait-20ms", "waits 20 ms, then inserts", 2_000, INSERT, 0.02, baseline="effect-20ms"),
+        Workload("effect-20ms", "`wait-20ms` as an external effect", 6_000, INSERT, 0.02, is_external=True),
+        Workload("wait-200ms", "waits 200 ms, then inserts", 400, INSERT, 0.2, baseline="effect-200ms"),
+        Workload("effect-200ms", "`wait-200ms` as an external effect", 6_000, INSERT, 0.2, is_external=True),
         Workload("sleep-20ms", "external effect that only waits 20 ms", 10_000, "", 0.02, is_external=True),
         Workload("sleep-200ms", "external effect that only waits 200 ms", 10_000, "", 0.2, is_external=True),
-        Workload("memory", "no-op on 900 kB events", 400, filler_bytes=900_000, is_memory=True),
-        Workload("memory-http", "the same over HTTP", 400, filler_bytes=900_000, is_memory=True, over_http=True),
+        _EMPTY,
+        replace(_EMPTY, name="http", transport="HTTP", is_separate=True, ratio_min=1.0),
+        replace(_EMPTY, name="nats", transport="NATS", is_separate=True, ratio_min=0.8),
+        _MEMORY,
+        replace(_MEMORY, name="memory-http", transport="HTTP"),
     )
 }
 
@@ -88,7 +105,7 @@ class Progress:
 
     @property
     def returns(self) -> int:
-        """Handler calls that returned, including those rolled back afterwards."""
+        """Events whose handler returned, including those rolled back afterwards."""
         return self._cells[1]
 
     def note_call(self) -> None:
@@ -96,9 +113,9 @@ class Progress:
         if not self._cells[0]:
             self._cells[0] = time.monotonic_ns()
 
-    def note_return(self) -> None:
+    def note_return(self, events: int = 1) -> None:
         """A handler returns."""
-        self._cells[1] += 1
+        self._cells[1] += events
 
 
 class Work:
@@ -106,11 +123,11 @@ class Work:
 
     def __init__(self) -> None:
         self.workload = WORKLOADS[os.environ["BENCH_WORKLOAD"]]
-        self._progress = Progress(Path(os.environ["BENCH_PROGRESS"]))
+        self.progress = Progress(Path(os.environ["BENCH_PROGRESS"]))
 
     async def run(self, number: int, execute: Callable[[], Awaitable[object]] | None = None) -> None:
         """Handle one event; `execute` runs the workload's statement."""
-        self._progress.note_call()
+        self.progress.note_call()
         if self.workload.wait_seconds:
             await asyncio.sleep(self.workload.wait_seconds)
         if self.workload.fails(number):
@@ -118,4 +135,4 @@ class Work:
             raise RuntimeError(message)
         if execute is not None and self.workload.statement:
             _ = await execute()
-        self._progress.note_return()
+        self.progress.note_return()

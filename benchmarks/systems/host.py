@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import importlib
 import json
 import logging
@@ -16,7 +17,10 @@ import resource
 import sys
 import time
 from dataclasses import asdict
+from importlib.metadata import version
 from typing import Any, TextIO
+
+import uvloop
 
 from benchmarks.systems.system import System
 
@@ -28,7 +32,8 @@ def main() -> None:
     logging.disable(logging.WARNING)
     _, module, name, *arguments = sys.argv
     system: System = getattr(importlib.import_module(module), name)(*arguments)
-    asyncio.run(_serve(system, answers))
+    gc.set_threshold(50_000)  # as `seapost dispatch` does; every hosted system gets the same
+    uvloop.run(_serve(system, answers))
 
 
 async def _serve(system: System, answers: TextIO) -> None:
@@ -48,7 +53,7 @@ async def _answer(system: System, call: str, request: dict[str, Any]) -> object:
     match call:
         case "setup":
             await system.setup(request["dsn"], install=request["install"])
-            versions = {"python": platform.python_version()} | system.versions()
+            versions = {"python": platform.python_version(), "uvloop": version("uvloop")} | system.versions()
             return {"versions": versions, "settings": system.settings}
         case "append":
             return await system.append(request["count"], request["batch"])

@@ -3,19 +3,16 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 from typing import Any, Final
 
 import psycopg
 from typing_extensions import override
 
-from benchmarks.events import Measured, prepare
-from benchmarks.systems.system import Drained, Handler, System
-from seapost.store.arrays import ByteaArray, Int8Array, UuidArray
-
-POLL_SECONDS: Final = 0.001
+from benchmarks.systems.system import Drained, Handler, System, payload_text, timed
+from seapost.store.arrays import ByteaArray, Int8Array
 
 CREATE: Final = (
-    "create table raw_append (id uuid primary key, body bytea not null)",
     (
         "create table raw_job (id bigint generated always as identity primary key, state int not null default 0,"
         " body bytea not null)"
@@ -60,19 +57,12 @@ class Raw(System):
 
     @override
     async def append(self, count: int, batch: int) -> float:
-        events = prepare(Measured, 0, count)
-        started = time.monotonic()
-        for start in range(0, count, batch):
-            part = events[start : start + batch]
-            ids, bodies = UuidArray(one.event_id for one in part), ByteaArray(one.envelope for one in part)
-            async with self._session.transaction():  # as an append to an outbox, which is never alone in it
-                _ = await self._session.execute(
-                    "insert into raw_append select * from unnest(%b::uuid[], %b::bytea[])", (ids, bodies)
-                )
-        seconds = time.monotonic() - started
-        _ = await self._session.execute("insert into raw_job (body) select body from raw_append order by id")
-        _ = await self._session.execute("truncate raw_append")
-        return seconds
+        return await timed(count, batch, self._commit)
+
+    async def _commit(self, numbers: Sequence[int]) -> None:
+        bodies = ByteaArray(payload_text(number).encode() for number in numbers)
+        async with self._session.transaction():
+            _ = await self._session.execute("insert into raw_job (body) select unnest(%b::bytea[])", (bodies,))
 
     @override
     async def drain(self, count: int, *, shared: bool) -> Drained:

@@ -7,18 +7,18 @@
 
 from __future__ import annotations
 
-import asyncio
-import time
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
 from importlib.metadata import version
 from typing import Any, Final
 
 from chancy import Chancy as App
 from chancy import Queue, Worker, job
+from psycopg import AsyncConnection
+from psycopg.rows import dict_row
 from typing_extensions import override
 
-from benchmarks.systems.system import Drained, Handler, System, payload
+from benchmarks.systems.system import Drained, Handler, System, payload, timed
 
 QUEUE: Final = "bench"
 CONCURRENCY: Final = 500
@@ -37,6 +37,7 @@ class Chancy(System):
     settings = f"asyncio executor, concurrency {CONCURRENCY}, eager polling"
 
     def __init__(self) -> None:
+        self._producer: Any = None
         self._app: Any = None
 
     @override
@@ -47,6 +48,7 @@ class Chancy(System):
     async def setup(self, dsn: str, *, install: bool) -> None:
         self._app = App(dsn)
         await self._app.__aenter__()
+        self._producer = await AsyncConnection.connect(dsn, autocommit=True)
         if install:
             await self._app.migrate()
             queue = Queue(
@@ -56,15 +58,12 @@ class Chancy(System):
 
     @override
     async def append(self, count: int, batch: int) -> float:
-        jobs = [handle.job.with_kwargs(**payload(number)) for number in range(count)]
-        started = time.monotonic()
-        if batch == 1:
-            for one in jobs:
-                _ = await self._app.push(one)
-        else:
-            async for _ in self._app.push_many(jobs, batch_size=batch):
-                pass
-        return time.monotonic() - started
+        return await timed(count, batch, self._commit)
+
+    async def _commit(self, numbers: Sequence[int]) -> None:
+        jobs = [handle.job.with_kwargs(**payload(number)) for number in numbers]
+        async with self._producer.transaction(), self._producer.cursor(row_factory=dict_row) as cursor:
+            _ = await self._app.push_many_ex(cursor, jobs)
 
     @override
     async def drain(self, count: int, *, shared: bool) -> Drained:
@@ -77,10 +76,7 @@ class Chancy(System):
     async def latency(self, count: int, per_second: float) -> list[float]:
         HANDLER.reset()
         async with self._working():
-            await asyncio.sleep(1.0)
-            return await HANDLER.paced(
-                count, per_second, lambda number: self._app.push(handle.job.with_kwargs(**payload(number)))
-            )
+            return await HANDLER.paced(count, per_second, self._commit)
 
     @override
     async def clear(self) -> None:
@@ -89,6 +85,7 @@ class Chancy(System):
 
     @override
     async def close(self) -> None:
+        await self._producer.close()
         await self._app.__aexit__(None, None, None)
 
     @asynccontextmanager

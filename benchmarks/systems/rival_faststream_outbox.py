@@ -6,8 +6,7 @@
 
 from __future__ import annotations
 
-import asyncio
-import time
+from collections.abc import Sequence
 from importlib.metadata import version
 from typing import Any, Final
 
@@ -16,7 +15,7 @@ from sqlalchemy import MetaData, text
 from sqlalchemy.ext.asyncio import create_async_engine
 from typing_extensions import override
 
-from benchmarks.systems.system import Drained, Handler, System, payload
+from benchmarks.systems.system import Drained, Handler, System, payload, timed
 
 QUEUE: Final = "bench"
 WORKERS: Final = 4
@@ -30,8 +29,10 @@ class FaststreamOutbox(System):
     settings = f"asyncpg, {WORKERS} workers, fetch batch {BATCH}, terminal flush batch {BATCH}"
 
     def __init__(self) -> None:
+        self._producer: Any = None
         self._handler = Handler()
         self._engine: Any = None
+        self._publisher: Any = None
         self._metadata = MetaData()
         self._table = make_outbox_table(self._metadata, table_name="outbox")
 
@@ -42,23 +43,23 @@ class FaststreamOutbox(System):
     @override
     async def setup(self, dsn: str, *, install: bool) -> None:
         self._engine = create_async_engine(dsn.replace("postgresql://", "postgresql+asyncpg://", 1))
+        self._producer = await self._engine.connect()
+        self._publisher = self._broker()
         if install:
             async with self._engine.begin() as connection:
                 await connection.run_sync(self._metadata.create_all)
 
     @override
     async def append(self, count: int, batch: int) -> float:
-        broker = self._broker()
-        jobs = [payload(number) for number in range(count)]
-        async with self._engine.connect() as connection:
-            started = time.monotonic()
-            for start in range(0, count, batch):
-                async with connection.begin():
-                    if batch == 1:
-                        _ = await broker.publish(jobs[start], queue=QUEUE, session=connection)
-                    else:
-                        await broker.publish_batch(*jobs[start : start + batch], queue=QUEUE, session=connection)
-            return time.monotonic() - started
+        return await timed(count, batch, self._commit)
+
+    async def _commit(self, numbers: Sequence[int]) -> None:
+        jobs = [payload(number) for number in numbers]
+        async with self._producer.begin():
+            if len(jobs) == 1:
+                _ = await self._publisher.publish(jobs[0], queue=QUEUE, session=self._producer)
+            else:
+                await self._publisher.publish_batch(*jobs, queue=QUEUE, session=self._producer)
 
     @override
     async def drain(self, count: int, *, shared: bool) -> Drained:
@@ -75,13 +76,7 @@ class FaststreamOutbox(System):
         self._handler.reset()
         broker = self._broker()
         await broker.start()
-        await asyncio.sleep(1.0)
-
-        async def append(number: int) -> None:
-            async with self._engine.begin() as connection:
-                _ = await broker.publish(payload(number), queue=QUEUE, session=connection)
-
-        found = await self._handler.paced(count, per_second, append)
+        found = await self._handler.paced(count, per_second, self._commit)
         await broker.stop()
         return found
 
@@ -92,6 +87,7 @@ class FaststreamOutbox(System):
 
     @override
     async def close(self) -> None:
+        await self._producer.close()
         await self._engine.dispose()
 
     async def _left(self) -> int:

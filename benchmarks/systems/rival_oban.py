@@ -7,18 +7,18 @@
 
 from __future__ import annotations
 
-import asyncio
-import time
+from collections.abc import Sequence
 from importlib.metadata import version
 from typing import Any, Final
 
 from oban import Oban as Instance
 from oban import worker
 from oban.schema import install as install_schema
+from psycopg import AsyncConnection
 from psycopg_pool import AsyncConnectionPool
 from typing_extensions import override
 
-from benchmarks.systems.system import Drained, Handler, System, payload
+from benchmarks.systems.system import Drained, Handler, System, payload, timed
 
 QUEUE: Final = "bench"
 LIMIT: Final = 100
@@ -41,6 +41,7 @@ class Oban(System):
     settings = f"psycopg pool of {POOL_SIZE}, queue limit {LIMIT}, open version"
 
     def __init__(self) -> None:
+        self._producer: Any = None
         self._pool: Any = None
         self._client: Any = None
 
@@ -52,20 +53,19 @@ class Oban(System):
     async def setup(self, dsn: str, *, install: bool) -> None:
         self._pool = AsyncConnectionPool(dsn, min_size=2, max_size=POOL_SIZE, open=False)
         await self._pool.open()
+        self._producer = await AsyncConnection.connect(dsn, autocommit=True)
         if install:
             await install_schema(self._pool)
         self._client = Instance(pool=self._pool, name="client")
 
     @override
     async def append(self, count: int, batch: int) -> float:
-        jobs = [Work.new(payload(number)) for number in range(count)]
-        started = time.monotonic()
-        for start in range(0, count, batch):
-            if batch == 1:
-                _ = await self._client.enqueue(jobs[start])
-            else:
-                _ = await self._client.enqueue_many(jobs[start : start + batch])
-        return time.monotonic() - started
+        return await timed(count, batch, self._commit)
+
+    async def _commit(self, numbers: Sequence[int]) -> None:
+        jobs = [Work.new(payload(number)) for number in numbers]
+        async with self._producer.transaction():
+            _ = await self._client.enqueue_many(jobs, conn=self._producer)
 
     @override
     async def drain(self, count: int, *, shared: bool) -> Drained:
@@ -77,9 +77,8 @@ class Oban(System):
     @override
     async def latency(self, count: int, per_second: float) -> list[float]:
         HANDLER.reset()
-        async with self._instance() as instance:
-            await asyncio.sleep(1.0)
-            return await HANDLER.paced(count, per_second, lambda number: instance.enqueue(Work.new(payload(number))))
+        async with self._instance():
+            return await HANDLER.paced(count, per_second, self._commit)
 
     @override
     async def clear(self) -> None:
@@ -88,6 +87,7 @@ class Oban(System):
 
     @override
     async def close(self) -> None:
+        await self._producer.close()
         await self._pool.close()
 
     def _instance(self) -> Any:  # noqa: ANN401 - the rival's own type

@@ -7,7 +7,7 @@
 from __future__ import annotations
 
 import asyncio
-import time
+from collections.abc import Sequence
 from datetime import timedelta
 from importlib.metadata import version
 from typing import Any, Final
@@ -18,7 +18,7 @@ from pgqueuer import Queries
 from pgqueuer.db import AsyncpgDriver
 from typing_extensions import override
 
-from benchmarks.systems.system import Drained, Handler, System, payload_text
+from benchmarks.systems.system import Drained, Handler, System, payload_text, timed
 
 ENTRYPOINT: Final = "bench"
 BATCH: Final = 500
@@ -50,15 +50,12 @@ class PgQueuer(System):
 
     @override
     async def append(self, count: int, batch: int) -> float:
-        jobs = [payload_text(number).encode() for number in range(count)]
-        started = time.monotonic()
-        for start in range(0, count, batch):
-            part = jobs[start : start + batch]
-            if batch == 1:
-                _ = await self._queries.enqueue(ENTRYPOINT, part[0])
-            else:
-                _ = await self._queries.enqueue([ENTRYPOINT] * len(part), part, [0] * len(part))
-        return time.monotonic() - started
+        return await timed(count, batch, self._commit)
+
+    async def _commit(self, numbers: Sequence[int]) -> None:
+        jobs = [payload_text(number).encode() for number in numbers]
+        async with self._connection.transaction():
+            _ = await self._queries.enqueue([ENTRYPOINT] * len(jobs), jobs, [0] * len(jobs))
 
     @override
     async def drain(self, count: int, *, shared: bool) -> Drained:
@@ -75,10 +72,7 @@ class PgQueuer(System):
     async def latency(self, count: int, per_second: float) -> list[float]:
         self._handler.reset()
         queue, worker, connection = await self._start()
-        await asyncio.sleep(1.0)
-        found = await self._handler.paced(
-            count, per_second, lambda number: self._queries.enqueue(ENTRYPOINT, payload_text(number).encode())
-        )
+        found = await self._handler.paced(count, per_second, self._commit)
         queue.shutdown.set()
         await worker
         await connection.close()

@@ -7,15 +7,16 @@
 from __future__ import annotations
 
 import asyncio
-import time
+from collections.abc import Sequence
 from contextlib import suppress
 from importlib.metadata import version
 from typing import Any, Final
 
 import procrastinate
+from psycopg import AsyncConnection
 from typing_extensions import override
 
-from benchmarks.systems.system import Drained, Handler, System, payload
+from benchmarks.systems.system import Drained, Handler, System, payload, timed
 
 CONCURRENCY: Final = 20
 POOL_SIZE: Final = 10
@@ -27,6 +28,7 @@ class Procrastinate(System):
     settings = f"psycopg connector, pool of {POOL_SIZE}, concurrency {CONCURRENCY}, done jobs deleted"
 
     def __init__(self) -> None:
+        self._producer: Any = None
         self._handler = Handler()
         self._app: Any = None
         self._task: Any = None
@@ -47,19 +49,18 @@ class Procrastinate(System):
 
         self._task = handle
         await self._app.open_async()
+        self._producer = await AsyncConnection.connect(dsn, autocommit=True)
         if install:
             await self._app.schema_manager.apply_schema_async()
 
     @override
     async def append(self, count: int, batch: int) -> float:
-        jobs = [payload(number) for number in range(count)]
-        started = time.monotonic()
-        for start in range(0, count, batch):
-            if batch == 1:
-                _ = await self._task.defer_async(**jobs[start])
-            else:
-                _ = await self._task.batch_defer_async(*jobs[start : start + batch])
-        return time.monotonic() - started
+        return await timed(count, batch, self._commit)
+
+    async def _commit(self, numbers: Sequence[int]) -> None:
+        jobs = [payload(number) for number in numbers]
+        async with self._producer.transaction():
+            _ = await self._task.configure(connection=self._producer).batch_defer_async(*jobs)
 
     @override
     async def drain(self, count: int, *, shared: bool) -> Drained:
@@ -74,8 +75,7 @@ class Procrastinate(System):
     async def latency(self, count: int, per_second: float) -> list[float]:
         self._handler.reset()
         worker = self._start()
-        await asyncio.sleep(1.0)
-        found = await self._handler.paced(count, per_second, lambda number: self._task.defer_async(**payload(number)))
+        found = await self._handler.paced(count, per_second, self._commit)
         await _ended(worker)
         return found
 
@@ -85,6 +85,7 @@ class Procrastinate(System):
 
     @override
     async def close(self) -> None:
+        await self._producer.close()
         await self._app.close_async()
 
     async def _left(self) -> int:

@@ -8,16 +8,20 @@ from __future__ import annotations
 import asyncio
 import json
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Final, Protocol
 
-PAYLOAD_BYTES: Final = 1_024
+FILLER: Final = "x" * 500
+START_SECONDS: Final = 0.5
 IDLE_SECONDS: Final = 1.5
 QUIET_SECONDS: Final = 0.05
 SHARED_LOOK_SECONDS: Final = 0.02
 LOOK_SECONDS: Final = 0.002
 SETTLE_SECONDS_MAX: Final = 30.0
+
+Commit = Callable[[Sequence[int]], Awaitable[None]]
+"""Builds and serializes a job for each number, and writes them between BEGIN and COMMIT."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +54,7 @@ class System(Protocol):
         ...
 
     async def append(self, count: int, batch: int) -> float:
-        """Append so many jobs of `PAYLOAD_BYTES`, `batch` per transaction; the seconds that it took."""
+        """Append so many jobs, `batch` per transaction; the seconds that it took."""
         ...
 
     async def drain(self, count: int, *, shared: bool) -> Drained:
@@ -122,24 +126,30 @@ class Handler:
             await asyncio.sleep(SHARED_LOOK_SECONDS if shared else LOOK_SECONDS)
         return Drained(self.handled, self.first, time.monotonic())
 
-    async def paced(self, count: int, per_second: float, append: Callable[[int], Awaitable[object]]) -> list[float]:
-        """Call `append` with -1, -2, … at a steady rate; milliseconds from each call to its handler."""
+    async def paced(self, count: int, per_second: float, commit: Commit) -> list[float]:
+        """Once the worker is idle, commit -1, -2, … at a steady rate; milliseconds from each call to its handler."""
         called: dict[int, float] = {}
-        start = time.monotonic()
+        start = time.monotonic() + START_SECONDS
         for place in range(1, count + 1):
             await asyncio.sleep(max(0.0, start + place / per_second - time.monotonic()))
             called[-place] = time.monotonic()
-            _ = await append(-place)
-        deadline = time.monotonic() + SETTLE_SECONDS_MAX
-        while len(self.arrived) < count and time.monotonic() < deadline:  # noqa: ASYNC110 - measured, not told
-            await asyncio.sleep(LOOK_SECONDS)
-        return [(self.arrived[number] - moment) * 1_000 for number, moment in called.items() if number in self.arrived]
+            await commit([-place])
+        await self.until(count, shared=False)
+        return [(self.arrived[number] - moment) * 1_000 for number, moment in called.items()]
+
+
+async def timed(count: int, batch: int, commit: Commit) -> float:
+    """Seconds to commit `count` jobs. A system is given only numbers, so it can prepare nothing outside the timing."""
+    numbers = range(count)
+    started = time.monotonic()
+    for first in numbers[::batch]:
+        await commit(numbers[first : first + batch])
+    return time.monotonic() - started
 
 
 def payload(number: int) -> dict[str, object]:
-    """A payload whose JSON has about `PAYLOAD_BYTES`."""
-    empty = len(json.dumps({"number": number, "filler": ""}))
-    return {"number": number, "filler": "x" * (PAYLOAD_BYTES - empty)}
+    """The application's data, the same for every system."""
+    return {"number": number, "filler": FILLER}
 
 
 def payload_text(number: int) -> str:
