@@ -42,7 +42,11 @@ class _Handler(WSGIRequestHandler):
 
 @contextmanager
 def monitoring(
-    host: str, port: int, progress: Callable[[], Sequence[Turn]], obstacles: Callable[[], Sequence[str]] = tuple
+    host: str,
+    port: int,
+    progress: Callable[[], Sequence[Turn]],
+    obstacles: Callable[[], Sequence[str]] = tuple,
+    exposition: Callable[[], bytes] = metrics.exposition,
 ) -> Generator[int]:
     """Answer while the block runs; gives the port.
 
@@ -64,7 +68,7 @@ def monitoring(
                 status = "503 Service Unavailable" if found else "200 OK"
                 return _respond(start_response, status, "application/json", body)
             case "/metrics":
-                return _respond(start_response, "200 OK", metrics.CONTENT_TYPE, metrics.exposition())
+                return _respond(start_response, "200 OK", metrics.CONTENT_TYPE, exposition())
             case _:
                 return _respond(
                     start_response, "404 Not Found", "text/plain; charset=utf-8", b"/livez, /readyz or /metrics\n"

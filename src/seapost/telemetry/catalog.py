@@ -235,6 +235,8 @@ class LogEvent(StrEnum):
     MAINTENANCE_FAILED = "maintenance.failed"
     SERVER_STARTED = "server.started"
     SERVER_STOPPED = "server.stopped"
+    PROCESS_STARTED = "process.started"
+    PROCESS_EXITED = "process.exited"
     EXIT_FORCED = "process.exit_forced"
     REQUEST_REFUSED = "server.request_refused"
     REQUEST_FAILED = "server.request_failed"
