@@ -239,6 +239,7 @@ class LogEvent(StrEnum):
     PROCESS_EXITED = "process.exited"
     EXIT_FORCED = "process.exit_forced"
     REQUEST_REFUSED = "server.request_refused"
+    PAYLOAD_VIEWED = "console.payload_viewed"
     REQUEST_FAILED = "server.request_failed"
     SCHEMA_MIGRATED = "installer.migrated"
     ROUTES_ACTIVATED = "routes.activated"
