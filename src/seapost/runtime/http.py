@@ -33,6 +33,8 @@ class HttpServer(uvicorn.Server):
         defaults: dict[str, Any] = {
             "access_log": False,
             "backlog": BACKLOG,
+            # uvicorn prefers httptools if it is installed, but then limits neither the URL nor the headers.
+            "http": "h11",
             "lifespan": "off",
             "log_config": None,
             "server_header": False,
