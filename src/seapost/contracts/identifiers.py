@@ -13,7 +13,7 @@ import re
 import unicodedata
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
-from uuid import UUID
+from uuid import UUID, SafeUUID
 
 from seapost.model.errors import ContractError
 
@@ -37,6 +37,8 @@ TRACEPARENT_PATTERN: Final = r"^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2
 
 # Cc: control, Cf: format (zero-width space, direction marks), Cs: half a surrogate pair.
 _FORBIDDEN_CATEGORIES: Final = frozenset({"Cc", "Cf", "Cs"})
+_SAFETY: Final = SafeUUID.unknown
+_set: Final = object.__setattr__
 
 
 def _matcher(pattern: str) -> Callable[[str], object]:
@@ -98,6 +100,14 @@ def check_event_id(value: str, pointer: str = "/eventId") -> UUID:
         message = "The event ID must be a version 7 UUID in lower-case hyphenated form"
         raise ContractError(message, pointer=pointer, rule="event_id")
     return UUID(value)
+
+
+def uuid_of(number: int) -> UUID:
+    """`UUID(int=number)` for a number known to have 128 bits, without the cost of the constructor's checks."""
+    identifier = object.__new__(UUID)
+    _set(identifier, "int", number)
+    _set(identifier, "is_safe", _SAFETY)
+    return identifier
 
 
 def check_traceparent(value: str, pointer: str = "/correlation/traceparent") -> str:

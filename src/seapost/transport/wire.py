@@ -3,21 +3,27 @@
 Envelopes, receipts and acknowledgements travel as strings that hold their exact canonical text, so that no
 JSON library on the way can spell them differently; their digests cover those bytes (F36).
 
-Reading is strict on both ends: I-JSON without duplicate names, no unknown field, every size limited.
+Reading is strict on both ends: I-JSON without duplicate names, no unknown field, every size limited. A body that
+serializes back to the same bytes has no duplicate names, so it is parsed only once. Any other body, and every error,
+goes through the contract classes.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from typing import Annotated, Final, Literal
+from operator import attrgetter, itemgetter
+from types import GenericAlias
+from typing import Annotated, Final, Literal, TypeAlias
 from uuid import UUID
 
-from pydantic import Field, ValidationError
+import orjson
+from pydantic import Field, TypeAdapter, ValidationError
 
 from seapost.contracts.canonical import Limits, parse, write_plain
 from seapost.contracts.contract import Contract, refusal
 from seapost.contracts.fields import Digest, EventId, EventType, Label, Name, Version
+from seapost.contracts.identifiers import uuid_of
 from seapost.model.delivery_set import DefinitionQuad
 from seapost.model.errors import ContractError
 from seapost.model.outcome import (
@@ -119,6 +125,19 @@ class WireResponse(Contract):
     results: Annotated[list[WireResult], Field(max_length=DELIVERIES_MAX)]
 
 
+_Row: TypeAlias = tuple[str, str, int, int, str, str, str]
+"""The fields of a `WireDelivery`, in their order."""
+
+_FIELDS: Final = WireDelivery.model_fields
+_ROWS: Final = TypeAdapter[list[_Row]](
+    GenericAlias(list, GenericAlias(tuple, tuple(field.rebuild_annotation() for field in _FIELDS.values())))
+)
+_row_of_document: Final = itemgetter(*(field.alias for field in _FIELDS.values()))
+_row_of_model: Final = attrgetter(*_FIELDS)
+_UNUSUAL: Final = (AttributeError, LookupError, TypeError, ValueError)
+"""What orjson and pydantic raise, and what reading a document of another shape does."""
+
+
 def encode_request(request: DeliveryRequest) -> bytes:
     """Write the body for a batch; equal members are named once."""
     members: dict[tuple[object, ...], int] = {}
@@ -127,7 +146,7 @@ def encode_request(request: DeliveryRequest) -> bytes:
         coordinates = (item.definition, item.event_type, item.schema_version)
         deliveries.append(
             {
-                "eventId": str(item.event_id),
+                "eventId": _writable(item.event_id),
                 "attemptId": str(item.attempt_id),
                 "attemptNumber": item.attempt_number,
                 "member": members.setdefault(coordinates, len(members)),
@@ -145,6 +164,11 @@ def encode_request(request: DeliveryRequest) -> bytes:
             "deliveries": deliveries,
         }
     )
+
+
+def _writable(event_id: UUID) -> UUID | str:
+    """Leave the formatting to orjson, which is faster than `str` but rejects subclasses of UUID."""
+    return event_id if type(event_id) is UUID else str(event_id)
 
 
 def _member_document(definition: DefinitionQuad, event_type: str, schema_version: str) -> dict[str, object]:
@@ -165,12 +189,8 @@ def decode_request(body: bytes, *, body_bytes_max: int, deliveries_max: int = DE
         ContractError: the body is no request of this protocol, with the pointer of the first problem.
         LimitExceeded: it is too large, or has more than `deliveries_max` deliveries.
     """
-    value = parse(body, limits=_limits(body_bytes_max))
-    try:
-        request = WireRequest.model_validate_json(body, by_alias=True, by_name=False)
-    except ValidationError as error:
-        raise refusal(error, value) from None
-    if len(request.deliveries) > deliveries_max:
+    request, rows = _read_canonical_request(body, body_bytes_max) or _read_request(body, body_bytes_max)
+    if len(rows) > deliveries_max:
         message = f"A request must contain at most {deliveries_max} deliveries"
         raise ContractError(message, pointer="/deliveries", rule="deliveries_max")
     members = [
@@ -183,25 +203,50 @@ def decode_request(body: bytes, *, body_bytes_max: int, deliveries_max: int = DE
         for member in request.members
     ]
     deliveries: list[IncomingDelivery] = []
-    for position, item in enumerate(request.deliveries):
-        if item.member >= len(members):
+    for event_id, attempt_id, attempt_number, index, algorithm, digest, envelope in rows:
+        if index >= len(members):
             message = "The delivery's member must be an index into members"
-            raise ContractError(message, pointer=f"/deliveries/{position}/member", rule="member")
-        member = request.members[item.member]
+            raise ContractError(message, pointer=f"/deliveries/{len(deliveries)}/member", rule="member")
+        member = request.members[index]
         deliveries.append(
             IncomingDelivery(
-                event_id=UUID(item.event_id),
-                attempt_id=int(item.attempt_id),
-                attempt_number=item.attempt_number,
-                definition=members[item.member],
-                event_type=member.event_type,
-                schema_version=member.event_schema_version,
-                digest_algorithm=item.event_envelope_digest_algorithm_version,
-                digest=bytes.fromhex(item.event_envelope_sha256),
-                envelope=item.envelope.encode(),
+                uuid_of(int(event_id.replace("-", ""), 16)),
+                int(attempt_id),
+                attempt_number,
+                members[index],
+                member.event_type,
+                member.event_schema_version,
+                algorithm,
+                bytes.fromhex(digest),
+                envelope.encode(),
             )
         )
     return DeliveryRequest(request.destination, request.consumer_name, tuple(deliveries))
+
+
+def _read_canonical_request(body: bytes, body_bytes_max: int) -> tuple[WireRequest, list[_Row]] | None:
+    """Like `_read_request`, but only the first delivery becomes a model. None if that function must decide."""
+    if len(body) > body_bytes_max:
+        return None
+    try:
+        value = orjson.loads(body)
+        items = value["deliveries"]
+        if len(items) > DELIVERIES_MAX or set(map(len, items)) != {len(_FIELDS)} or write_plain(value) != body:
+            return None
+        request = _read_request(write_plain(value | {"deliveries": items[:1]}), body_bytes_max)[0]
+        rows = _ROWS.validate_python(list(map(_row_of_document, items)), strict=True)
+    except (ContractError, *_UNUSUAL):
+        return None
+    return None if any("\0" in row[-1] for row in rows) else (request, rows)
+
+
+def _read_request(body: bytes, body_bytes_max: int) -> tuple[WireRequest, list[_Row]]:
+    value = parse(body, limits=_limits(body_bytes_max))
+    try:
+        request = WireRequest.model_validate_json(body, by_alias=True, by_name=False)
+    except ValidationError as error:
+        raise refusal(error, value) from None
+    return request, list(map(_row_of_model, request.deliveries))
 
 
 def encode_response(request: DeliveryRequest, outcomes: Sequence[Outcome]) -> bytes:
@@ -219,12 +264,12 @@ def encode_response(request: DeliveryRequest, outcomes: Sequence[Outcome]) -> by
 
 def _result_document(event_id: UUID, outcome: Outcome) -> dict[str, object]:
     match outcome:
-        case Acknowledged(receipt, ack):
+        case Acknowledged():
             return {
-                "eventId": str(event_id),
+                "eventId": _writable(event_id),
                 "outcome": "acknowledged",
-                "receipt": receipt.decode(),
-                "ack": ack.decode(),
+                "receipt": outcome.receipt.decode(),
+                "ack": outcome.ack.decode(),
             }
         case Retryable(code, reference, retry_after_seconds):
             document: dict[str, object] = {"eventId": str(event_id), "outcome": "retryable", "code": code.value}
@@ -246,6 +291,8 @@ def decode_response(body: bytes, request: DeliveryRequest, *, body_bytes_max: in
     Raises:
         ContractError: the body is no answer to this request.
     """
+    if len(body) <= body_bytes_max and (acknowledged := _read_acknowledged(body, request)) is not None:
+        return acknowledged
     value = parse(body, limits=_limits(body_bytes_max))
     try:
         response = WireResponse.model_validate_json(body, by_alias=True, by_name=False)
@@ -261,6 +308,20 @@ def decode_response(body: bytes, request: DeliveryRequest, *, body_bytes_max: in
             raise ContractError(message, pointer=f"/results/{position}/eventId", rule="event_id")
         outcomes.append(_outcome(result))
     return outcomes
+
+
+def _read_acknowledged(body: bytes, request: DeliveryRequest) -> list[Outcome] | None:
+    """The outcomes, if `body` is byte for byte what `encode_response` writes when every delivery is acknowledged."""
+    outcomes: list[Outcome] = []
+    try:
+        for result in orjson.loads(body)["results"][:DELIVERIES_MAX]:
+            receipt, ack = result["receipt"], result["ack"]
+            if len(receipt) + len(ack) > RECEIPT_CHARACTERS_MAX or "\0" in receipt or "\0" in ack:
+                return None
+            outcomes.append(Acknowledged(receipt.encode(), ack.encode()))
+        return outcomes if encode_response(request, outcomes) == body else None
+    except _UNUSUAL:
+        return None
 
 
 def _outcome(result: WireAcknowledged | WireRetryable | WireNonRetryable) -> Outcome:

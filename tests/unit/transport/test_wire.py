@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from hashlib import sha256
 from uuid import UUID
 
@@ -103,3 +104,39 @@ def test_equal_members_travel_once() -> None:
     one = wire.encode_request(request_of([claim()]))
     many = wire.encode_request(request_of([claim() for _ in range(50)]))
     assert many.count(b"deliverySetDefinitionDigest") == one.count(b"deliverySetDefinitionDigest")
+
+
+def variants(value):
+    """Copies of a JSON document with one value replaced, or one member added or removed."""
+    yield from (None, True, 0, 1, 1.0, 2**53, "", "1", " 1", "a\0", "x" * 65_537, [], {})
+    if isinstance(value, dict):
+        yield value | {"unknown": 1}
+        for name, member in value.items():
+            yield {other: value[other] for other in value.keys() - {name}}
+            yield from (value | {name: changed} for changed in variants(member))
+    elif isinstance(value, list):
+        yield from (value[:-1], value[::-1], value * 2)
+        yield from ([*value[:-1], changed] for changed in variants(value[-1]))
+
+
+@pytest.mark.req("REF-11", "DLV-06")
+@pytest.mark.parametrize("direction", ["request", "response"])
+def test_the_verdict_does_not_depend_on_whitespace(direction):
+    """A compact body, which is parsed once, gives the same result or error as an indented one."""
+    request = request_of([claim(), claim()])
+
+    def verdict(body):
+        try:
+            if direction == "request":
+                return wire.decode_request(body, body_bytes_max=2**20)
+            return wire.decode_response(body, request, body_bytes_max=2**20)
+        except ContractError as error:
+            return error.rule, error.pointer
+
+    body = wire.encode_request(request)
+    if direction == "response":
+        body = wire.encode_response(request, [Acknowledged(b"{}", b"[]")] * 2)
+    for document in variants(json.loads(body)):
+        compact = json.dumps(document, sort_keys=True, separators=(",", ":")).encode()
+        assert verdict(compact) == verdict(json.dumps(document, sort_keys=True, indent=1).encode())
+    assert verdict(body.replace(b'"eventId":', b'"eventId":"","eventId":'))[0] == "duplicate_name"
