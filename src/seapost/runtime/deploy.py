@@ -6,11 +6,12 @@ import asyncio
 from concurrent.futures import ThreadPoolExecutor
 
 from seapost.database import installer
-from seapost.database.installer import GuardLevel, MigrationReport
+from seapost.database.installer import GuardLevel, MigrationReport, OnDirty
+from seapost.database.installer.install import LOCK_TIMEOUT_SECONDS
 from seapost.outbox import routes
 from seapost.outbox.application import Application
 from seapost.outbox.routes import RoutePlan
-from seapost.runtime.databases import acting, direct_dsn_of
+from seapost.runtime.databases import acting, direct_dsn_of, dsn_of
 from seapost.runtime.identity import actor_name
 from seapost.runtime.settings import Settings, resolve_settings
 from seapost.telemetry.catalog import LogEvent
@@ -29,21 +30,34 @@ def migrate(
     post: bool = False,
     guards: GuardLevel | str | None = None,
     roles: str | None = None,
+    on_dirty: OnDirty | str = OnDirty.REFUSE,
+    lock_timeout_seconds: float = LOCK_TIMEOUT_SECONDS,
 ) -> MigrationReport:
     """Create or upgrade Seapost's schema. Idempotent, and safe to call from several processes at once.
 
     Args:
-        dsn, settings: the database, as for `Worker`.
+        dsn, settings: the database, as for `Worker`. `dsn` overrides a configured `direct_dsn`.
         consumer: migrate the `consumer` database instead of the outbox database.
         dry_run: report the SQL without running it.
         post: also drop objects that only the previous release needs.
         guards: `lean` or `strict`. By default the database keeps its level.
         roles: `separate` or `single`. By default a new schema gets separate roles if the login can create them.
+        on_dirty: how to treat a partially applied migration, as for `seapost migrate --on-dirty`.
+        lock_timeout_seconds: how long to wait for each lock.
     """
     section = "consumer" if consumer else "database"
     settings = resolve_settings(dsn, settings, section)
-    address = direct_dsn_of(settings.consumer if consumer else settings.database, section)
-    return installer.migrate(address, dry_run=dry_run, post=post, guards=guards, roles=roles)
+    database = settings.consumer if consumer else settings.database
+    address = direct_dsn_of(database, section) if dsn is None else dsn_of(database, section)
+    return installer.migrate(
+        address,
+        dry_run=dry_run,
+        post=post,
+        guards=guards,
+        roles=roles,
+        on_dirty=on_dirty,
+        lock_timeout_seconds=lock_timeout_seconds,
+    )
 
 
 async def apply_routes_async(
@@ -54,15 +68,15 @@ async def apply_routes_async(
     source, actor = f"{application.name}, seapost {release()}", actor_name(actor)
 
     async def register(plan: RoutePlan) -> None:
-        if not settings.is_one_database:
-            async with acting(settings.consumer, "consumer") as consumer:
-                await routes.register_at_consumer(consumer, plan.definition, source_release=source, actor=actor)
+        async with acting(settings.consumer, "consumer") as consumer:
+            await routes.register_at_consumer(consumer, plan.definition, source_release=source, actor=actor)
 
     async with acting(settings.database) as connection:
-        expected = await routes.plan(connection, application)
-        await register(expected)
+        expected = None if settings.is_one_database else await routes.plan(connection, application)
+        if expected is not None:
+            await register(expected)
         plan = await routes.deploy(connection, application, source_release=source, actor=actor)
-    if plan.definition != expected.definition:  # another application was applied in between
+    if expected is not None and plan.definition != expected.definition:  # another application was applied in between
         await register(plan)
     for route in plan.removed:
         _log.warning(LogEvent.ROUTE_REMOVED, event_type=route.event_type, destination=route.destination)

@@ -6,12 +6,12 @@ from typing import Annotated
 
 import typer
 
-from seapost.database import installer
 from seapost.database.installer import GuardLevel, OnDirty, RoleMode
+from seapost.runtime import deploy
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, ConsumerOption, DsnOption, JsonOption
 from seapost.runtime.cli.output import Output
-from seapost.runtime.databases import database_name, direct_dsn_of, dsn_of
+from seapost.runtime.databases import database_name, direct_dsn_of
 from seapost.runtime.settings import load_settings
 
 DryRunOption = Annotated[bool, typer.Option("--dry-run", help="Show the SQL and its locks without running it.")]
@@ -56,12 +56,12 @@ def migrate(
     """
     output = Output(as_json=as_json)
     section = "consumer" if consumer else "database"
-    settings = load_settings(file=config, flags={(section, "dsn"): dsn})
-    database = settings.consumer if consumer else settings.database
-    address = direct_dsn_of(database, section) if dsn is None else dsn_of(database, section)
+    settings = load_settings(file=config, flags={(section, "dsn"): dsn, (section, "direct_dsn"): dsn})
+    address = direct_dsn_of(settings.consumer if consumer else settings.database, section)
     with output.progress("comparing the schema" if dry_run else "migrating"):
-        report = installer.migrate(
-            address,
+        report = deploy.migrate(
+            settings=settings,
+            consumer=consumer,
             dry_run=dry_run,
             post=post,
             guards=guards,
