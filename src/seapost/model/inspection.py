@@ -162,6 +162,7 @@ class ProjectionRecord:
     rebuild_finished_at: datetime | None
     proof_result: str | None
     proved_at: datetime | None
+    registered_at: datetime
 
 
 @dataclass(frozen=True, slots=True)

@@ -139,7 +139,7 @@ class RedeliveryOptions:
 
     Attributes:
         batch_size: events per transaction, 1 to 10,000.
-        wait_seconds: how long to wait without progress, for leases to end or for room under a backpressure limit.
+        wait_seconds: how long to wait without progress, for leases to end or for capacity under a backpressure limit.
             After that the job is returned as `running`, and can be resumed.
     """
 

@@ -2,88 +2,72 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field
-from datetime import UTC, datetime
-from typing import Final, Generic, Literal, TypeVar
+from collections.abc import AsyncGenerator, Collection
+from contextlib import aclosing, asynccontextmanager
+from copy import copy
+from typing import Final, Literal, Self
 from uuid import UUID
 
-from seapost.model.errors import ImmutableFact, InvalidSetting, UnknownDelivery, UnknownEvent
-from seapost.runtime.databases import acting, looking
+from seapost.model.errors import ImmutableFact, InvalidSetting, UnknownDelivery, UnknownDeliverySet, UnknownEvent
+from seapost.model.health import ActivityPoint
+from seapost.model.inspection import (
+    AuditRecord,
+    DatabaseSection,
+    EventFilter,
+    EventPage,
+    GapRecord,
+    GroupPreview,
+    Projections,
+    QuarantineGroup,
+    RouteRecord,
+    RouteVersion,
+)
+from seapost.runtime.databases import acting
 from seapost.runtime.identity import actor_name
+from seapost.runtime.operating.activity import MINUTES_MAX, read_activity
+from seapost.runtime.operating.arguments import (
+    BAD_CURSOR,
+    check_limit,
+    check_texts,
+    check_uuid,
+    gap_cursor,
+    parse_gap_cursor,
+    parse_id_cursor,
+    parse_quarantine_cursor,
+    quarantine_cursor,
+)
+from seapost.runtime.operating.connections import UNREADABLE, Readers, why_unreadable
+from seapost.runtime.operating.history import read_history
+from seapost.runtime.operating.overview import read_status
+from seapost.runtime.operating.results import (
+    DeliveryDetails,
+    EventDetails,
+    EventHistory,
+    Page,
+    RetentionStatus,
+    Status,
+    page_of,
+)
+from seapost.runtime.operating.search import SEARCH_SECONDS, search_events
 from seapost.runtime.redelivery import Redelivery
 from seapost.runtime.settings import Settings, resolve_settings
-from seapost.store import delivery_set, quarantine, status
 from seapost.store import destination as controls
+from seapost.store import inspection, quarantine, retention, status
+from seapost.store.archive import ArchiveRecord
 from seapost.store.destination import BlockedKey
 from seapost.store.quarantine import LegacyRecord
-from seapost.store.status import (
-    AttemptRecord,
-    Defect,
-    DeliveryRecord,
-    DestinationRecord,
-    EventRecord,
-    QuarantineKey,
-    QuarantineRecord,
-)
+from seapost.store.redelivery import now
+from seapost.store.retention import Hold
+from seapost.store.status import QuarantineRecord
 from seapost.upkeep.archive.lookup import find_archived
 
-DEFECTS_MAX: Final = 100
-BLOCKED_KEYS_MAX: Final = 20
-PAGE_MAX: Final = 1_000
+PURGES_MAX: Final = 20
 
-ItemT = TypeVar("ItemT")
 Review = Literal["acknowledged", "unchanged", "acknowledged_otherwise", "not_found"]
 
 
-@dataclass(frozen=True, slots=True)
-class Status:
-    """The state of an outbox.
-
-    Attributes:
-        destinations: `pending`, `due`, `leased`, `quarantined`, `oldest_seconds` and more. Counts stop at 100,000.
-        defects: up to 100 inconsistencies; None unless an audit was requested.
-        set_aside: the number of quarantined rows of each imported legacy outbox.
-        blocked_keys: the first 20 blocked keys of each ordered destination.
-    """
-
-    database: str
-    at: datetime
-    delivery_set_version: str | None
-    guard_level: str | None
-    destinations: Sequence[DestinationRecord]
-    defects: Sequence[Defect] | None
-    set_aside: Sequence[tuple[str, int]] = ()
-    blocked_keys: Mapping[str, Sequence[BlockedKey]] = field(default_factory=dict[str, Sequence[BlockedKey]])
-
-
-@dataclass(frozen=True, slots=True)
-class EventDetails:
-    """A stored event, including its unmasked envelope, and its deliveries. `archive` is set if it was purged."""
-
-    event: EventRecord
-    deliveries: Sequence[DeliveryRecord]
-    archive: str | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class DeliveryDetails:
-    """A delivery and its most recent attempts."""
-
-    delivery: DeliveryRecord
-    attempts: Sequence[AttemptRecord]
-
-
-@dataclass(frozen=True, slots=True)
-class Page(Generic[ItemT]):
-    """One page of a list. `next` is the `cursor` of the following page, or None on the last."""
-
-    items: Sequence[ItemT]
-    next: str | None
-
-
 class Operator:
-    """Inspects and manages an outbox, as the CLI does. Each call uses its own connection, so there is nothing to close.
+    """Inspects and manages an outbox, as the CLI does. Outside `session`, each call uses its own connection.
 
     Args:
         dsn, settings: the database, as for `Worker`. The login needs the `seapost_operator` role.
@@ -93,53 +77,60 @@ class Operator:
     def __init__(self, dsn: str | None = None, *, settings: Settings | None = None, actor: str | None = None) -> None:
         self.settings = resolve_settings(dsn, settings)
         self.actor = actor_name(actor)
+        self._readers = Readers(self.settings)
+
+    @asynccontextmanager
+    async def session(self, *, actor: str | None = None) -> AsyncGenerator[Self]:
+        """An operator whose reads share one connection per database, opened on first use and reopened if it is lost.
+
+        It is not a transaction. Changes use their own connection, and are audited as `actor` if that is given.
+        """
+        shared = copy(self)
+        shared.actor = self.actor if actor is None else actor_name(actor)
+        async with aclosing(Readers(self.settings, shared=True)) as readers:
+            shared._readers = readers  # noqa: SLF001 - a copy of self
+            yield shared
 
     @property
     def redelivery(self) -> Redelivery:
         """Redelivery, replay, reconciliation and destination retirement."""
-        return Redelivery(self.settings, self.actor)
+        return Redelivery(self.settings, self.actor, self._readers)
 
     async def status(self, *destinations: str, audit: bool = False) -> Status:
-        """The backlog of these destinations, or of all. `audit` also checks consistency, which reads every row."""
-        async with (acting if audit else looking)(self.settings.database) as connection:
-            versions = await delivery_set.versions(connection)
-            guards = await status.guards(connection)
-            found = await status.destinations(connection)
-            found = [one for one in found if not destinations or one.destination in destinations]
-            info = connection.info
-            return Status(
-                database=f"{info.dbname} at {info.host or 'a local socket'}:{info.port}",
-                at=datetime.now(UTC),
-                delivery_set_version=next(
-                    (one.delivery_set_version for one in versions if one.status == "active"), None
-                ),
-                guard_level=None if guards is None else guards.level,
-                destinations=found,
-                defects=await status.audit(connection, limit=DEFECTS_MAX) if audit else None,
-                set_aside=await quarantine.set_aside(connection),
-                blocked_keys={
-                    name: await controls.blocked_keys(connection, destination=name, limit=BLOCKED_KEYS_MAX)
-                    for name in (one.destination for one in found if one.ordered)
-                },
-            )
+        """The backlog and diagnosis of these destinations, or of all. `audit` also checks every row's consistency."""
+        for destination in destinations:
+            check_texts(destination=destination)
+        async with acting(self.settings.database) if audit else self._readers.connection() as connection:
+            return await read_status(connection, destinations, audit=audit)
+
+    async def activity(self, *destinations: str, minutes: int = 60) -> dict[str, list[ActivityPoint]]:
+        """Throughput and latency of these destinations, or of all, in up to 60 points over up to 1,440 minutes."""
+        async with self._readers.connection() as connection:
+            return await read_activity(connection, destinations, check_limit(minutes, "minutes", MINUTES_MAX))
 
     async def blocked_keys(self, destination: str, *, limit: int = 100, after: str = "") -> list[BlockedKey]:
         """List an ordered destination's blocked keys in key order, starting after the key `after`."""
-        async with looking(self.settings.database) as connection:
-            return await controls.blocked_keys(connection, destination=destination, limit=_limit(limit), after=after)
+        check_texts(destination=destination, after=after)
+        async with self._readers.connection() as connection:
+            return await controls.blocked_keys(
+                connection, destination=destination, limit=check_limit(limit), after=after
+            )
 
     async def set_ordered(self, destination: str, *, ordered: bool) -> bool:
         """Turn per-key ordering on or off, including for the backlog; return whether it changed."""
+        check_texts(destination=destination)
         async with acting(self.settings.database) as connection:
             return await controls.set_ordered(connection, destination=destination, ordered=ordered, actor=self.actor)
 
     async def pause(self, destination: str) -> bool:
         """Stop delivering to a destination; return False if it was already paused. Running calls finish."""
+        check_texts(destination=destination)
         async with acting(self.settings.database) as connection:
             return await controls.pause(connection, destination=destination, actor=self.actor)
 
     async def resume(self, destination: str) -> bool:
         """Undo `pause`; return False if the destination was not paused."""
+        check_texts(destination=destination)
         async with acting(self.settings.database) as connection:
             return await controls.resume(connection, destination=destination, actor=self.actor)
 
@@ -147,16 +138,37 @@ class Operator:
         self, destination: str, event_id: UUID | str | None = None, *, limit: int = controls.RETRY_LIMIT
     ) -> int:
         """End the backoff of up to `limit` failed deliveries, or of one event's; return their number."""
-        event_id = None if event_id is None else _uuid(event_id)
+        check_texts(destination=destination)
+        event_id = None if event_id is None else check_uuid(event_id)
         async with acting(self.settings.database) as connection:
             return await controls.retry_now(
                 connection, destination=destination, event_id=event_id, limit=limit, actor=self.actor
             )
 
+    async def events(
+        self,
+        where: EventFilter | None = None,
+        *,
+        limit: int = 50,
+        cursor: str | None = None,
+        search_seconds: float = SEARCH_SECONDS,
+    ) -> EventPage:
+        """Search the events in the database, newest first.
+
+        Only IDs and times are indexed. Other filters scan for about `search_seconds`, so a page can be short or empty
+        and still have a `next` cursor.
+        """
+        where = where or EventFilter()
+        return await search_events(self._readers, where, limit=limit, cursor=cursor, seconds=search_seconds)
+
+    async def event_history(self, event_id: UUID | str, *, attempts: int = 50) -> EventHistory:
+        """Like `event`, with each delivery's last attempts. Verifies receipts against the `consumer` database."""
+        return await read_history(self._readers, check_uuid(event_id), check_limit(attempts, "attempts"))
+
     async def event(self, event_id: UUID | str) -> EventDetails:
         """Look up an event in the database or its archives, or raise `UnknownEvent`."""
-        event_id = _uuid(event_id)
-        async with looking(self.settings.database) as connection:
+        event_id = check_uuid(event_id)
+        async with self._readers.connection() as connection:
             event = await status.event(connection, event_id=event_id)
             if event is None:
                 if archived := await find_archived(connection, event_id):
@@ -166,8 +178,9 @@ class Operator:
 
     async def delivery(self, event_id: UUID | str, destination: str, *, attempts: int = 50) -> DeliveryDetails:
         """Look up a delivery in the database or its archives, or raise `UnknownDelivery`."""
-        event_id, attempts = _uuid(event_id), _limit(attempts, "attempts")
-        async with looking(self.settings.database) as connection:
+        check_texts(destination=destination)
+        event_id, attempts = check_uuid(event_id), check_limit(attempts, "attempts")
+        async with self._readers.connection() as connection:
             delivery = await status.delivery(connection, event_id=event_id, destination=destination)
             if delivery is None:
                 archived = await find_archived(connection, event_id)
@@ -178,25 +191,47 @@ class Operator:
         return DeliveryDetails(delivery, history)
 
     async def quarantine(
-        self, *, destination: str | None = None, open_only: bool = False, limit: int = 50, cursor: str | None = None
+        self,
+        *,
+        destination: str | None = None,
+        reason: str | None = None,
+        open_only: bool = False,
+        limit: int = 50,
+        cursor: str | None = None,
     ) -> Page[QuarantineRecord]:
         """List quarantined deliveries, newest first. `open_only` leaves out the reviewed ones."""
+        check_texts(destination=destination, reason=reason)
         before = None if cursor is None else parse_quarantine_cursor(cursor)
-        async with looking(self.settings.database) as connection:
+        async with self._readers.connection() as connection:
             found = await status.quarantine_page(
-                connection, limit=_limit(limit) + 1, before=before, destination=destination, open_only=open_only
+                connection,
+                limit=check_limit(limit) + 1,
+                before=before,
+                destination=destination,
+                reason=reason,
+                open_only=open_only,
             )
-        if len(found) <= limit:
-            return Page(found, None)
-        last = found[limit - 1]
-        return Page(
-            found[:limit], f"{last.quarantined_at.astimezone(UTC).isoformat()}/{last.event_id}/{last.destination}"
-        )
+        return page_of(found, limit, quarantine_cursor)
+
+    async def quarantine_groups(self) -> list[QuarantineGroup]:
+        """Count the newest 100,000 quarantined deliveries by destination and reason, largest group first."""
+        async with self._readers.connection() as connection:
+            return await inspection.quarantine_groups(connection)
+
+    async def quarantine_preview(self, destination: str, reason: str) -> GroupPreview:
+        """Count what `redelivery.run_group` would queue, up to 100,000 deliveries."""
+        check_texts(destination=destination, reason=reason)
+        async with self._readers.connection() as connection:
+            as_of = await now(connection)
+            total = await inspection.group_size(connection, destination, reason, as_of)
+            types = await inspection.group_types(connection, destination, reason, as_of)
+        return GroupPreview(destination, reason, as_of, total, total >= status.COUNT_CEILING, types)
 
     async def quarantined(self, event_id: UUID | str, destination: str) -> QuarantineRecord:
         """Look up a quarantine record, or raise `UnknownDelivery`."""
-        async with looking(self.settings.database) as connection:
-            found = await status.quarantined(connection, event_id=_uuid(event_id), destination=destination)
+        check_texts(destination=destination)
+        async with self._readers.connection() as connection:
+            found = await status.quarantined(connection, event_id=check_uuid(event_id), destination=destination)
         if found is None:
             raise UnknownDelivery(f"Event {event_id} is not in quarantine for {destination}.")
         return found
@@ -209,7 +244,7 @@ class Operator:
         Returns:
             For each: `acknowledged`, `unchanged`, `acknowledged_otherwise` (under another case) or `not_found`.
         """
-        keys = [(_uuid(event_id), destination) for event_id, destination in deliveries]
+        keys = [(check_uuid(event_id), destination) for event_id, destination in deliveries]
         results: list[Review] = []
         async with acting(self.settings.database) as connection:
             for event_id, destination in keys:
@@ -228,7 +263,7 @@ class Operator:
 
     async def legacy_counts(self) -> dict[str, int]:
         """The number of quarantined rows of each imported legacy outbox."""
-        async with looking(self.settings.database) as connection:
+        async with self._readers.connection() as connection:
             return dict(await quarantine.set_aside(connection))
 
     async def legacy_rows(
@@ -237,32 +272,86 @@ class Operator:
         """List the legacy outbox rows that an import quarantined."""
         source, slash, key = (cursor or "/").partition("/")
         if not slash:
-            raise InvalidSetting("cursor: must be the complete `next` of the previous page.")
-        async with looking(self.settings.database) as connection:
+            raise InvalidSetting(BAD_CURSOR)
+        async with self._readers.connection() as connection:
             found = await quarantine.legacy_page(
-                connection, limit=_limit(limit) + 1, after=(source, key), classification=classification
+                connection, limit=check_limit(limit) + 1, after=(source, key), classification=classification
             )
-        page = found[:limit]
-        return Page(page, f"{page[-1].source_name}/{page[-1].legacy_key}" if len(found) > limit else None)
+        return page_of(found, limit, lambda last: f"{last.source_name}/{last.legacy_key}")
 
+    async def route_versions(self, *, limit: int = 50, cursor: str | None = None) -> Page[RouteVersion]:
+        """List the registered versions of the routes, newest first."""
+        async with self._readers.connection() as connection:
+            found = await inspection.route_versions(connection, parse_id_cursor(cursor), check_limit(limit) + 1)
+        return page_of(found, limit, lambda last: last.definition_id)
 
-def parse_quarantine_cursor(cursor: str) -> QuarantineKey:
-    """Parse the `next` of a quarantine page, or raise `InvalidSetting`."""
-    try:
-        at, event_id, destination = cursor.split("/", 2)
-        return QuarantineKey(datetime.fromisoformat(at).astimezone(UTC), UUID(event_id), destination)
-    except ValueError:
-        raise InvalidSetting("cursor: must be the complete `next` of the previous page.") from None
+    async def routes(
+        self, version: str | None = None, *, limit: int = 200, cursor: str | None = None
+    ) -> Page[RouteRecord]:
+        """List the routes of a version, by default the active one, or raise `UnknownDeliverySet`."""
+        check_texts(version=version)
+        async with self._readers.connection() as connection:
+            known = await inspection.route_version(connection, version)
+            if known is None and version is not None:
+                raise UnknownDeliverySet(f"There is no version {version} of the routes in this database.")
+            found = await inspection.routes(connection, known, parse_id_cursor(cursor, 0), check_limit(limit) + 1)
+        return page_of(found, limit, lambda last: last.member_id)
 
+    async def projections(self) -> Projections:
+        """List the projection versions of the outbox and `consumer` databases, with rebuilds, gaps and last proofs."""
+        async with self._readers.connection() as connection:
+            found = await inspection.projections(connection, "database")
+        if self.settings.is_one_database:
+            return Projections(found)
+        try:
+            async with self._readers.connection("consumer") as connection:
+                others = await inspection.projections(connection, "consumer")
+        except UNREADABLE as error:
+            return Projections(found, f"The list may be incomplete, because {why_unreadable(error)}.")
+        # Two logins to one database list the same registrations.
+        listed = {(one.name, one.version, one.registered_at) for one in found}
+        return Projections(found + [one for one in others if (one.name, one.version, one.registered_at) not in listed])
 
-def _uuid(event_id: UUID | str) -> UUID:
-    try:
-        return UUID(str(event_id))
-    except ValueError:
-        raise InvalidSetting("event_id: must be a UUID.") from None
+    async def projection_gaps(
+        self,
+        name: str,
+        version: str,
+        *,
+        database: DatabaseSection = "consumer",
+        limit: int = 50,
+        cursor: str | None = None,
+    ) -> Page[GapRecord]:
+        """List a projection version's open gaps, oldest first. `database` is that of its `ProjectionRecord`."""
+        check_texts(name=name, version=version)
+        if database not in {"database", "consumer"}:
+            raise InvalidSetting("database: must be `database` or `consumer`.")
+        async with self._readers.connection(database) as connection:
+            found = await inspection.gaps(connection, name, version, parse_gap_cursor(cursor), check_limit(limit) + 1)
+        return page_of(found, limit, gap_cursor)
 
+    async def archives(self, *, limit: int = 50, cursor: str | None = None) -> Page[ArchiveRecord]:
+        """List the archives of the outbox database, newest first."""
+        async with self._readers.connection() as connection:
+            found = await inspection.archives(connection, parse_id_cursor(cursor), check_limit(limit) + 1)
+        return page_of(found, limit, lambda last: last.archive_id)
 
-def _limit(value: int, name: str = "limit") -> int:
-    if type(value) is not int or not 1 <= value <= PAGE_MAX:
-        raise InvalidSetting(f"{name}: must be an integer from 1 to {PAGE_MAX}.")
-    return value
+    async def retention(self) -> RetentionStatus:
+        """The retention policy of the outbox database, and its progress."""
+        async with self._readers.connection() as connection:
+            return RetentionStatus(
+                await inspection.retention_policy(connection),
+                await retention.status_async(connection),
+                await inspection.purges(connection, PURGES_MAX),
+            )
+
+    async def legal_holds(self, *, limit: int = 50, cursor: str | None = None) -> Page[Hold]:
+        """List the active legal holds, newest first."""
+        async with self._readers.connection() as connection:
+            found = await inspection.legal_holds(connection, parse_id_cursor(cursor), check_limit(limit) + 1)
+        return page_of(found, limit, lambda last: last.hold_id)
+
+    async def audit_log(self, *, limit: int = 50, cursor: str | None = None) -> Page[AuditRecord]:
+        """List the audit log of the outbox database, newest first."""
+        async with self._readers.connection() as connection:
+            found = await inspection.audit_log(connection, parse_id_cursor(cursor), check_limit(limit) + 1)
+        return page_of(found, limit, lambda last: last.audit_id)

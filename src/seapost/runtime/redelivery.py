@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, nullcontext
+from datetime import datetime
 from uuid import UUID
 
 from seapost.model.errors import InvalidSetting
 from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
-from seapost.runtime.databases import Session, acting, looking
+from seapost.runtime.databases import Session, acting
+from seapost.runtime.operating.arguments import check_texts
+from seapost.runtime.operating.connections import Readers
 from seapost.runtime.settings import Settings
 from seapost.upkeep import redelivery as jobs
 
@@ -21,7 +24,8 @@ class Redelivery:
     Available as `Operator.redelivery`. Reconciling also connects to the `consumer` database of the settings.
     """
 
-    def __init__(self, settings: Settings, actor: str) -> None:
+    def __init__(self, settings: Settings, actor: str, readers: Readers | None = None) -> None:
+        self._readers = readers or Readers(settings)
         self._settings = settings
         self._actor = actor
 
@@ -64,6 +68,22 @@ class Redelivery:
                 progress=progress,
             )
 
+    async def run_group(
+        self,
+        destination: str,
+        reason: str,
+        *,
+        as_of: datetime,
+        key: str,
+        case: str,
+        authorization: UUID | None = None,
+        options: RedeliveryOptions | None = None,
+    ) -> RedeliveryJob:
+        """Like `run`, for the group of an `Operator.quarantine_preview`. Deliveries quarantined since `as_of` stay."""
+        check_texts(destination=destination, reason=reason, key=key, case=case)
+        preview = await self.preview("redeliver", Selection(destination=destination, reasons=[reason], until=as_of))
+        return await self.run(preview, key=key, case=case, authorization=authorization, options=options)
+
     async def resume(
         self,
         key: str,
@@ -92,12 +112,12 @@ class Redelivery:
 
     async def job(self, key: str) -> RedeliveryJob:
         """Look up a job, or raise `UnknownDelivery`."""
-        async with looking(self._settings.database) as connection:
+        async with self._readers.connection() as connection:
             return await jobs.redelivery_job(connection, key)
 
     async def jobs(self, *, limit: int = 50) -> list[RedeliveryJob]:
         """List jobs: running ones first, then the newest."""
-        async with looking(self._settings.database) as connection:
+        async with self._readers.connection() as connection:
             return await jobs.redelivery_jobs(connection, limit=limit)
 
     async def outcomes(self, key: str) -> dict[str, int]:

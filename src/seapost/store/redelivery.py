@@ -154,9 +154,9 @@ async def start(
     )
 
 
-async def room(connection: Connection, destinations: set[str], *, heads_only: bool = False) -> int | None:
+async def capacity(connection: Connection, destinations: set[str], *, heads_only: bool = False) -> int | None:
     """How many deliveries may be queued for each destination; None without a backpressure limit."""
-    query = "select seapost.redelivery_room_v1(%s::text[], %s)"
+    query = "select seapost.redelivery_capacity_v1(%s::text[], %s)"
     return (await call_async(connection, query, (list(destinations), heads_only)))[0][0]
 
 

@@ -14,6 +14,8 @@ from uuid import UUID
 from seapost.store.calls import records_async
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     import psycopg
 
     Connection = psycopg.AsyncConnection[Any]
@@ -258,15 +260,16 @@ async def attempts(connection: Connection, *, event_id: UUID, destination: str, 
     )[::-1]
 
 
-async def destinations(connection: Connection) -> list[DestinationRecord]:
-    """How every destination of any registered definition stands."""
+async def destinations(connection: Connection, names: Sequence[str] = ()) -> list[DestinationRecord]:
+    """The queue statistics of these registered destinations, or of all."""
     return await records_async(
         connection,
         DestinationRecord,
         "select destination, pending, due, oldest_created_at, next_available_at, suspects, leased,"
         " oldest_expiry_at, quarantined, quarantined_unacknowledged, fair_lanes, lanes_due, starved_since,"
         " blocked, scheduled, ordered, paused_at, seapost.clock_now() as read_at"
-        " from seapost.destination_status order by destination",
+        " from seapost.destination_status where %s or destination = any (%s::text[]) order by destination",
+        (not names, list(names)),
     )
 
 
@@ -277,6 +280,7 @@ async def quarantine_page(
     before: QuarantineKey | None = None,
     destination: str | None = None,
     open_only: bool = False,
+    reason: str | None = None,
 ) -> list[QuarantineRecord]:
     """One page of the quarantine, newest first, from `before` (left out itself) towards older rows.
 
@@ -290,9 +294,10 @@ async def quarantine_page(
         _QUARANTINE_COLUMNS + " where (%s::timestamptz is null"
         " or (quarantined_at, event_id, destination) < (%s::timestamptz, %s::uuid, %s::text))"
         " and (%s::text is null or destination = %s::text)"
+        " and (%s::text is null or reason = %s::text)"
         " and (not %s::boolean or acknowledged_at is null)"
         " order by quarantined_at desc, event_id desc, destination desc limit %s",
-        (key[0], *key, destination, destination, open_only, min(limit, PAGE_LIMIT_MAX)),
+        (key[0], *key, destination, destination, reason, reason, open_only, min(limit, PAGE_LIMIT_MAX + 1)),
     )
 
 

@@ -96,7 +96,7 @@ async def test_concurrent_and_repeated_jobs_queue_each_delivery_once(database, l
     assert (lean_kernel.count("outbox_redeliveries"), claimed(lean_kernel)) == (20, [])
 
 
-async def test_a_job_leaves_room_for_appends(database, lean_kernel):
+async def test_a_job_leaves_capacity_for_appends(database, lean_kernel):
     """A job fills half of a backpressure watermark and continues as the queue drains, until it is cancelled."""
     kernel, jobs = lean_kernel, await Jobs.open(database)
     quarantined(kernel, 9)

@@ -30,7 +30,9 @@ from seapost.runtime.cli.options import (
     LimitOption,
 )
 from seapost.runtime.cli.output import Fields, Output, Table
-from seapost.runtime.operator import Operator, parse_quarantine_cursor
+from seapost.runtime.operating.arguments import parse_quarantine_cursor
+from seapost.runtime.operating.results import Page
+from seapost.runtime.operator import Operator
 from seapost.runtime.settings import load_settings
 from seapost.store.status import QuarantineRecord
 
@@ -92,10 +94,14 @@ def list_(
 ) -> ExitCode:
     """List quarantined deliveries, newest first, one page at a time."""
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
-    operator = Operator(settings=settings)
-    found = asyncio.run(operator.quarantine(destination=destination, open_only=open_only, limit=limit, cursor=before))
-    page, following = found.items, found.next
-    aside = asyncio.run(operator.legacy_counts()).items()
+
+    async def read() -> tuple[Page[QuarantineRecord], dict[str, int]]:
+        async with Operator(settings=settings).session() as operator:
+            listed = await operator.quarantine(destination=destination, open_only=open_only, limit=limit, cursor=before)
+            return listed, await operator.legacy_counts()
+
+    found, legacy = asyncio.run(read())
+    page, following, aside = found.items, found.next, legacy.items()
     blocks: list[str | Fields | Table] = [
         Table(
             ("delivery", "reason", "quarantined", "acknowledged", "case"),

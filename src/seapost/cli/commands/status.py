@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from dataclasses import asdict
 from typing import Annotated
 
 import typer
+from pydantic.alias_generators import to_camel
 
 from seapost.cli.blocked_keys import blocked_document, blocked_table
+from seapost.model.health import Diagnosis, WorkerRecord
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, JsonOption
 from seapost.runtime.cli.output import Block, Fields, Output, Table, rendered
-from seapost.runtime.operator import BLOCKED_KEYS_MAX, DEFECTS_MAX, Operator, Status
+from seapost.runtime.operating.overview import BLOCKED_KEYS_MAX, DEFECTS_MAX
+from seapost.runtime.operating.results import Status
+from seapost.runtime.operator import Operator
 from seapost.runtime.settings import load_settings
 from seapost.store.status import COUNT_CEILING
 
@@ -36,7 +41,7 @@ def status(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Show pending, leased and quarantined deliveries per destination.
+    """Show pending, leased and quarantined deliveries per destination, and why it is not moving.
 
     Suspects are deliveries whose last attempt got no response. Counts are capped at 100,000 to keep the query cheap.
     With --audit, exits with 7 if the data is inconsistent.
@@ -55,16 +60,17 @@ def status(
 
 async def _watch(output: Output, operator: Operator, wanted: Sequence[str], every: float) -> None:
     """Until interrupted; lines of JSON for a machine, one picture that changes for a person."""
-    if output.as_json or not output.is_terminal:
-        while True:
-            picture = await operator.status(*wanted)
-            output.emit(_document(picture), *_blocks(picture), "")
-            await asyncio.sleep(every)
-    with output.picture() as show:
-        while True:
-            picture = await operator.status(*wanted)
-            show("".join(rendered(block) for block in _blocks(picture)))
-            await asyncio.sleep(every)
+    async with operator.session() as session:
+        if output.as_json or not output.is_terminal:
+            while True:
+                picture = await session.status(*wanted)
+                output.emit(_document(picture), *_blocks(picture), "")
+                await asyncio.sleep(every)
+        with output.picture() as show:
+            while True:
+                picture = await session.status(*wanted)
+                show("".join(rendered(block) for block in _blocks(picture)))
+                await asyncio.sleep(every)
 
 
 def _document(picture: Picture) -> dict[str, object]:
@@ -94,6 +100,8 @@ def _document(picture: Picture) -> dict[str, object]:
                 "ordered": one.ordered,
                 "blocked": one.blocked,
                 "blockedKeys": [blocked_document(key) for key in picture.blocked_keys.get(one.destination, ())],
+                "diagnosis": _fields(picture.diagnoses[one.destination]),
+                "workers": [_fields(worker) for worker in picture.workers[one.destination]],
             }
             for one in picture.destinations
         ],
@@ -103,6 +111,19 @@ def _document(picture: Picture) -> dict[str, object]:
             {"defect": one.defect, "eventId": one.event_id, "destination": one.destination} for one in picture.defects
         ]
     return document
+
+
+def _fields(record: Diagnosis | WorkerRecord) -> dict[str, object]:
+    return {to_camel(name): value for name, value in asdict(record).items()}
+
+
+def _diagnoses(picture: Status) -> list[Block]:
+    blocks: list[Block] = [""] if picture.diagnoses else []
+    for name, found in picture.diagnoses.items():
+        blocks.append(f"{name}: {found.message}")
+        if found.event_id is not None:
+            blocks.append(f"  see: seapost delivery show {found.event_id} {name}")
+    return blocks
 
 
 def _blocks(picture: Picture) -> list[Block]:
@@ -146,7 +167,7 @@ def _blocks(picture: Picture) -> list[Block]:
             ],
         ),
     ]
-    blocks += _held(picture)
+    blocks += _diagnoses(picture) + _held(picture)
     if picture.set_aside:
         blocks += [
             "",

@@ -1,6 +1,6 @@
 -- Purpose: operators run redelivery jobs; auditors can preview and read them.
 grant execute on function seapost.redelivery_authorize_v1, seapost.redelivery_revoke_v1, seapost.redelivery_start_v1,
-    seapost.redelivery_step_v1, seapost.redelivery_cancel_v1, seapost.redelivery_room_v1 to seapost_operator;
+    seapost.redelivery_step_v1, seapost.redelivery_cancel_v1, seapost.redelivery_capacity_v1 to seapost_operator;
 grant execute on function seapost.redelivery_page_v1, seapost.redelivery_candidates_v1, seapost.inbox_compare_v1
     to seapost_operator, seapost_auditor;
 grant select on seapost.outbox_quarantine_history, seapost.outbox_redeliveries, seapost.redelivery_jobs,

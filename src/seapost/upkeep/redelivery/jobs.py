@@ -163,18 +163,18 @@ async def _run(
 
 
 async def _batch(connection: store.Connection, scan: Scan, job: RedeliveryJob, actor: str, size: int) -> None:
-    """Process the next page, or as much of it as fits the byte limit and the room under backpressure limits."""
+    """Process the next page, or as much of it as fits the byte limit and the capacity under backpressure limits."""
     last, found = await scan.page(job.last_event_id, size)
     selected = [one for one in found if one.is_selected]
     destinations, heads_only = {one.destination for one in selected}, job.kind == "redeliver"
-    room = None if job.kind == "retire" else await store.room(connection, destinations, heads_only=heads_only)
-    if room is not None and room <= 0:
+    capacity = None if job.kind == "retire" else await store.capacity(connection, destinations, heads_only=heads_only)
+    if capacity is not None and capacity <= 0:
         return
     event_ids: list[UUID] = []
     envelopes: list[bytes] = []
     bytes_left = BATCH_BYTES_MAX
     for one in {one.event_id: one for one in selected}.values():
-        if len(event_ids) == room or bytes_left <= 0:
+        if len(event_ids) == capacity or bytes_left <= 0:
             last = event_ids[-1]
             break
         event_ids.append(one.event_id)

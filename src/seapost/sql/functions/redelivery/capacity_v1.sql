@@ -3,7 +3,7 @@
 -- blocked deliveries, which cannot leave the queue until their quarantined head is redelivered.
 -- Locks: none.
 -- Errors: none.
-create or replace function seapost.redelivery_room_v1(p_destinations text[], p_heads_only boolean default false)
+create or replace function seapost.redelivery_capacity_v1(p_destinations text[], p_heads_only boolean default false)
 returns bigint
 language sql
 stable

@@ -1,0 +1,94 @@
+"""Reports a dispatcher's state and throughput to the database, for `seapost status` and the console.
+
+Delivery never waits for a report. One that fails may have committed, so its counts are not sent again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import Final
+
+from seapost.dispatcher.breaker import BreakerState
+from seapost.dispatcher.context import Context
+from seapost.dispatcher.destination import DestinationLoops
+from seapost.dispatcher.tally import Tally
+from seapost.store import health
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
+
+REPORT_SECONDS: Final = 5.0
+CHECK_SECONDS: Final = 0.5
+FINISH_SECONDS: Final = 0.5
+
+_LOG: Final = get_logger("seapost.dispatcher")
+
+
+class Heartbeat:
+    """Reports at the start, every five seconds, when a destination's state changes, and at the end."""
+
+    def __init__(self, context: Context, destinations: Iterable[DestinationLoops]) -> None:
+        self._context = context
+        self._destinations = list(destinations)
+        self._finishing = asyncio.Event()
+        self._finished = asyncio.Event()
+        self._is_failing = False
+
+    async def run(self) -> None:
+        """Report until `finish` is called."""
+        reported: list[str] = []
+        due_at = -math.inf
+        while not self._finishing.is_set():
+            states = [self._state(loops) for loops in self._destinations]
+            if states != reported or self._context.clock() >= due_at:
+                await self._report(states)
+                reported, due_at = states, self._context.clock() + REPORT_SECONDS
+            await _wait(self._finishing, CHECK_SECONDS)
+        await self._report(["stopped"] * len(self._destinations))
+        self._finished.set()
+
+    async def finish(self) -> None:
+        """Report that the dispatcher has stopped, waiting only briefly for the database."""
+        self._finishing.set()
+        await _wait(self._finished, FINISH_SECONDS)
+
+    def _state(self, loops: DestinationLoops) -> str:
+        name = loops.settings.name
+        obstacles = self._context.readiness.obstacles(self._context.clock())
+        is_blocked = any(one.startswith((f"claim {name}:", f"settle {name}/")) for one in obstacles)
+        if is_blocked or any(lane.pulse.turn().overdue for lane in loops.lanes):
+            return "stuck"
+        if loops.breaker.state is not BreakerState.CLOSED:
+            return "breaker_open"
+        return "throttled" if loops.breaker.held else "running"
+
+    async def _report(self, states: list[str]) -> None:
+        try:
+            for loops, state in zip(self._destinations, states, strict=True):
+                async with self._context.session() as connection:
+                    tally = self._context.tallies.pop(loops.settings.name, Tally())
+                    await health.report(
+                        connection,
+                        destination=loops.settings.name,
+                        owner=self._context.owner,
+                        lanes=loops.settings.lanes,
+                        state=state,
+                        acknowledged=tally.acknowledged,
+                        failed=tally.failed,
+                        sample=tally.sample,
+                        failed_event_id=tally.failed_event_id,
+                    )
+        except Exception as error:  # noqa: BLE001 - delivery continues without reports
+            if not self._is_failing:
+                _LOG.warning(LogEvent.HEARTBEAT_FAILED, exc_info=error)
+            self._is_failing = True
+        else:
+            self._is_failing = False
+
+
+async def _wait(event: asyncio.Event, seconds: float) -> None:
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            await event.wait()

@@ -1,0 +1,38 @@
+"""Counts a destination's finished attempts between two heartbeats."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+from uuid import UUID
+
+from seapost.model.outcome import ErrorCode
+from seapost.store.delivery import Postponement, Settlement
+
+SAMPLE_MAX: Final = 100
+_NOT_FAILURES: Final = frozenset({ErrorCode.DEFERRED.value, ErrorCode.WORKER_STOPPED.value})
+
+
+class Tally:
+    """The counts, the last failed event, and an evenly spaced sample of the acknowledged events."""
+
+    def __init__(self) -> None:
+        self.acknowledged = 0
+        self.failed = 0
+        self.failed_event_id: UUID | None = None
+        self.sample: list[UUID] = []
+        self._stride = 1
+
+    def add_acknowledged(self, done: Sequence[Settlement]) -> None:
+        """Count acknowledgements, touching only the sampled ones."""
+        self.sample += [one.fence.event_id for one in done[-self.acknowledged % self._stride :: self._stride]]
+        self.acknowledged += len(done)
+        while len(self.sample) > SAMPLE_MAX:
+            del self.sample[1::2]
+            self._stride *= 2
+
+    def add_retried(self, done: Sequence[Postponement]) -> None:
+        """Count the retries that follow a failure."""
+        if failed := [one for one in done if one.code not in _NOT_FAILURES]:
+            self.failed += len(failed)
+            self.failed_event_id = failed[-1].fence.event_id

@@ -1,0 +1,54 @@
+"""Turns the per-minute reports of dispatchers into throughput and latency series."""
+
+from __future__ import annotations
+
+import math
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
+from datetime import UTC, datetime, timedelta
+from itertools import accumulate
+from typing import Final
+
+from seapost.model.health import ActivityPoint
+from seapost.runtime.databases import Session
+from seapost.store import health, redelivery
+
+MINUTES_MAX: Final = 1_440
+POINTS_MAX: Final = 60
+_REPORT_SECONDS: Final = 5.0  # a minute's first report covers this long, however early it arrives
+
+
+async def read_activity(connection: Session, wanted: Collection[str], minutes: int) -> dict[str, list[ActivityPoint]]:
+    """A series for each destination, oldest point first."""
+    now = (await redelivery.now(connection)).astimezone(UTC)
+    step = timedelta(minutes=math.ceil(minutes / POINTS_MAX))
+    count = math.ceil(timedelta(minutes=minutes) / step)
+    since = now.replace(second=0, microsecond=0) + timedelta(minutes=1) - count * step
+    names = sorted(name for name in await health.routed(connection) if not wanted or name in wanted)
+    rows: defaultdict[tuple[str, int], list[health.Minute]] = defaultdict(list)
+    for row in await health.minutes(connection, names, since=since):
+        rows[row.destination, (row.at - since) // step].append(row)
+    starts = [since + number * step for number in range(count)]
+    return {name: [_point(at, min(step, now - at), rows[name, n]) for n, at in enumerate(starts)] for name in names}
+
+
+def _point(at: datetime, length: timedelta, rows: Sequence[health.Minute]) -> ActivityPoint:
+    histogram: defaultdict[int, float] = defaultdict(float)
+    for row in rows:
+        for bucket, number in row.latency.items():
+            histogram[int(bucket)] += number
+    return ActivityPoint(
+        at=at,
+        seconds=max(length.total_seconds(), _REPORT_SECONDS),
+        acknowledged=sum(row.acknowledged for row in rows) if rows else None,
+        failed=sum(row.failed for row in rows) if rows else None,
+        p50_seconds=_quantile(histogram, 0.5),
+        p95_seconds=_quantile(histogram, 0.95),
+    )
+
+
+def _quantile(histogram: Mapping[int, float], share: float) -> float | None:
+    buckets = sorted(histogram)
+    totals = list(accumulate(histogram[bucket] for bucket in buckets))
+    return 2 ** (buckets[bisect_left(totals, share * totals[-1])] / 4) / 1_000 if buckets else None

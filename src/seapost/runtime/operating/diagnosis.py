@@ -1,0 +1,114 @@
+"""Says in one sentence why a destination is not moving. Of several causes, it names the one to fix first."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Final
+
+from seapost.model.health import Diagnosis, DiagnosisCode, Severity, WorkerRecord
+from seapost.model.outcome import ErrorCode
+from seapost.store.destination import BlockedKey
+from seapost.store.health import Failure
+from seapost.store.status import DestinationRecord
+
+OVERDUE: Final = timedelta(minutes=1)
+
+
+@dataclass(frozen=True, slots=True)
+class Evidence:
+    """What is known about a destination.
+
+    Attributes:
+        failure: an unfinished delivery whose last attempt failed.
+        quarantined: the newest unreviewed delivery in quarantine.
+        is_moving: whether acknowledgements were reported in this minute or the last.
+    """
+
+    queue: DestinationRecord
+    workers: Sequence[WorkerRecord]
+    blocked_keys: Sequence[BlockedKey]
+    failure: Failure | None
+    quarantined: Failure | None
+    snapshot_holder: str | None
+    is_routed: bool
+    is_moving: bool
+
+
+def diagnose(seen: Evidence) -> Diagnosis:
+    """The first cause that applies."""
+    if seen.queue.paused_at is not None:
+        text = f"Delivery is paused until an operator runs `seapost destination resume {seen.queue.destination}`"
+        return _diagnosis("paused", "warning", text)
+    return _dispatchers(seen) or _failures(seen) or _delays(seen) or _progress(seen)
+
+
+def _dispatchers(seen: Evidence) -> Diagnosis | None:
+    queue, states = seen.queue, [worker.state for worker in seen.workers]
+    has_work = bool(queue.pending or queue.leased)
+    if not states and queue.oldest_expiry_at is not None and queue.oldest_expiry_at > queue.read_at:
+        text = "Deliveries are leased by a dispatcher without a heartbeat, which has died or runs an older release"
+        return _diagnosis("unknown", "warning", text, seen.failure)
+    if not states and (has_work or queue.scheduled or seen.is_routed):
+        text = "No dispatcher is running for this destination, or none can reach the database"
+        return _diagnosis("no_dispatcher", "error" if has_work else "warning", text, seen.failure)
+    causes: list[tuple[str, DiagnosisCode, str]] = [
+        ("stuck", "dispatcher_stuck", "Claiming or settling fails or hangs")
+    ]
+    if has_work:  # a breaker stays open until there is a delivery to try
+        causes += [
+            ("breaker_open", "breaker_open", "Calls to the consumer keep failing, so the circuit breaker is open"),
+            ("throttled", "backing_off", "The consumer asked for a pause, so delivery is backing off"),
+        ]
+    for state, code, text in causes:
+        if count := states.count(state):
+            share = "" if len(states) == 1 else f" in {count} of {len(states)} dispatchers"
+            is_partial = "running" in states or state == "throttled"
+            return _diagnosis(code, "warning" if is_partial else "error", text + share, seen.failure)
+    return None
+
+
+def _failures(seen: Evidence) -> Diagnosis | None:
+    if keys := [key for key in seen.blocked_keys if key.waiting and key.state != "scheduled"]:
+        key = max(keys, key=lambda one: (one.state == "quarantined", one.waiting))
+        known = (one for one in (seen.failure, seen.quarantined) if one and one.event_id == key.event_id)
+        text = f"Key {key.key} is blocked by revision {key.revision}, which is {key.state}"
+        severity = "error" if key.state == "quarantined" else "warning"
+        return _diagnosis("blocked_key", severity, text, next(known, Failure(key.event_id, key.error_code, None)))
+    if seen.failure is None:
+        return None
+    text = "Failed deliveries are backing off before their next attempt"
+    if seen.failure.error_code == ErrorCode.REVISION_GAP:
+        text = "Deliveries are backing off until the consumer has an earlier revision of their key"
+    return _diagnosis("backing_off", "warning", text, seen.failure)
+
+
+def _delays(seen: Evidence) -> Diagnosis | None:
+    queue = seen.queue
+    if seen.snapshot_holder is not None and queue.pending:
+        text = f"An old snapshot in {seen.snapshot_holder} keeps vacuum from cleaning the queue, which slows claims"
+        return _diagnosis("old_snapshot", "warning", text)
+    if queue.oldest_expiry_at is not None and queue.read_at - queue.oldest_expiry_at > OVERDUE:
+        return _diagnosis("unknown", "warning", "Expired leases are not being recovered; see the dispatcher's log")
+    since = queue.next_available_at if queue.due else queue.oldest_created_at
+    if since is None or queue.read_at - since <= OVERDUE or seen.is_moving:
+        return None
+    if not queue.due and (key := next((one for one in seen.blocked_keys if one.waiting), None)):
+        text = f"Key {key.key} is blocked by revision {key.revision}, which is scheduled for later"
+        return _diagnosis("blocked_key", "warning", text, Failure(key.event_id, None, None))
+    cause = "calls to the consumer are still running" if queue.leased else "the cause is unknown"
+    return _diagnosis("unknown", "warning", f"Deliveries have waited for over a minute with none acknowledged; {cause}")
+
+
+def _progress(seen: Evidence) -> Diagnosis:
+    if seen.queue.quarantined_unacknowledged:
+        return _diagnosis("quarantined", "warning", "Quarantined deliveries need review", seen.quarantined)
+    if seen.queue.pending or seen.queue.leased:
+        return _diagnosis("delivering", "ok", "Deliveries are in progress")
+    return _diagnosis("idle", "ok", "Nothing is due" if seen.is_routed else "No active route uses this destination")
+
+
+def _diagnosis(code: DiagnosisCode, severity: Severity, text: str, sample: Failure | None = None) -> Diagnosis:
+    error = f" (last error: {sample.error_code})" if sample and sample.error_code else ""
+    return Diagnosis(code, severity, f"{text}{error}.", *(sample or ()))

@@ -1,0 +1,129 @@
+"""The operator client's results."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Generic, TypeVar
+
+from seapost.model.health import ActivityPoint, Diagnosis, WorkerRecord
+from seapost.model.inspection import (
+    AuditRecord,
+    EventFilter,
+    EventPage,
+    EventSummary,
+    GapRecord,
+    GroupPreview,
+    ProjectionRecord,
+    Projections,
+    PurgeRecord,
+    QuarantineGroup,
+    ReceiptCheck,
+    RouteRecord,
+    RouteVersion,
+)
+from seapost.store.destination import BlockedKey
+from seapost.store.retention import Decided, SourceStatus
+from seapost.store.status import AttemptRecord, Defect, DeliveryRecord, DestinationRecord, EventRecord
+
+__all__ = [
+    "ActivityPoint",
+    "AuditRecord",
+    "DeliveryDetails",
+    "Diagnosis",
+    "EventDetails",
+    "EventFilter",
+    "EventHistory",
+    "EventPage",
+    "EventSummary",
+    "GapRecord",
+    "GroupPreview",
+    "Page",
+    "ProjectionRecord",
+    "Projections",
+    "PurgeRecord",
+    "QuarantineGroup",
+    "ReceiptCheck",
+    "RetentionStatus",
+    "RouteRecord",
+    "RouteVersion",
+    "Status",
+    "WorkerRecord",
+    "page_of",
+]
+
+ItemT = TypeVar("ItemT")
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    """The state of an outbox.
+
+    Attributes:
+        destinations: `pending`, `due`, `leased`, `quarantined`, `oldest_seconds` and more. Counts stop at 100,000.
+        defects: up to 100 inconsistencies; None unless an audit was requested.
+        set_aside: the number of quarantined rows of each imported legacy outbox.
+        blocked_keys: the first 20 blocked keys of each ordered destination.
+        workers, diagnoses: by destination, its live dispatchers and why it is or is not moving.
+    """
+
+    database: str
+    at: datetime
+    delivery_set_version: str | None
+    guard_level: str | None
+    destinations: Sequence[DestinationRecord]
+    defects: Sequence[Defect] | None
+    set_aside: Sequence[tuple[str, int]] = ()
+    blocked_keys: Mapping[str, Sequence[BlockedKey]] = field(default_factory=dict[str, Sequence[BlockedKey]])
+    workers: Mapping[str, Sequence[WorkerRecord]] = field(default_factory=dict[str, Sequence[WorkerRecord]])
+    diagnoses: Mapping[str, Diagnosis] = field(default_factory=dict[str, Diagnosis])
+
+
+@dataclass(frozen=True, slots=True)
+class EventDetails:
+    """A stored event, including its unmasked envelope, and its deliveries. `archive` is set if it was purged."""
+
+    event: EventRecord
+    deliveries: Sequence[DeliveryRecord]
+    archive: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class DeliveryDetails:
+    """A delivery and its most recent attempts. `Operator.event_history` sets `receipt` if it was acknowledged."""
+
+    delivery: DeliveryRecord
+    attempts: Sequence[AttemptRecord]
+    receipt: ReceiptCheck | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class EventHistory:
+    """Like `EventDetails`, with each delivery's attempts and receipt."""
+
+    event: EventRecord
+    deliveries: Sequence[DeliveryDetails]
+    archive: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class RetentionStatus:
+    """The retention policy, the partitions and lag of each source, and the last 20 runs."""
+
+    policy: Decided
+    sources: Sequence[SourceStatus]
+    runs: Sequence[PurgeRecord]
+
+
+@dataclass(frozen=True, slots=True)
+class Page(Generic[ItemT]):
+    """One page of a list. `next` is the `cursor` of the following page, or None on the last."""
+
+    items: Sequence[ItemT]
+    next: str | None
+
+
+def page_of(found: Sequence[ItemT], limit: int, cursor_of: Callable[[ItemT], object]) -> Page[ItemT]:
+    """The page for a query that asked for `limit + 1` rows."""
+    return Page(found[:limit], str(cursor_of(found[limit - 1])) if len(found) > limit else None)

@@ -1,0 +1,113 @@
+"""Dispatcher heartbeats, and the reads that a destination's diagnosis and charts are made from."""
+
+from __future__ import annotations
+
+import os
+import socket
+from datetime import datetime
+from typing import Any, Final, NamedTuple
+from uuid import UUID
+
+from psycopg import AsyncConnection
+
+from seapost.model.health import WorkerRecord
+from seapost.store.calls import call_async, records_async
+
+Connection = AsyncConnection[Any]
+
+WORKERS_MAX: Final = 1_000
+
+# Without pg_monitor, xact_start of other roles' sessions is null, but their transaction IDs are visible. These are
+# compared with the ID of a report that is old enough. A writer comes first, as it holds back every other snapshot.
+_OLD_SNAPSHOT: Final = """
+select h.holder
+from (select concat('session ', a.pid, ' (' || nullif(a.application_name, '') || ')') as holder,
+             a.xact_start as started_at, age(a.backend_xid) as write_age, age(a.backend_xmin) as read_age
+      from pg_catalog.pg_stat_activity as a
+      where a.pid <> pg_backend_pid() and a.usesysid is not null and coalesce(a.datname = current_database(), true)
+      union all
+      select 'prepared transaction ' || p.gid, p.prepared, age(p.transaction), null
+      from pg_catalog.pg_prepared_xacts as p where p.database = current_database()) as h
+where greatest(h.write_age, h.read_age) is not null
+  and coalesce(h.started_at < %s, greatest(h.write_age, h.read_age) >= (
+    select age(m.transaction_id::xid) from seapost.destination_activity as m
+    where m.minute_at < %s - interval '1 minute' and m.minute_at > now() - interval '1 hour'
+      and m.transaction_id < pg_snapshot_xmax(pg_current_snapshot())
+    order by m.minute_at desc limit 1))
+order by greatest(h.write_age, h.read_age) desc, h.write_age desc nulls last limit 1"""
+
+
+class Failure(NamedTuple):
+    """A failed delivery and its last error."""
+
+    event_id: UUID
+    error_code: str | None
+    error_ref: str | None
+
+
+class Minute(NamedTuple):
+    """One row of `destination_activity`."""
+
+    destination: str
+    at: datetime
+    acknowledged: int
+    failed: int
+    latency: dict[str, float]
+
+
+async def report(
+    connection: Connection,
+    *,
+    destination: str,
+    owner: str,
+    lanes: int,
+    state: str,
+    acknowledged: int,
+    failed: int,
+    sample: list[UUID],
+    failed_event_id: UUID | None,
+) -> None:
+    """Record this process's heartbeat for a destination."""
+    process = (owner, socket.gethostname(), os.getpid(), lanes)
+    _ = await call_async(
+        connection,
+        "select seapost.dispatcher_report_v1(%s, %s, %s, %s::int, %s::int, %s, %s::bigint, %s::bigint, %s::uuid[], %s)",
+        (destination, *process, state, acknowledged, failed, sample, failed_event_id),
+    )
+
+
+async def workers(connection: Connection, destination: str) -> list[WorkerRecord]:
+    """A destination's live dispatchers, oldest first."""
+    query = (
+        "select destination, owner, host, process_id, lanes, state, started_at, seen_at from seapost.live_dispatchers"
+        " where destination = %s order by started_at, owner limit %s"
+    )
+    return await records_async(connection, WorkerRecord, query, (destination, WORKERS_MAX))
+
+
+async def failure(connection: Connection, destination: str) -> Failure | None:
+    """An unfinished delivery whose last attempt failed."""
+    query = "select event_id, error_code, error_ref from seapost.destination_failure_v1(%s)"
+    return next((Failure(*row) for row in await call_async(connection, query, (destination,))), None)
+
+
+async def old_snapshot(connection: Connection, *, before: datetime) -> str | None:
+    """The session or prepared transaction that has held back vacuum since `before`."""
+    return next((holder for (holder,) in await call_async(connection, _OLD_SNAPSHOT, (before, before))), None)
+
+
+async def routed(connection: Connection) -> dict[str, bool]:
+    """Every registered destination, and whether the active routes include it."""
+    query = (
+        "select destination, bool_or(status = 'active') from seapost.delivery_set_members where mandatory group by 1"
+    )
+    return {row[0]: row[1] for row in await call_async(connection, query)}
+
+
+async def minutes(connection: Connection, destinations: list[str], *, since: datetime) -> list[Minute]:
+    """The reported activity of the minutes that began at or after `since`."""
+    query = (
+        "select destination, minute_at, acknowledged, failed, latency from seapost.destination_activity"
+        " where minute_at >= %s and destination = any (%s::text[])"
+    )
+    return [Minute(*row) for row in await call_async(connection, query, (since, destinations))]
