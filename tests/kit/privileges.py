@@ -7,6 +7,9 @@ ROLES = ("producer", "dispatcher", "consumer", "operator", "auditor", "verifier"
 READS_FOR_ALL = {"schema_versions"}
 DEFINITIONS = {"delivery_set_versions", "delivery_set_members", "delivery_set_copies", "route_declarations"}
 OPERATIONS = {
+    "destination_activity",
+    "live_dispatchers",
+    "outbox_event_summaries",
     "archive_files",
     "outbox_quarantine_history",
     "outbox_redeliveries",
@@ -76,6 +79,7 @@ EXECUTE: dict[str, set[str]] = {
         "delivery_retry_v1",
         "destination_held",
         "destination_waiting",
+        "dispatcher_report_v1",
         "dispatcher_sleep_v1",
         "dispatcher_wake_v1",
         "retention_status_v1",
@@ -108,13 +112,16 @@ EXECUTE: dict[str, set[str]] = {
         "projection_wait_v1",
     },
     "operator": {
+        "destination_failure_v1",
+        "inbox_lookup_v1",
+        "outbox_search_v1",
         "inbox_compare_v1",
         "redelivery_candidates_v1",
         "redelivery_page_v1",
         "redelivery_authorize_v1",
         "redelivery_cancel_v1",
         "redelivery_revoke_v1",
-        "redelivery_room_v1",
+        "redelivery_capacity_v1",
         "redelivery_start_v1",
         "redelivery_step_v1",
         "backpressure_set_v1",
@@ -156,6 +163,9 @@ EXECUTE: dict[str, set[str]] = {
         "retention_status_v1",
     },
     "auditor": {
+        "destination_failure_v1",
+        "inbox_lookup_v1",
+        "outbox_search_v1",
         "ordering_blocked_keys_v1",
         "inbox_compare_v1",
         "redelivery_candidates_v1",

@@ -3,27 +3,69 @@ from .databases import connect, database_url
 from .deploy import apply_routes, apply_routes_async, migrate
 from .logs import configure_logging
 from .maintenance import MaintenanceReport, maintain
-from .operator import DeliveryDetails, EventDetails, Operator, Page, Status
+from .operating.results import (
+    ActivityPoint,
+    AuditRecord,
+    DeliveryDetails,
+    Diagnosis,
+    EventDetails,
+    EventFilter,
+    EventHistory,
+    EventPage,
+    EventSummary,
+    GapRecord,
+    GroupPreview,
+    Page,
+    ProjectionRecord,
+    Projections,
+    PurgeRecord,
+    QuarantineGroup,
+    ReceiptCheck,
+    RetentionStatus,
+    RouteRecord,
+    RouteVersion,
+    Status,
+    WorkerRecord,
+)
+from .operator import Operator
 from .redelivery import Redelivery, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
 from .serving import Receiver
 from .settings import Settings, load_settings
 from .worker import Worker
 
 __all__ = [
+    "ActivityPoint",
+    "AuditRecord",
     "DeliveryDetails",
+    "Diagnosis",
     "EventDetails",
+    "EventFilter",
+    "EventHistory",
+    "EventPage",
+    "EventSummary",
+    "GapRecord",
+    "GroupPreview",
     "MaintenanceReport",
     "Operator",
     "Page",
+    "ProjectionRecord",
+    "Projections",
+    "PurgeRecord",
+    "QuarantineGroup",
+    "ReceiptCheck",
     "Receiver",
     "Redelivery",
     "RedeliveryJob",
     "RedeliveryOptions",
     "RedeliveryPreview",
+    "RetentionStatus",
+    "RouteRecord",
+    "RouteVersion",
     "Selection",
     "Settings",
     "Status",
     "Worker",
+    "WorkerRecord",
     "apply_routes",
     "apply_routes_async",
     "audit_findings",

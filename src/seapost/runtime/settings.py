@@ -348,7 +348,15 @@ def _drop_foreign_direct_dsn(layer: Layer, fallback: str | None) -> None:
         if dsn is None or dsn.source != "--dsn":
             continue
         replaced = str(dsn.overrides.value) if dsn.overrides else fallback if section == "database" else None
-        if replaced and sorted(redact_dsn(str(dsn.value)).split()) != sorted(redact_dsn(replaced).split()):
+        direct = layer.get((section, "direct_dsn"))
+        if direct is None or direct.value == dsn.value:
+            continue
+        if replaced:
+            is_foreign = sorted(redact_dsn(str(dsn.value)).split()) != sorted(redact_dsn(replaced).split())
+        else:  # behind a pooler, a lone `direct_dsn` complements `--dsn`
+            pooler = layer.get((section, "behind_pooler"))
+            is_foreign = pooler is None or str(pooler.value).lower() in {"0", "f", "false", "n", "no", "off"}
+        if is_foreign:
             layer.pop((section, "direct_dsn"), None)
 
 
