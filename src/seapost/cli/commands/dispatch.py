@@ -12,6 +12,7 @@ from seapost.runtime.cli.options import ConfigOption, DsnOption, JsonOption, Log
 from seapost.runtime.cli.output import Output
 from seapost.runtime.event_loop import Loop
 from seapost.runtime.loading import load
+from seapost.runtime.processes.job import Job
 from seapost.runtime.settings import load_settings
 
 
@@ -44,6 +45,9 @@ def dispatch(
     log_level: LogLevelOption = None,
     loop: LoopOption = Loop.AUTO,
     maintain: Annotated[bool, typer.Option("--maintain", help="Also run `seapost maintain` periodically.")] = False,
+    processes: Annotated[
+        int, typer.Option("--processes", min=1, max=64, help="Dispatcher processes to run; crashed ones are restarted.")
+    ] = 1,
 ) -> ExitCode:
     """Run the dispatcher, which delivers outbox events to consumers.
 
@@ -65,10 +69,30 @@ def dispatch(
         destinations=tuple(destination or ()),
     )
     runtime.configure_logging(settings.log.level)
-    apps = [one.application or one.inboxes for one in map(load, application or ())]
-    worker = runtime.Worker(
-        *apps, settings=settings, destinations=destination or (), wait_seconds=wait, maintain=maintain
+    job = Job(
+        settings=settings,
+        apps=application or (),
+        destinations=destination or (),
+        wait_seconds=wait,
+        loop=loop,
+        maintain=maintain,
+        processes=processes,
     )
-    report = worker.run(loop=loop)
+    report = _run(job)
     Output(as_json=as_json).emit(report, str(report["summary"]))
     return ExitCode.DONE if report["drained"] else ExitCode.NOT_DRAINED
+
+
+def _run(job: Job) -> dict[str, object]:
+    if job.processes > 1:
+        from seapost.runtime.processes.supervisor import Supervisor  # noqa: PLC0415 - `--help` loads this module
+
+        return Supervisor(job).run()
+    apps = [one.application or one.inboxes for one in map(load, job.apps)]
+    return runtime.Worker(
+        *apps,
+        settings=job.settings,
+        destinations=job.destinations,
+        wait_seconds=job.wait_seconds,
+        maintain=job.maintain,
+    ).run(loop=job.loop)

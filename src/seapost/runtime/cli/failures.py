@@ -49,9 +49,19 @@ class Failure:
         return {"error": {"kind": self.kind, "message": self.message, "exitCode": int(self.code)}}
 
 
+class ChildFailed(Exception):
+    """A child process failed, and the command ends with its message and exit code."""
+
+    def __init__(self, failure: Failure) -> None:
+        self.failure = failure
+        super().__init__(failure.message)
+
+
 def failure_of(error: BaseException) -> Failure:
     """What to tell about an exception; messages of unexpected ones are told too, for nobody else will see them."""
     match error:
+        case ChildFailed():
+            return error.failure
         case SeapostError():
             return Failure(_code_of(error), type(error).__name__, _one_line(str(error)))
         case typer.TyperException():

@@ -1,0 +1,1 @@
+"""`seapost dispatch --processes`: a supervisor and its dispatcher processes."""
