@@ -207,6 +207,7 @@ class LogEvent(StrEnum):
     DELIVERY_QUARANTINED = "dispatcher.delivery_quarantined"
     LEASES_RECOVERED = "dispatcher.leases_recovered"
     LEASES_LOST = "dispatcher.leases_lost"
+    HEARTBEAT_FAILED = "dispatcher.heartbeat_failed"
     RECOVER_FAILED = "dispatcher.recover_failed"
     RENEW_FAILED = "dispatcher.renew_failed"
     BREAKER_OPENED = "dispatcher.breaker_opened"
