@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import secrets
 import time
+from collections import defaultdict
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from dataclasses import dataclass, field
@@ -15,6 +16,7 @@ from seapost.dispatcher.session import Connection, Pool, hang_up, session
 from seapost.dispatcher.settings import DispatcherSettings
 from seapost.dispatcher.sizing import CLAIM_BYTES_MAX
 from seapost.dispatcher.stopping import Stopping
+from seapost.dispatcher.tally import Tally
 from seapost.model.delivery_set import Member
 from seapost.telemetry.metrics import PROCESS, Metrics
 
@@ -48,6 +50,7 @@ class Context:
     rng: random.Random = field(default_factory=random.Random)
     claim_bytes_max: int = CLAIM_BYTES_MAX
     readiness: Readiness = field(default_factory=Readiness)
+    tallies: defaultdict[str, Tally] = field(default_factory=lambda: defaultdict(Tally))
 
     def watching(self, operation: str) -> AbstractContextManager[None]:
         """Count the result of the block's database call towards readiness."""

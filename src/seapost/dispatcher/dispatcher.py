@@ -20,6 +20,7 @@ from seapost.database.listener import Listener
 from seapost.dispatcher.batch import Cancelled
 from seapost.dispatcher.context import Context, new_owner
 from seapost.dispatcher.destination import Destination, DestinationLoops
+from seapost.dispatcher.heartbeat import Heartbeat
 from seapost.dispatcher.pulse import Turn
 from seapost.dispatcher.recover import Recoverer
 from seapost.dispatcher.renew import Leases, Renewer
@@ -143,16 +144,19 @@ class Dispatcher:
         """
         await self.check_delivery_set()
         _LOG.info(LogEvent.DISPATCHER_STARTED, owner=self.owner, destinations=sorted(self._loops))
+        heartbeat = Heartbeat(self._context, self._loops.values())
         try:
             async with asyncio.TaskGroup() as background:
                 tasks = [
                     background.create_task(self._renewer.run()),
                     background.create_task(self._recoverer.run()),
                     background.create_task(self._watch()),
+                    background.create_task(heartbeat.run()),
                 ]
                 if self._listener is not None:
                     tasks.append(background.create_task(self._listen(self._listener)))
                 await self._run_lanes()
+                await heartbeat.finish()
                 await self._context.hang_up(ABORT_SECONDS)
                 for task in tasks:
                     task.cancel()

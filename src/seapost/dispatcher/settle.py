@@ -88,6 +88,7 @@ class Settler:
         for key, settlements in plan.settlements.items():
             acknowledged = await self._writer.write(batch, settlements, partial(self._acknowledge, key))
             settled.acknowledged += len(acknowledged.done)
+            self._context.tallies[self._settings.name].add_acknowledged(acknowledged.done)
             settled.invalid += len(acknowledged.invalid)
             if len(acknowledged.done) == len(held):
                 self._count("acknowledged", ((claim, None) for claim, _ in held))
@@ -99,6 +100,7 @@ class Settler:
         plan.isolations.sort(key=lambda item: item.fence.event_id.int)
         isolated = await self._writer.write(batch, plan.isolations, self._quarantine)
         settled.isolated = len(isolated.done)
+        self._context.tallies[self._settings.name].failed += settled.isolated
         self._count("non_retryable", ((claims[item.fence.event_id], item.code) for item in isolated.done))
         for item in isolated.done:
             self._log_quarantine(claims[item.fence.event_id], item)
@@ -111,6 +113,7 @@ class Settler:
         postponements.sort(key=lambda item: item.fence.event_id.int)
         postponed = await self._writer.write(batch, postponements, self._retry)
         settled.postponed += len(postponed.done)
+        self._context.tallies[self._settings.name].add_retried(postponed.done)
         self._count("retryable", ((claims[item.fence.event_id], item.code) for item in postponed.done))
         _add(settled, postponed)
 
