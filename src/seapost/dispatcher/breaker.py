@@ -60,6 +60,7 @@ class Breaker:
         self._awaited = False
         self._epoch: int = 0
         self._held_until = float("-inf")
+        self.last_call_failed = False
 
     @property
     def state(self) -> BreakerState:
@@ -104,6 +105,7 @@ class Breaker:
         """The consumer answered."""
         if epoch != self._epoch:
             return
+        self.last_call_failed = False
         self._failures = 0
         if self._open_until is not None:
             self._epoch += 1
@@ -119,6 +121,7 @@ class Breaker:
         """
         if epoch != self._epoch:
             return
+        self.last_call_failed = True
         recovering = self._open_until is not None or self._limit < self._batch_size
         if lone_retry and not recovering:
             return
