@@ -19,7 +19,10 @@ from wsgiref.simple_server import WSGIRequestHandler, WSGIServer
 
 from seapost.dispatcher.pulse import Turn
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.outbox_metrics import outbox_sampler
 from seapost.telemetry import metrics
+
+__all__ = ["liveness", "monitoring", "outbox_sampler"]
 
 READ_SECONDS_MAX: Final = 10
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from uuid import UUID
 
 from seapost.store.arrays import ByteaArray, Int8Array, TextArray, UuidArray
-from seapost.store.calls import call
+from seapost.store.calls import call, call_async
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -153,6 +153,13 @@ def wait(connection: psycopg.Connection[Any], *, target: ProjectionTarget, gaps:
         ),
     )
     return open_gaps
+
+
+async def count_gaps(connection: psycopg.AsyncConnection[Any], *, target: ProjectionTarget) -> int:
+    """The number of open gaps, capped at 10,000."""
+    query = "select seapost.projection_count_gaps_v1(%b, %b)"
+    [(number,)] = await call_async(connection, query, (target.name, target.version))
+    return number
 
 
 def _columns(keys: Sequence[AggregateKey]) -> tuple[TextArray, TextArray, TextArray]:

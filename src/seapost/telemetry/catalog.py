@@ -137,7 +137,7 @@ SCHEMA_REJECTS: Final = Metric(
 NOT_APPLIED: Final = Metric(
     "seapost_consumer_receipts_missing",
     Kind.GAUGE,
-    "Source events for which this consumer has no receipt, as last counted.",
+    "Events without a verified receipt from this consumer: pending, leased and quarantined deliveries.",
     ("consumer",),
 )
 REVISION_GAPS: Final = Metric(
@@ -158,7 +158,18 @@ WORKER: Final = Metric(
     "Always 1; the labels identify the running release.",
     ("version", "region", "part"),
 )
-HEALTHY: Final = Metric("seapost_worker_healthy", Kind.GAUGE, "1 while this component is making progress.", ("part",))
+HEALTHY: Final = Metric(
+    "seapost_worker_healthy",
+    Kind.GAUGE,
+    "1 while this component is making progress and can use its database.",
+    ("part",),
+)
+REFRESHED: Final = Metric(
+    "seapost_metrics_refresh_success",
+    Kind.GAUGE,
+    "1 while the gauges of this collector are current; at 0 they are NaN or absent.",
+    ("collector",),
+)
 
 METRICS: Final = (
     PENDING,
@@ -187,6 +198,7 @@ METRICS: Final = (
     BREAKER,
     WORKER,
     HEALTHY,
+    REFRESHED,
 )
 
 OUTCOMES: Final = frozenset({"acknowledged", "applied", "duplicate", "retryable", "non_retryable", "recovered"})
@@ -234,6 +246,7 @@ class LogEvent(StrEnum):
     BREAKING_CHANGE = "routes.breaking_change"
     MAINTENANCE_FINISHED = "maintenance.finished"
     MAINTENANCE_FAILED = "maintenance.failed"
+    REFRESH_FAILED = "metrics.refresh_failed"
     SERVER_STARTED = "server.started"
     SERVER_STOPPED = "server.stopped"
     PROCESS_STARTED = "process.started"

@@ -42,6 +42,10 @@ class LabelGuard:
                 return OTHER
             return known.setdefault(value, value)
 
+    def admit_all(self, names: tuple[str, ...], values: tuple[str, ...]) -> tuple[str, ...]:
+        """The values to show for the labels of one series; empty values stay empty."""
+        return tuple(value and self.admit(name, value) for name, value in zip(names, values, strict=True))
+
     @staticmethod
     def outcome(value: str) -> str:
         """A member of the closed set of outcomes, or `other`."""

@@ -7,99 +7,105 @@ take `event_type` show only a bounded number of them (see `labels`).
 
 from __future__ import annotations
 
+import time
+from collections.abc import Callable, Generator, Hashable, Iterable
+from contextlib import contextmanager
 from importlib import metadata
 from typing import Final
 
-from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
+from prometheus_client import CollectorRegistry, Counter, Histogram, generate_latest
+from prometheus_client import Metric as Family
+from typing_extensions import override
 
+from seapost.model.outcome import NON_RETRYABLE_CODES, RETRYABLE_CODES, ErrorCode
 from seapost.telemetry import catalog
 from seapost.telemetry.catalog import Metric
+from seapost.telemetry.gauges import Gauges, Reading, families
 from seapost.telemetry.labels import DISTINCT_MAX, LabelGuard
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
+FULL_ROUTES_MAX: Final = 100
+
+_FAILURES: Final = (
+    *(("retryable", code) for code in sorted(RETRYABLE_CODES)),
+    *(("non_retryable", code) for code in sorted(NON_RETRYABLE_CODES)),
+)
+_COMMON_FAILURES: Final = (
+    ("retryable", ErrorCode.DEPENDENCY_UNAVAILABLE),
+    ("non_retryable", ErrorCode.HANDLER_REJECTED),
+)
 
 
-class Metrics:
+class Metrics(Gauges):
     """One set of counters with its own registry, so that tests and embedded uses never share one.
 
     `distinct_max` bounds the distinct values of each open label (destination, consumer, event type …).
     """
 
-    def __init__(self, distinct_max: int = DISTINCT_MAX) -> None:
+    def __init__(self, distinct_max: int = DISTINCT_MAX, *, clock: Callable[[], float] = time.monotonic) -> None:
+        super().__init__()
+        self._clock = clock
+        self._readings: list[Reading] = []
+        self._routes = set[tuple[str, str, str]]()
         self._registry = CollectorRegistry(auto_describe=True)
         self._guard = LabelGuard(distinct_max)
-        self._pending = self._gauge(catalog.PENDING)
-        self._oldest = self._gauge(catalog.OLDEST_PENDING)
-        self._starved = self._gauge(catalog.STARVED)
-        self._leased = self._gauge(catalog.LEASED)
-        self._quarantined = self._gauge(catalog.QUARANTINED)
-        self._set_aside = self._gauge(catalog.SET_ASIDE)
-        self._backpressure = self._gauge(catalog.BACKPRESSURE)
-        self._retention_events = self._gauge(catalog.RETENTION_EVENTS)
-        self._retention_seconds = self._gauge(catalog.RETENTION_SECONDS)
-        self._partitions_ahead = self._gauge(catalog.PARTITIONS_AHEAD)
-        self._partitions = self._gauge(catalog.PARTITIONS)
-        self._claimed = self._counter(catalog.CLAIMED)
-        self._settled = self._counter(catalog.SETTLED)
-        self._recovered = self._counter(catalog.RECOVERED)
-        self._stale = self._counter(catalog.STALE)
-        self._refused = self._counter(catalog.REFUSED)
+        self._claimed = self.counter(catalog.CLAIMED)
+        self._settled = self.counter(catalog.SETTLED)
+        self._recovered = self.counter(catalog.RECOVERED)
+        self._stale = self.counter(catalog.STALE)
+        self._refused = self.counter(catalog.REFUSED)
         self._delivery_seconds = self._histogram(catalog.DELIVERY_SECONDS)
         self._apply_seconds = self._histogram(catalog.APPLY_SECONDS)
         self._apply_series: dict[str, Histogram] = {}  # observed for every event
-        self._received = self._counter(catalog.RECEIVED)
-        self._schema_rejects = self._counter(catalog.SCHEMA_REJECTS)
-        self._not_applied = self._gauge(catalog.NOT_APPLIED)
-        self._revision_gaps = self._gauge(catalog.REVISION_GAPS)
-        self._listener = self._gauge(catalog.LISTENER)
-        self._breaker = self._gauge(catalog.BREAKER)
-        self._worker = self._gauge(catalog.WORKER)
-        self._healthy = self._gauge(catalog.HEALTHY)
+        self._received = self.counter(catalog.RECEIVED)
+        self._schema_rejects = self.counter(catalog.SCHEMA_REJECTS)
 
-    def _counter(self, metric: Metric) -> Counter:
+    def counter(self, metric: Metric) -> Counter:
+        """Register a counter. The caller bounds its label values."""
         return Counter(metric.name, metric.help, metric.labels, registry=self._registry)
-
-    def _gauge(self, metric: Metric) -> Gauge:
-        return Gauge(metric.name, metric.help, metric.labels, registry=self._registry)
 
     def _histogram(self, metric: Metric) -> Histogram:
         return Histogram(
             metric.name, metric.help, metric.labels, buckets=catalog.SECONDS_BUCKETS, registry=self._registry
         )
 
-    def backlog(
-        self,
-        destination: str,
-        *,
-        pending: int,
-        oldest_seconds: float,
-        leased: int,
-        unacknowledged: int,
-        starved_seconds: float = 0.0,
-    ) -> None:
-        """Show a destination's queue as the database last described it (MET-01)."""
-        label = self._guard.admit("destination", destination)
-        self._pending.labels(label).set(pending)
-        self._oldest.labels(label).set(max(0.0, oldest_seconds))
-        self._starved.labels(label).set(max(0.0, starved_seconds))
-        self._leased.labels(label).set(leased)
-        self._quarantined.labels(label).set(unacknowledged)
+    @override
+    def set(self, metric: Metric, value: float, *labels: str) -> None:
+        """Set a gauge that never expires. Use `reading` for values that need refreshing."""
+        super().set(metric, value, *self._guard.admit_all(metric.labels, labels))
 
-    def set_aside(self, source: str, number: int) -> None:
-        """Show how many rows of an old outbox were set aside (MET-02)."""
-        self._set_aside.labels(self._guard.admit("source", source)).set(number)
+    @contextmanager
+    def reading(self, scope: Hashable = None) -> Generator[Reading]:
+        """Export expiring gauges while the block runs."""
+        reading = Reading(self._clock, scope)
+        self._readings.append(reading)
+        try:
+            yield reading
+        finally:
+            self._readings.remove(reading)
 
-    def backpressure(self, destination: str, *, closed: bool) -> None:
-        """Show whether appends to a destination with a limit are refused."""
-        self._backpressure.labels(self._guard.admit("destination", destination)).set(1 if closed else 0)
+    def declare_destination(self, destination: str) -> None:
+        """Start a destination's counters at zero; `increase()` misses the first increment of a new series."""
+        for metric in (self._claimed, self._recovered, self._stale, self._refused, self._delivery_seconds):
+            metric.labels(self._guard.admit("destination", destination))
 
-    def retention(self, source: str, *, events: int, seconds: float, ahead: int, partitions: int) -> None:
-        """Show how far retention of a source is behind, and how its partitions stand."""
-        label = self._guard.admit("source", source)
-        self._retention_events.labels(label).set(events)
-        self._retention_seconds.labels(label).set(seconds)
-        self._partitions_ahead.labels(label).set(ahead)
-        self._partitions.labels(label).set(partitions)
+    def declare_route(self, destination: str, event_type: str, schema_version: str) -> None:
+        """Start a route's counters at zero: for every error code, or the common ones once there are many routes."""
+        route = destination, event_type, schema_version
+        if route not in self._routes:
+            self._routes.add(route)
+            failures = _FAILURES if len(self._routes) <= FULL_ROUTES_MAX else _COMMON_FAILURES
+            for outcome, code in (("acknowledged", None), ("non_retryable", ErrorCode.POLICY_MAX_ATTEMPTS), *failures):
+                self.settled(*route, outcome, code, 0)
+
+    def declare_consumer(self, consumer: str, events: Iterable[tuple[str, str]]) -> None:
+        """Start the counters of a consumer at zero, given its event types and schema versions."""
+        self._apply_seconds.labels(self._guard.admit("consumer", consumer))
+        for outcome, code in (("applied", None), ("duplicate", None), *_FAILURES):
+            self.received(consumer, outcome, code, 0)
+        for event_type, schema_version in events:
+            for code in (ErrorCode.SCHEMA_INVALID, ErrorCode.VERSION_UNSUPPORTED):
+                self.schema_reject(consumer, event_type, schema_version, code, 0)
 
     def claimed(self, destination: str, number: int) -> None:
         """Count deliveries claimed (MET-02)."""
@@ -153,7 +159,7 @@ class Metrics:
         guard = self._guard
         self._received.labels(guard.admit("consumer", consumer), guard.outcome(outcome), guard.code(code)).inc(number)
 
-    def schema_reject(self, consumer: str, event_type: str, schema_version: str, code: str) -> None:
+    def schema_reject(self, consumer: str, event_type: str, schema_version: str, code: str, number: int = 1) -> None:
         """Count an event that this consumer cannot read (MET-04)."""
         guard = self._guard
         self._schema_rejects.labels(
@@ -161,40 +167,20 @@ class Metrics:
             guard.admit("event_type", event_type),
             guard.admit("schema_version", schema_version),
             guard.code(code),
-        ).inc()
-
-    def receipts_missing(self, consumer: str, number: int) -> None:
-        """Show how many events of the source this consumer has no receipt for (MET-04)."""
-        self._not_applied.labels(self._guard.admit("consumer", consumer)).set(number)
-
-    def revision_gaps(self, consumer: str, number: int) -> None:
-        """Show how many revision gaps are open (MET-04)."""
-        self._revision_gaps.labels(self._guard.admit("consumer", consumer)).set(number)
-
-    def listener(self, connected: bool) -> None:  # noqa: FBT001 - the name of the metric says what is true
-        """Show whether the wake-up connection is up."""
-        self._listener.set(1 if connected else 0)
-
-    def breaker(self, destination: str, state: str) -> None:
-        """Show the state of a destination's circuit breaker: `closed`, `open` or `half_open`."""
-        label = self._guard.admit("destination", destination)
-        for candidate in catalog.BREAKER_STATES:
-            self._breaker.labels(label, candidate).set(1 if candidate == state else 0)
+        ).inc(number)
 
     def worker(self, part: str, *, version: str | None = None, region: str = "") -> None:
         """Say which release runs here as which part (MET-05); the version is the installed one by default."""
-        guard = self._guard
-        shown = guard.admit("version", release() if version is None else version)
-        place = guard.admit("region", region) if region else ""
-        self._worker.labels(shown, place, guard.admit("part", part)).set(1)
+        self.set(catalog.WORKER, 1, release() if version is None else version, region, part)
 
-    def healthy(self, part: str, progressing: bool) -> None:  # noqa: FBT001 - as in `listener`
-        """Show whether a part of the process makes progress (MET-05)."""
-        self._healthy.labels(self._guard.admit("part", part)).set(1 if progressing else 0)
+    def collect(self) -> Iterable[Family]:
+        """The metrics that have samples in this process, as a `prometheus_client` collector."""
+        yield from families(self, self._readings.copy(), self._guard)
+        yield from (family for family in self._registry.collect() if family.samples)
 
     def exposition(self) -> bytes:
         """Everything counted so far, in the Prometheus text format."""
-        return generate_latest(self._registry)
+        return generate_latest(self)
 
 
 def release() -> str:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from contextlib import suppress
 from datetime import timedelta
 
@@ -10,7 +9,7 @@ import pytest
 
 from seapost.database.pool import open_pool
 from seapost.model.errors import EventsInUse, EventsStay
-from seapost.runtime.workers import show_backlog
+from seapost.runtime.monitor import outbox_sampler
 from seapost.store import retention as store
 from seapost.telemetry import metrics
 from seapost.upkeep.retention import Retention, RetentionSettings
@@ -60,23 +59,20 @@ async def test_what_is_behind_is_exported_until_it_has_left(database: TestDataba
         [value] = [line.rsplit(" ", 1)[1] for line in lines if line.startswith(f'{name}{{source="event"}}')] or ["-1"]
         return float(value)
 
-    async with open_pool(database.dsn, part="monitor", role="seapost_dispatcher") as pool:
-        shown = asyncio.create_task(show_backlog(pool, every_seconds=0.02))
-        try:
-            await eventually_async(lambda: exported("seapost_retention_behind_events") == 120, what="120 behind")
-            assert exported("seapost_retention_behind_seconds") > 2 * MONTH
-            assert exported("seapost_partitions_ahead") == 0
-            work.extend()
-            await eventually_async(lambda: exported("seapost_partitions_ahead") == 2, what="two ahead")
-            assert work.remove("event") is not None
-            await eventually_async(lambda: exported("seapost_retention_behind_events") == 80, what="80 behind")
-            while work.remove("event") is not None:
-                pass
-            await eventually_async(lambda: exported("seapost_retention_behind_seconds") == 0, what="nothing behind")
-        finally:
-            shown.cancel()
-            with suppress(asyncio.CancelledError):
-                await shown
+    async with (
+        open_pool(database.dsn, part="monitor", role="seapost_dispatcher") as pool,
+        outbox_sampler(pool, (), every_seconds=0.02),
+    ):
+        await eventually_async(lambda: exported("seapost_retention_behind_events") == 120, what="120 behind")
+        assert exported("seapost_retention_behind_seconds") > 2 * MONTH
+        assert exported("seapost_partitions_ahead") == 0
+        work.extend()
+        await eventually_async(lambda: exported("seapost_partitions_ahead") == 2, what="two ahead")
+        assert work.remove("event") is not None
+        await eventually_async(lambda: exported("seapost_retention_behind_events") == 80, what="80 behind")
+        while work.remove("event") is not None:
+            pass
+        await eventually_async(lambda: exported("seapost_retention_behind_seconds") == 0, what="nothing behind")
 
 
 @pytest.mark.req("F71")

@@ -18,11 +18,12 @@ def lines(metrics: Metrics, name: str) -> list[str]:
 
 
 @pytest.mark.req("MET-01", "MET-02", "MET-03", "MET-05")
-def test_every_metric_of_the_catalog_is_exposed_and_no_other() -> None:
-    """The exposition names exactly the metrics of the catalog, with their help texts."""
-    text = Metrics().exposition().decode()
-    exposed = set(re.findall(r"^# HELP (\S+) ", text, re.MULTILINE))
-    assert exposed == {metric.name for metric in catalog.METRICS}
+def test_a_process_exports_only_what_it_uses() -> None:
+    """An unused metric is absent, not 0."""
+    metrics = Metrics()
+    assert metrics.exposition() == b""
+    metrics.declare_consumer("billing", [("order.placed@1", "1")])
+    assert set(re.findall(r"seapost_[a-z]+", metrics.exposition().decode())) == {"seapost_consumer"}
     assert len({metric.name for metric in catalog.METRICS}) == len(catalog.METRICS)
 
 
@@ -42,6 +43,7 @@ def test_no_label_can_name_anybody() -> None:
         "region",
         "part",
         "source",
+        "collector",
     }
 
 

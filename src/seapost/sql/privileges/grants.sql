@@ -40,6 +40,7 @@ grant select on seapost.delivery_set_versions, seapost.delivery_set_members, sea
 grant select on seapost.audit_places, seapost.guard_levels, seapost.inbox_receipts, seapost.projection_versions,
     seapost.projection_aggregates, seapost.projection_gaps, seapost.projection_rebuilds to seapost_operator, seapost_auditor;
 grant select on seapost.projection_versions, seapost.projection_rebuilds to seapost_consumer;
+grant execute on function seapost.projection_count_gaps_v1 to seapost_consumer;
 
 -- Projections side by side. Whoever registers a version owns the tables of its view, so the watch on them is his to set up.
 grant execute on function
