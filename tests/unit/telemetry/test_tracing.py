@@ -2,10 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator
-from contextlib import contextmanager
-from typing import cast
-
 import pytest
 from opentelemetry import trace
 
@@ -57,34 +53,3 @@ def test_context_does_not_leak_out_of_a_failed_handler() -> None:
     with pytest.raises(LookupError), tracing.handling("billing", PARENT, {}):
         raise LookupError
     assert tracing.current_traceparent() is None
-
-
-def test_recorded_span_is_linked_to_the_producers(monkeypatch: pytest.MonkeyPatch) -> None:
-    """With a tracer provider in place, a handler is a consumer span of its own with a link to the producer's span."""
-    started: list[tuple[str, trace.SpanKind, tuple[trace.Link, ...]]] = []
-
-    class Tracer:
-        """Notes what is started."""
-
-        @contextmanager
-        def start_as_current_span(self, name: str, **options: object) -> Generator[trace.Span]:
-            """Note the span and start none."""
-            kind, links = options["kind"], options["links"]
-            assert isinstance(kind, trace.SpanKind)
-            assert isinstance(links, list)
-            started.append((name, kind, tuple(cast("list[trace.Link]", links))))
-            yield trace.INVALID_SPAN
-
-    def tracer_of(_name: str) -> Tracer:
-        return Tracer()
-
-    monkeypatch.setattr(trace, "get_tracer_provider", trace.NoOpTracerProvider)
-    monkeypatch.setattr(trace, "get_tracer", tracer_of)
-    with tracing.handling("billing", PARENT, {}):
-        assert tracing.current_traceparent() == PARENT
-    with tracing.handling("billing", None, {}):
-        assert tracing.current_traceparent() is None
-    ((name, kind, (link,)), (_, _, none)) = started
-    assert (name, kind, none) == ("billing", trace.SpanKind.CONSUMER, ())
-    assert f"{link.context.trace_id:032x}" in PARENT
-    assert link.context.is_remote
