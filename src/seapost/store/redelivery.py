@@ -132,7 +132,7 @@ async def page(connection: Connection, scope: Scope, *, after: UUID, limit: int)
 async def candidates(connection: Connection, scope: Scope, event_ids: list[UUID]) -> list[Candidate]:
     """The deliveries of these events that match the selection, in event order."""
     query = "select * from seapost.redelivery_candidates_v1(%s, %s, %s, %b::uuid[])"
-    rows = await call_async(connection, query, (*scope.arguments(), event_ids), many_identifiers=True)
+    rows = await call_async(connection, query, (*scope.arguments(), event_ids))
     return [Candidate(*row) for row in rows]
 
 
