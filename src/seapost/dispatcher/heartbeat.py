@@ -62,7 +62,9 @@ class Heartbeat:
             return "stuck"
         if loops.breaker.state is not BreakerState.CLOSED:
             return "breaker_open"
-        return "throttled" if loops.breaker.held else "running"
+        if loops.breaker.held:
+            return "throttled"
+        return "call_failed" if loops.breaker.last_call_failed else "running"
 
     async def _report(self, states: list[str]) -> None:
         try:

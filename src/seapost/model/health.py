@@ -48,7 +48,8 @@ class WorkerRecord:
 
     Attributes:
         owner: the lease owner in its attempts.
-        state: `throttled` means that the endpoint asked for a pause, and `stuck` that it cannot claim or settle.
+        state: `call_failed` means that its last call failed as a whole, `throttled` that the endpoint asked for a
+            pause, and `stuck` that it cannot claim or settle.
     """
 
     destination: str
@@ -56,7 +57,7 @@ class WorkerRecord:
     host: str
     process_id: int
     lanes: int
-    state: Literal["running", "breaker_open", "throttled", "stuck"]
+    state: Literal["running", "call_failed", "breaker_open", "throttled", "stuck"]
     started_at: datetime
     seen_at: datetime
 

@@ -61,10 +61,13 @@ def _dispatchers(seen: Evidence) -> Diagnosis | None:
             ("breaker_open", "breaker_open", "Calls to the consumer keep failing, so the circuit breaker is open"),
             ("throttled", "backing_off", "The consumer asked for a pause, so delivery is backing off"),
         ]
+    if seen.failure is not None and "running" not in states:  # retries of a single delivery never open the breaker
+        text = "The consumer is unreachable or failed the whole call, so delivery is backing off"
+        causes.append(("call_failed", "backing_off", text))
     for state, code, text in causes:
         if count := states.count(state):
             share = "" if len(states) == 1 else f" in {count} of {len(states)} dispatchers"
-            is_partial = "running" in states or state == "throttled"
+            is_partial = "running" in states or code == "backing_off"
             return _diagnosis(code, "warning" if is_partial else "error", text + share, seen.failure)
     return None
 
@@ -78,7 +81,7 @@ def _failures(seen: Evidence) -> Diagnosis | None:
         return _diagnosis("blocked_key", severity, text, next(known, Failure(key.event_id, key.error_code, None)))
     if seen.failure is None:
         return None
-    text = "Failed deliveries are backing off before their next attempt"
+    text = "Individual deliveries failed and are backing off before their next attempt"
     if seen.failure.error_code == ErrorCode.REVISION_GAP:
         text = "Deliveries are backing off until the consumer has an earlier revision of their key"
     return _diagnosis("backing_off", "warning", text, seen.failure)

@@ -6,7 +6,7 @@ create table seapost.dispatcher_heartbeat (
     host text not null check (length(host) <= 255),
     process_id int not null,
     lanes int not null,
-    state text collate "C" not null check (state in ('running', 'breaker_open', 'throttled', 'stuck', 'stopped')),
+    state text collate "C" not null check (state in ('running', 'call_failed', 'breaker_open', 'throttled', 'stuck', 'stopped')),
     started_at timestamptz not null,
     seen_at timestamptz not null,
     failed_event_id uuid,  -- of its last retry
