@@ -101,6 +101,7 @@ EXECUTE: dict[str, set[str]] = {
         "projection_applied_v1",
         "projection_claim_v1",
         "projection_current",
+        "projection_count_gaps_v1",
         "projection_expected_v1",
         "projection_feed_v1",
         "projection_meet_v1",
