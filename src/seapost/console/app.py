@@ -24,6 +24,7 @@ from seapost.console.formats import FILTERS
 from seapost.console.problems import Problem, problem_of
 from seapost.console.visit import Visit
 from seapost.model.errors import InvalidSetting
+from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
 View = Callable[[Visit], Awaitable[Response]]
@@ -47,7 +48,7 @@ _ASSETS: Final = {
     "/static/htmx-2.0.11/htmx.min.js": "text/javascript",
     "/static/logo.svg": "image/svg+xml",
 }
-_log = get_logger(__name__)
+_log = get_logger("seapost.console")
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,7 +139,7 @@ class Console:
             return
         except Exception as error:  # noqa: BLE001 - every failure gets a page with the security headers
             if (problem := problem_of(error)) is None:
-                _log.error("console_page_failed", exc_info=error)
+                _log.error(LogEvent.REQUEST_FAILED, exc_info=error)
                 problem = Problem(500, "This page failed", f"Unexpected {type(error).__name__}. See the server's log.")
             response = visit.render("problem.html", problem=problem)
             response.status_code = problem.status

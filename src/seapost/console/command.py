@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from importlib.util import find_spec
-from typing import Annotated
+from typing import Annotated, Final
 
 import typer
 
 from seapost.model.errors import InvalidSetting
+
+PORT: Final = 8470
 
 HostOption = Annotated[str, typer.Option("--host", metavar="ADDRESS", help="Address to listen on.")]
 PortOption = Annotated[int, typer.Option("--port", min=0, max=65_535, help="Port to listen on; 0 picks a free one.")]
@@ -18,8 +20,8 @@ AllowHostOption = Annotated[
 PrefixOption = Annotated[
     str, typer.Option("--prefix", metavar="PATH", help="Path under which a reverse proxy publishes the console.")
 ]
-ActionsOption = Annotated[bool, typer.Option("--allow-actions", help="Allow changes; by default it is read-only.")]
-PayloadsOption = Annotated[bool, typer.Option("--allow-payloads", help="Show payloads and other application data.")]
+ActionsOption = Annotated[bool, typer.Option("--allow-actions", help="Allow changes from the console.")]
+PayloadsOption = Annotated[bool, typer.Option("--allow-payloads", help="Let the console show payloads.")]
 
 
 def require_extra() -> None:

@@ -12,10 +12,11 @@ MISSING: Final = "–"
 
 
 def number(value: float | Decimal | None) -> str:
-    """A number with thousands separators and at most two decimals."""
+    """A number with thousands separators and two decimals, or more if it would round to zero."""
     if value is None:
         return MISSING
-    return f"{value:,}" if isinstance(value, int) else f"{value:,.2f}".rstrip("0").rstrip(".")
+    decimals = 5 if abs(value) * 100 < 1 else 2
+    return f"{value:,}" if isinstance(value, int) else f"{value:,.{decimals}f}".rstrip("0").rstrip(".")
 
 
 def duration(value: float | Decimal | timedelta | None) -> str:

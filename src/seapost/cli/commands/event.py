@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import json
-from typing import Annotated, cast
+from typing import Annotated
 
 import typer
 
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, EventArgument, JsonOption
 from seapost.runtime.cli.output import Fields, Output, Table
+from seapost.runtime.masking import MASK as MASK  # noqa: PLC0414 - a released name
+from seapost.runtime.masking import masked
 from seapost.runtime.operator import Operator
 from seapost.runtime.settings import load_settings
 from seapost.store.status import EventRecord
-
-MASK = "***"
 
 app = typer.Typer(help="Inspect a stored event.", no_args_is_help=True)
 
@@ -77,19 +77,6 @@ def show(
     ]
     Output(as_json=as_json).emit(document, *blocks)
     return ExitCode.DONE
-
-
-def masked(value: object, names: tuple[str, ...]) -> object:
-    """The payload with the values of these fields hidden, in any case and at any depth (F88)."""
-    hidden = {name.lower() for name in names}
-
-    def walk(node: object) -> object:
-        if isinstance(node, dict):
-            fields = cast("dict[str, object]", node)
-            return {name: MASK if name.lower() in hidden else walk(item) for name, item in fields.items()}
-        return [walk(item) for item in cast("list[object]", node)] if isinstance(node, list) else node
-
-    return walk(value)
 
 
 def _document(event: EventRecord) -> dict[str, object]:

@@ -1,0 +1,79 @@
+"""The sections and the console of a Seapost outbox."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+
+from starlette.responses import Response
+
+from seapost.console.access import VARIABLE, Access, User
+from seapost.console.app import Console, Section, View
+from seapost.console.pages import destinations, events, quarantine, records
+from seapost.console.visit import Visit
+from seapost.model.errors import InvalidSetting
+from seapost.runtime import Operator, Settings
+
+OutboxView = Callable[[Visit, Operator], Awaitable[Response]]
+
+
+def create_console(
+    dsn: str | None = None, *, settings: Settings | None = None, access: Access | None = None, prefix: str = ""
+) -> Console:
+    """The console of an outbox, as an ASGI application. It connects per request and needs no lifespan events.
+
+    Args:
+        dsn, settings: the database, as for `Operator`.
+        access: by default, read-only for the holders of `SEAPOST_CONSOLE_TOKEN`.
+        prefix: as for `Console`.
+    """
+    if access is None and (access := Access()).token_is_random:
+        raise InvalidSetting(f"access: must be given unless {VARIABLE} is set.")
+    return Console(outbox_sections(Operator(dsn, settings=settings)), access=access, prefix=prefix)
+
+
+def outbox_sections(operator: Operator, *, base: str = "", group: str = "", read_only: bool = False) -> list[Section]:
+    """Seapost's pages, for a `Console` that also has others.
+
+    Args:
+        base, group: as for `Section`.
+        read_only: offer neither actions nor payloads, whatever the user's permissions.
+    """
+
+    def bind(view: OutboxView) -> View:
+        async def bound(visit: Visit) -> Response:
+            if read_only:
+                visit.user = User(visit.user.name)
+            async with operator.session(actor=visit.user.name) as session:
+                return await view(visit, session)
+
+        return bound
+
+    def section(
+        title: str, icon: str, pages: Mapping[str, OutboxView], actions: Mapping[str, OutboxView] | None = None
+    ) -> Section:
+        reads = {path: bind(view) for path, view in pages.items()}
+        writes = {path: bind(view) for path, view in (actions or {}).items() if not read_only}
+        return Section(title, reads, actions=writes, icon=icon, base=base, group=group)
+
+    return [
+        section(
+            "Overview",
+            "activity",
+            {"/": destinations.overview, "/destinations/{destination:path}": destinations.show},
+            {"/pause": destinations.pause, "/resume": destinations.resume, "/retry": destinations.retry},
+        ),
+        section("Events", "search", {"/events": events.search, "/events/{id}": events.show}),
+        section(
+            "Quarantine",
+            "alert",
+            {"/quarantine": quarantine.groups, "/quarantine/group": quarantine.preview},
+            {"/quarantine/redeliver": quarantine.redeliver},
+        ),
+        section("Routes", "route", {"/routes": records.routes}),
+        section(
+            "Projections", "layers", {"/projections": records.projections, "/projections/version": records.projection}
+        ),
+        section("Archives", "archive", {"/archives": records.archives}),
+        section("Retention", "clock", {"/retention": records.retention}),
+        section("Audit log", "list", {"/audit": records.audit}),
+    ]

@@ -1,0 +1,41 @@
+"""Event search, and one event's history."""
+
+from __future__ import annotations
+
+import json
+
+from starlette.responses import Response
+
+from seapost.console.visit import Visit
+from seapost.runtime import EventFilter, Operator
+from seapost.runtime.masking import masked
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
+
+_log = get_logger("seapost.console")
+
+
+async def search(visit: Visit, operator: Operator) -> Response:
+    """The newest matching events. An ID opens its event, which may be in an archive."""
+    if visit.get("id"):
+        return visit.redirect(visit.url(f"/events/{visit.uuid('id')}"))
+    wanted = EventFilter(
+        key=visit.get("key"),
+        event_type=visit.get("type"),
+        correlation_id=visit.get("correlation"),
+        since=visit.time("since"),
+        until=visit.time("until"),
+    )
+    page = await operator.events(wanted, cursor=visit.get("cursor"))
+    return visit.render("outbox/events.html", page=page, filtered=wanted != EventFilter())
+
+
+async def show(visit: Visit, operator: Operator) -> Response:
+    """Deliveries, attempts and receipts. The payload is shown only on request, and each such read is logged."""
+    history = await operator.event_history(visit.uuid("id"))
+    payload = None
+    if visit.get("payload"):
+        visit.require("payloads")
+        payload = masked(json.loads(history.event.event_envelope)["payload"], operator.settings.display.masked_fields)
+        _log.info(LogEvent.PAYLOAD_VIEWED, actor=visit.user.name, event_id=history.event.event_id)
+    return visit.render("outbox/event.html", history=history, event=history.event, payload=payload)
