@@ -4,6 +4,9 @@ import signal
 import sys
 from pathlib import Path
 
+import httpx
+
+from seapost.runtime.http import listen
 from tests.kit.commands import Running, finished, seapost
 from tests.kit.documents import ROOT, blocks_of
 from tests.kit.eventually import eventually
@@ -12,10 +15,19 @@ APP = blocks_of(ROOT / "docs/tutorials/first-delivery.md")[0].text
 
 
 def test_a_broken_application_recovers_with_each_edit(database, tmp_path):
-    """A syntax error and a handler's exception are shown in full; the fix delivers the event once."""
+    """A syntax error and a handler's exception are shown in full; the fix delivers the event once.
+
+    The console avoids a taken port, and its login survives the reloads.
+    """
     app, env = tmp_path / "app.py", {"DATABASE_URL": database.dsn}
     app.write_text("def broken(:\n")
-    with Running("dev", "app.py", folder=tmp_path, env=env) as dev:
+    with (
+        listen() as taken,
+        Running("dev", "app.py", "--console-port", str(taken.getsockname()[1]), folder=tmp_path, env=env) as dev,
+        httpx.Client(trust_env=False, timeout=60, headers={"connection": "close"}) as browser,
+    ):
+        link = dev.printed(lambda line: line.startswith("Console: ")).split()[1]
+        assert browser.get(link).status_code == 303
         dev.printed(lambda line: line.startswith("Waiting"))
         app.write_text(
             APP.replace("    transaction.execute", "    raise ValueError('no \\x1b tax'); transaction.execute")
@@ -26,12 +38,23 @@ def test_a_broken_application_recovers_with_each_edit(database, tmp_path):
         eventually(lambda: "ValueError: no \\x1b tax\n" in dev.stderr)
         app.write_text(APP)
         dev.printed(lambda line: "billing: delivered" in line)
+        assert "order.placed@1" in browser.get(httpx.URL(link).join("/routes")).text
         dev.signal(signal.SIGTERM)
         done = dev.finish()
     assert done.code == 0
     assert "SyntaxError" in done.stderr
     assert ", in bill\n" in done.stderr
     assert database.connect().execute("select * from invoices").fetchall() == [(17, 1990)]
+
+
+def test_dev_runs_without_the_console_extra(database, tmp_path):
+    """It says what to install and goes on to load the application."""
+    (tmp_path / "app.py").write_text("raise KeyboardInterrupt(print('loaded'))")
+    program = "import sys; sys.modules['jinja2'] = None; from seapost.cli.main import main; main()"
+    arguments = ["-c", program, "dev", "app.py", "--no-reload", "--dsn", database.dsn]
+    done = finished(Path(sys.executable), arguments, folder=tmp_path, env=None)
+    assert "Console: not started. The console needs jinja2: run pip install '.[console]'" in done.stdout
+    assert done.stdout.endswith("loaded\n")
 
 
 def test_a_missing_file_starts_nothing(tmp_path):

@@ -8,8 +8,8 @@ import signal
 import sys
 import tempfile
 import traceback
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, ExitStack, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from importlib.util import find_spec
@@ -48,9 +48,15 @@ class _Say:
 
 
 def develop(
-    targets: Sequence[str], *, dsn: str | None, config: Path | None, reload: bool, as_json: bool = False
+    targets: Sequence[str],
+    *,
+    dsn: str | None,
+    config: Path | None,
+    reload: bool,
+    as_json: bool = False,
+    console: Callable[[Settings], AbstractContextManager[str]] | None = None,
 ) -> None:
-    """Run until SIGINT or SIGTERM."""
+    """Run until SIGINT or SIGTERM. `console` yields its link; it runs in this process, so it outlives reloads."""
     files = [Path(name) for target in targets if (name := target.partition(":")[0]).endswith(".py")]
     for file in files:
         if not file.is_file():
@@ -58,8 +64,15 @@ def develop(
     if reload and find_spec("watchfiles") is None:
         raise InvalidSetting("Reloading needs watchfiles: install seapost's `reload` extra, or pass --no-reload.")
     say = _Say(as_json=as_json)
-    with suppress(KeyboardInterrupt), interruptible():
-        _prepare_databases(dsn, config, say)
+    with suppress(KeyboardInterrupt), interruptible(), ExitStack() as stack:
+        settings = _prepare_databases(dsn, config, say)
+        if console is not None:
+            try:
+                link = stack.enter_context(console(settings))
+            except (InvalidSetting, ImportError) as error:
+                say(f"Console: not started. {error}")
+            else:
+                say(f"Console: {link}", url=link)
         if not reload:
             _work(targets, dsn, config, say)
             return
@@ -76,7 +89,7 @@ def develop(
         )
 
 
-def _prepare_databases(dsn: str | None, config: Path | None, say: _Say) -> None:
+def _prepare_databases(dsn: str | None, config: Path | None, say: _Say) -> Settings:
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
     if settings.database.dsn is None and settings.database.embedded is None:
         _create_data_directory()
@@ -86,6 +99,7 @@ def _prepare_databases(dsn: str | None, config: Path | None, say: _Say) -> None:
     migrate(settings=settings)
     if not settings.is_one_database:
         migrate(settings=settings, consumer=True)
+    return settings
 
 
 def _create_data_directory() -> None:

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+from contextlib import AbstractContextManager
+from functools import partial
 from typing import Annotated
 
 import typer
 
+from seapost import console as web
+from seapost.console.command import PORT
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, JsonOption
+from seapost.runtime.settings import Settings
 
 
 def dev(
@@ -19,6 +24,12 @@ def dev(
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
+    console: Annotated[bool, typer.Option("--console/--no-console", help="Serve the web console on loopback.")] = True,
+    console_port: Annotated[
+        int, typer.Option("--console-port", min=0, max=65_535, help="The console's port; if it is taken, a free one.")
+    ] = PORT,
+    actions: web.ActionsOption = False,
+    payloads: web.PayloadsOption = False,
 ) -> ExitCode:
     """Run an application for development: migrate, apply its routes and deliver to its inboxes.
 
@@ -27,5 +38,12 @@ def dev(
     """
     from seapost.runtime.development import develop  # noqa: PLC0415 - loads the dispatcher
 
-    develop(targets, dsn=dsn, config=config, reload=reload, as_json=as_json)
+    start = partial(_console, port=console_port, actions=actions, payloads=payloads) if console else None
+    develop(targets, dsn=dsn, config=config, reload=reload, as_json=as_json, console=start)
     return ExitCode.DONE
+
+
+def _console(settings: Settings, *, port: int, actions: bool, payloads: bool) -> AbstractContextManager[str]:
+    web.require_extra()
+    app = web.create_console(settings=settings, access=web.Access(actions=actions, payloads=payloads))
+    return web.serving_in_background(app, port=port)
