@@ -27,6 +27,7 @@ COMMANDS: Final = (
     "dispatch",
     "serve",
     "status",
+    "console",
     "event",
     "delivery",
     "receipt",
