@@ -9,21 +9,21 @@ the two to one verdict.
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import UTC, datetime
 from hashlib import sha256
 from typing import TYPE_CHECKING, Final
 from uuid import UUID
 
-import uuid_utils
+import uuid_utils.compat
 
 from seapost.contracts import round_trip
 from seapost.contracts.canonical import check_canonical, encode
-from seapost.contracts.envelope_text import EnvelopeText, around, scan_envelope
-from seapost.contracts.envelope_writer import Names, checked_names, identity_of, write_envelope
+from seapost.contracts.envelope_text import EnvelopeText, around, payload_text_of, scan_envelope
 from seapost.contracts.events import DEFAULT_PRODUCERS, UNNAMED_PRODUCER, Event, reader_of
 from seapost.contracts.examination import INTEGER_MAX, JSONValue, escape
 from seapost.contracts.identifiers import (
     AGGREGATE_KIND_LENGTH_MAX,
+    UUID_VERSION,
     check_event_id,
     check_event_type,
     check_identifier,
@@ -31,7 +31,7 @@ from seapost.contracts.identifiers import (
     check_traceparent,
     check_version,
     read_timestamp,
-    uuid_of,
+    write_timestamp,
 )
 from seapost.contracts.prepared import GENERATED_TIME, PreparedEvent, marked
 from seapost.contracts.wire_form import lossless
@@ -73,14 +73,10 @@ class Aggregate:
     def __post_init__(self) -> None:
         """Refuse a kind, identifier or revision that breaks its rule."""
         _ = check_name(self.kind, "/aggregate/kind", AGGREGATE_KIND_LENGTH_MAX)
-        _check_position(self.id, self.revision)
-
-
-def _check_position(key: str, revision: int) -> None:
-    _ = check_identifier(key, "/aggregate/id")
-    if type(revision) is not int or not 1 <= revision <= INTEGER_MAX:
-        message = "The revision must be an integer from 1 to 2^53-1"
-        raise ContractError(message, pointer="/aggregate/revision", rule="revision")
+        _ = check_identifier(self.id, "/aggregate/id")
+        if type(self.revision) is not int or not 1 <= self.revision <= INTEGER_MAX:
+            message = "The revision must be an integer from 1 to 2^53-1"
+            raise ContractError(message, pointer="/aggregate/revision", rule="revision")
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,7 +167,7 @@ class Envelope:
 
 def new_event_id() -> UUID:
     """Return a new UUIDv7. The IDs sort by creation time, which keeps indexes compact."""
-    return uuid_of(uuid_utils.uuid7().int)
+    return uuid_utils.compat.uuid7()
 
 
 def build_envelope(
@@ -204,14 +200,21 @@ def build_envelope(
     _require(event, Event, "/payload")
     kind = type(event)
     reader = reader_of(kind)
-    producer = kind.event_producer or producer or DEFAULT_PRODUCERS.get(reader, UNNAMED_PRODUCER)
-    names = checked_names(kind.event_type, kind.event_schema_version, producer, kind.aggregate_kind)
-    _check_position(key, revision)
 
     def write() -> PreparedEvent:
         payload = round_trip.payload_of(event)
-        prepared, text = _build(payload, names, key, revision, tenant, correlation, occurred_at, event_id)
-        round_trip.check_round_trip(event, reader, payload, text)
+        prepared = build_envelope_of(
+            payload,
+            event_type=kind.event_type,
+            event_schema_version=kind.event_schema_version,
+            producer=kind.event_producer or producer or DEFAULT_PRODUCERS.get(reader, UNNAMED_PRODUCER),
+            aggregate=Aggregate(kind.aggregate_kind, key, revision),
+            tenant=tenant,
+            correlation=correlation,
+            occurred_at=occurred_at,
+            event_id=event_id,
+        )
+        round_trip.check_round_trip(event, reader, payload, payload_text_of(prepared.envelope))
         return prepared
 
     try:
@@ -235,40 +238,32 @@ def build_envelope_of(
     event_id: UUID | None = None,
 ) -> PreparedEvent:
     """Write the envelope of a payload that is already a JSON object; see `build_envelope`."""
-    names = checked_names(event_type, event_schema_version, producer, aggregate.kind)
-    return _build(payload, names, aggregate.id, aggregate.revision, tenant, correlation, occurred_at, event_id)[0]
-
-
-def _build(
-    payload: dict[str, JSONValue],
-    names: Names,
-    key: str,
-    revision: int,
-    tenant: Tenant,
-    correlation: Correlation | None,
-    occurred_at: datetime | None,
-    event_id: UUID | None,
-) -> tuple[PreparedEvent, bytes]:
-    """The event, and the canonical bytes of its payload."""
-    identity, id_text = identity_of(event_id)
+    identity = new_event_id() if event_id is None else event_id
+    id_text = str(identity)
+    if getattr(identity, "version", None) != UUID_VERSION or id_text[19] not in "89ab":  # the variant of RFC 9562
+        message = "The event ID must be a version 7 UUID; use seapost.new_event_id()"
+        raise ContractError(message, pointer="/eventId", rule="event_id")
     _require(payload, dict, "/payload")
     _require(tenant, Tenant, "/tenant")
     if correlation is not None:
         _require(correlation, Correlation, "/correlation")
     if occurred_at is not None:
         _require(occurred_at, datetime, "/occurredAt")
-    envelope, text = write_envelope(
-        payload,
-        names,
-        event_id=id_text,
-        key=key,
-        revision=revision,
-        tenant=tenant.document,
-        correlation={"correlationId": id_text} if correlation is None else correlation.document,
-        occurred_at=occurred_at,
+    envelope = encode(
+        {
+            "eventId": id_text,
+            "eventType": check_event_type(event_type),
+            "eventSchemaVersion": check_version(event_schema_version),
+            "producer": check_name(producer, "/producer"),
+            "aggregate": {"kind": aggregate.kind, "id": aggregate.id, "revision": aggregate.revision},
+            "tenant": tenant.document,
+            "correlation": {"correlationId": id_text} if correlation is None else correlation.document,
+            "occurredAt": write_timestamp(datetime.now(UTC) if occurred_at is None else occurred_at),
+            "payload": payload,
+        }
     )
     generated = GENERATED_TIME if event_id is not None and occurred_at is None else 0
-    return marked(PreparedEvent(identity, names.event_type, names.schema_version, envelope), generated), text
+    return marked(PreparedEvent(identity, event_type, event_schema_version, envelope), generated)
 
 
 def read_envelope(text: bytes) -> Envelope:

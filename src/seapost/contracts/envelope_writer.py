@@ -1,113 +1,100 @@
-"""Serializes an envelope whose header is validated, so that only the payload needs the canonical JSON checks."""
+"""The fast path of `prepare`: an event with a generated ID and time, written into a template for its class.
+
+It runs the same checks as `build_envelope` but reports nothing. An event that fails one, or comes close to a limit, is
+left to that function.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import lru_cache
-from typing import Final, NamedTuple
-from uuid import UUID
+from typing import Final
 
 import orjson
 import uuid_utils
 
-from seapost.contracts.canonical import DEFAULT_LIMITS, JSONValue, encode, write_plain
-from seapost.contracts.envelope_text import HEAD_VALUES, payload_text_of
+from seapost.contracts.canonical import DEFAULT_LIMITS, encode, write_plain
+from seapost.contracts.envelope import SINGLE_TENANT, Tenant
+from seapost.contracts.envelope_text import HEAD_VALUES
+from seapost.contracts.events import DEFAULT_PRODUCERS, UNNAMED_PRODUCER, Event, reader_of
+from seapost.contracts.examination import INTEGER_MAX
 from seapost.contracts.identifiers import (
     AGGREGATE_KIND_LENGTH_MAX,
-    UUID_VERSION,
     check_event_type,
     check_name,
+    check_traceparent,
     check_version,
+    identifier_problem,
     uuid_of,
-    write_timestamp,
 )
+from seapost.contracts.prepared import PreparedEvent, marked
+from seapost.contracts.round_trip import check_round_trip, payload_of
 from seapost.model.errors import ContractError
 
-HEAD_BYTES: Final = 16_384
-"""More bytes than an envelope has around its payload."""
+HEAD_BYTES: Final = 8_192
+"""More bytes than these envelopes have around their payload."""
 
-_FITS_ANY_ENVELOPE: Final = replace(
+_PAYLOAD_LIMITS: Final = replace(
     DEFAULT_LIMITS,
     bytes_max=DEFAULT_LIMITS.bytes_max - HEAD_BYTES,
     depth_max=DEFAULT_LIMITS.depth_max - 1,
     items_max=DEFAULT_LIMITS.items_max - HEAD_VALUES,
 )
+_SINGLE_TENANT: Final = write_plain(SINGLE_TENANT.document)
 
 
-class Names(NamedTuple):
-    """The header fields that the events of one class share."""
-
-    event_type: str
-    schema_version: str
-    producer: str
-    aggregate_kind: str
-
-
-def checked_names(event_type: str, schema_version: str, producer: str, aggregate_kind: str) -> Names:
-    """Validate the names, once for each combination; raises `ContractError`."""
+def write_from_template(
+    event: object, key: str | None, revision: object, tenant: object, traceparent: str | None
+) -> PreparedEvent | None:
+    """What `prepare` returns for these arguments, or None if `build_envelope` must decide."""
+    is_next = key is not None and revision == "next"
+    if is_next or (key is None and revision is None):
+        revision = 1
+    elif key is None or type(revision) is not int or not 1 <= revision <= INTEGER_MAX:
+        return None
+    if not isinstance(event, Event) or type(tenant) is not Tenant or (key is not None and identifier_problem(key)):
+        return None
+    kind = type(event)
     try:
-        return _checked_names(event_type, schema_version, producer, aggregate_kind)
-    except TypeError:  # an unhashable value, which the checks report by its field
-        return _checked_names.__wrapped__(event_type, schema_version, producer, aggregate_kind)
-
-
-@lru_cache(maxsize=4_096, typed=True)
-def _checked_names(event_type: str, schema_version: str, producer: str, aggregate_kind: str) -> Names:
-    return Names(
-        check_event_type(event_type),
-        check_version(schema_version),
-        check_name(producer, "/producer"),
-        check_name(aggregate_kind, "/aggregate/kind", AGGREGATE_KIND_LENGTH_MAX),
-    )
-
-
-def identity_of(event_id: UUID | None) -> tuple[UUID, str]:
-    """The given event ID or a new one, with its text; raises `ContractError` unless it is a UUIDv7."""
-    if event_id is None:
-        fresh = uuid_utils.uuid7()
-        return uuid_of(fresh.int), str(fresh)
-    text = str(event_id)
-    if getattr(event_id, "version", None) != UUID_VERSION or text[19] not in "89ab":  # the variant of RFC 9562
-        message = "The event ID must be a version 7 UUID; use seapost.new_event_id()"
-        raise ContractError(message, pointer="/eventId", rule="event_id")
-    return event_id, text
-
-
-def write_envelope(
-    payload: dict[str, JSONValue],
-    names: Names,
-    *,
-    event_id: str,
-    key: str,
-    revision: int,
-    tenant: Mapping[str, JSONValue],
-    correlation: Mapping[str, JSONValue],
-    occurred_at: datetime | None,
-) -> tuple[bytes, bytes]:
-    """The canonical bytes of the envelope and of its payload. The caller has validated the identifiers."""
-    document: dict[str, object] = {
-        "aggregate": {"id": key, "kind": names.aggregate_kind, "revision": revision},
-        "correlation": correlation,
-        "eventId": event_id,
-        "eventSchemaVersion": names.schema_version,
-        "eventType": names.event_type,
-        "occurredAt": _now() if occurred_at is None else write_timestamp(occurred_at),
-        "payload": payload,
-        "producer": names.producer,
-        "tenant": tenant,
-    }
-    try:
-        text = encode(payload, limits=_FITS_ANY_ENVELOPE)
+        reader = reader_of(kind)
+        producer = kind.event_producer or DEFAULT_PRODUCERS.get(reader)
+        if is_next and producer is None:
+            return None
+        event_type, version = kind.event_type, kind.event_schema_version
+        template = _template(event_type, version, producer or UNNAMED_PRODUCER, kind.aggregate_kind)
+        trace = b"" if traceparent is None else b',"traceparent":"%b"' % check_traceparent(traceparent).encode()
+        payload = payload_of(event)
+        text = encode(payload, limits=_PAYLOAD_LIMITS)
+        if type(payload) is not dict:
+            return None
+        check_round_trip(event, reader, payload, text)
     except ContractError:
-        pass  # invalid or close to a limit: the whole document decides, and gives the error its pointer
-    else:
-        document["payload"] = orjson.Fragment(text)
-        return write_plain(document), text
-    envelope = encode(document)
-    return envelope, payload_text_of(envelope)
+        return None
+    identity = uuid_utils.uuid7()
+    id_text = str(identity).encode()
+    envelope = template % (
+        b'"%b"' % id_text if key is None else orjson.dumps(key),
+        revision,
+        id_text,
+        trace,
+        id_text,
+        datetime.now(UTC).isoformat("T", "microseconds").encode(),
+        text,
+        _SINGLE_TENANT if tenant is SINGLE_TENANT else write_plain(tenant.document),
+    )
+    return marked(PreparedEvent(uuid_of(identity.int), event_type, version, envelope, None, is_next), 0)
 
 
-def _now() -> str:
-    return datetime.now(UTC).isoformat("T", "microseconds").replace("+00:00", "Z")
+@lru_cache(maxsize=4_096)
+def _template(event_type: str, version: str, producer: str, aggregate_kind: str) -> bytes:
+    """The members in canonical order. Valid names need no escapes; `%.26b` drops the offset of a time in UTC."""
+    return (
+        b'{"aggregate":{"id":%%b,"kind":"%b","revision":%%d},"correlation":{"correlationId":"%%b"%%b},"eventId":"%%b",'
+        b'"eventSchemaVersion":"%b","eventType":"%b","occurredAt":"%%.26bZ","payload":%%b,"producer":"%b","tenant":%%b}'
+    ) % (
+        check_name(aggregate_kind, length_max=AGGREGATE_KIND_LENGTH_MAX).encode(),
+        check_version(version).encode(),
+        check_event_type(event_type).encode(),
+        check_name(producer).encode(),
+    )

@@ -1,41 +1,70 @@
-"""The limits apply to the whole envelope, although the writer checks only the payload."""
+"""The fast path of `prepare` gives the same bytes and errors as the general one."""
 
 import json
+import re
+from datetime import UTC, datetime
+from enum import StrEnum
+from itertools import product
 
 import pytest
-import rfc8785
+from pydantic import JsonValue
 
-from seapost.contracts.envelope import Aggregate, Correlation, Tenant, build_envelope_of
-from seapost.model.errors import LimitExceeded
+from seapost import Event, Tenant, prepare
+from seapost.contracts.envelope import SINGLE_TENANT, Correlation, read_exactly
+from seapost.contracts.envelope_writer import write_from_template
+from seapost.model.errors import ContractError, LimitExceeded
 
 pytestmark = pytest.mark.req("REF-01", "REF-02")
 
-WIDE = '"\\' + "\N{SHIP}" * 198
+WIDE = '"\\%b' + "\N{SHIP}" * 196
+TENANT = Tenant("user", WIDE, WIDE, WIDE)
+Region = StrEnum("Region", ["north"])
 
 
-def envelope_of(value):
-    """An envelope with long identifiers that need escapes."""
-    return build_envelope_of(
-        {"value": value},
-        event_type="order.placed@1",
-        event_schema_version="1",
-        producer="shop",
-        aggregate=Aggregate("order", WIDE, 2**53 - 1),
-        tenant=Tenant("user", WIDE, WIDE, WIDE),
-        correlation=Correlation(WIDE, WIDE, WIDE),
-    ).envelope
+class Noted(Event, type="note.taken@1.2", producer="shop"):
+    """Any payload."""
+
+    value: JsonValue
 
 
-@pytest.mark.parametrize("value", ["plain", 1e21, 2.0, {"\N{SHIP}": 1, "\uff5e": 2}])
-def test_the_bytes_are_canonical(value):
-    """The reference encoder writes the same bytes."""
-    envelope = envelope_of(value)
-    assert json.loads(envelope)["payload"] == {"value": value}
-    assert rfc8785.dumps(json.loads(envelope)) == envelope
+class Unrouted(Event, type="note.lost"):
+    """An event without a producer."""
+
+
+def test_both_paths_agree():
+    """An explicit ID and time select the general path."""
+    events = [Noted(value=value) for value in ("%b", 1e21, 2**53, "\0", {"\N{SHIP}": 1, "\uff5e": 2})]
+    for event, key, revision, tenant in product(
+        [*events, Unrouted(), {}],
+        [None, 0, WIDE, Region.north, "", " a", "\ud800"],
+        [None, "next", 2**53 - 1, 2**53, 0, True, "1"],
+        [SINGLE_TENANT, TENANT, None],
+    ):
+        arguments = {"key": key, "revision": revision, "tenant": tenant}
+        try:
+            prepare(event, **arguments, occurred_at=datetime.now(UTC))
+        except ContractError as error:
+            with pytest.raises(type(error), match=re.escape(str(error))):
+                prepare(event, **arguments)
+        else:
+            fast = prepare(event, **arguments)
+            moment = read_exactly(fast.envelope).occurred_at
+            assert fast == prepare(event, **arguments, event_id=fast.event_id, occurred_at=moment)
+
+
+def test_the_template_carries_the_trace():
+    """A traced event takes the fast path too."""
+    trace = f"00-{'a' * 32}-{'b' * 16}-01"
+    written = write_from_template(Noted(value=1), "a", 1, TENANT, trace)
+    assert read_exactly(written.envelope).correlation == Correlation(str(written.event_id), traceparent=trace)
 
 
 def test_size_and_depth_include_the_header():
     """The largest and the deepest envelope are accepted; one more byte or level is not."""
+
+    def envelope_of(value):
+        return prepare(Noted(value=value), key=WIDE, revision=1, tenant=TENANT).envelope
+
     filler = "x" * (2**20 - len(envelope_of("")))
     nested = json.loads("[" * 62 + "]" * 62)
     for fits, exceeds in ((filler, filler + "x"), (nested, [nested])):
