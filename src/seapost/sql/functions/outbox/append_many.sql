@@ -15,7 +15,6 @@ declare
     v_limited boolean;
     v_ordered text[];
     v_moment timestamptz;
-    v_read int;
     v_new int;
     v_owing int;
     v_expected int;
@@ -38,16 +37,15 @@ begin
     end if;
     v_moment := seapost.clock_now();  -- not now(): a late commit must not land far below the dispatchers' low-water hint
 
-    with incoming as materialized (
-        select * from seapost.outbox_envelope_headers(p_envelopes)),
-    appended as (
+    with appended as (
         insert into seapost.event (event_id, definition_id, mandatory_count, created_at, occurred_at,
             aggregate_revision, event_type, schema_version, aggregate_kind, aggregate_id, envelope)
         select i.event_id, v_active, s.mandatory_count, v_moment, i.occurred_at,
             i.aggregate_revision, i.event_type, i.schema_version, i.aggregate_kind, i.aggregate_id, i.envelope
-        from incoming as i
-        join seapost.delivery_set_event as s
-          on s.definition_id = v_active and s.event_type = i.event_type and s.schema_version = i.schema_version
+        from seapost.outbox_envelope_headers(p_envelopes) as i
+        cross join lateral (  -- a plain join may scan the batch once for each event type of the delivery set
+            select s.mandatory_count from seapost.delivery_set_event as s
+            where s.definition_id = v_active and s.event_type = i.event_type and s.schema_version = i.schema_version offset 0) as s
         where i.event_id > (select g.reserved_until from seapost.guard_level as g)
            or not exists (select from seapost.bootstrap_quarantine as q where q.event_id = i.event_id)
         order by i.event_id
@@ -78,20 +76,20 @@ begin
             o.due_at > v_moment, o.order_key is not null, o.order_key, o.revision
         from owed as o
         returning destination)
-    select (select count(*) from incoming), (select count(*) from appended),
-           (select coalesce(sum(mandatory_count), 0) from appended), count(*), array_agg(distinct w.destination)
-    into v_read, v_new, v_expected, v_owing, v_destinations
+    select (select count(*) from appended), (select coalesce(sum(mandatory_count), 0) from appended), count(*),
+           array_agg(distinct w.destination)
+    into v_new, v_expected, v_owing, v_destinations
     from waiting as w;
 
     if v_owing <> v_expected then
         raise exception using errcode = 'SP007',
             message = 'an event must have exactly one delivery per mandatory destination';
     end if;
-    if v_read < cardinality(p_envelopes) then
-        perform seapost.outbox_explain_envelopes(p_envelopes);
-        raise exception using errcode = 'SP006', message = 'invalid envelope';
-    end if;
-    if v_new < v_read then
+    if v_new < cardinality(p_envelopes) then
+        if (select count(*) from seapost.outbox_envelope_headers(p_envelopes)) < cardinality(p_envelopes) then
+            perform seapost.outbox_explain_envelopes(p_envelopes);
+            raise exception using errcode = 'SP006', message = 'invalid envelope';
+        end if;
         perform seapost.outbox_compare(seapost.outbox_as_stored(p_envelopes, p_generated), v_active);
     end if;
     if v_destinations is not null then

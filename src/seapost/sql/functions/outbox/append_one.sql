@@ -41,7 +41,7 @@ begin
         v_event_id := v_text;
         v_revision := v_aggregate ->> 'revision';
         v_occurred_at := v_document ->> 'occurredAt';
-        -- The spelling of a UUID of version 7, as outbox_envelope_headers asks for it by a pattern that costs ten times more.
+        -- The spelling of a UUID of version 7, as in outbox_envelope_headers.
         if not coalesce(v_event_id::text = v_text and substr(v_text, 15, 1) = '7' and substr(v_text, 20, 1) in ('8', '9', 'a', 'b')
             and v_document ->> 'occurredAt' like '____-__-__T__:__:__.______Z' and v_aggregate ->> 'kind' is not null
             and length(v_aggregate ->> 'id') between 1 and 200 and v_revision between 1 and 9007199254740991, false) then

@@ -15,16 +15,20 @@ as $$
 begin
     begin
         return query
-        select u.envelope, h."eventId"::uuid, h."eventType", h."eventSchemaVersion", a.kind, a.id, a.revision,
-               h."occurredAt"::timestamptz
-        from unnest(p_envelopes) as u (envelope)
-        cross join lateral jsonb_to_record(convert_from(u.envelope, 'UTF8')::jsonb) as h (
-            "eventId" text, "eventType" text, "eventSchemaVersion" text, "aggregate" jsonb, "occurredAt" text)
-        cross join lateral jsonb_to_record(h.aggregate) as a (kind text, id text, revision bigint)
-        where h."eventId" ~ '^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$'
-          and h."eventType" is not null and h."eventSchemaVersion" is not null
-          and a.kind is not null and length(a.id) between 1 and 200 and a.revision between 1 and 9007199254740991
-          and h."occurredAt" like '____-__-__T__:__:__.______Z';
+        select h.envelope, h.id::uuid, h.event_type, h.schema_version, h.kind, h.key, h.revision, h.moment::timestamptz
+        from (
+            select d.envelope, d.document ->> 'eventId', d.document ->> 'eventType', d.document ->> 'eventSchemaVersion',
+                d.document -> 'aggregate' ->> 'kind', d.document -> 'aggregate' ->> 'id',
+                (d.document -> 'aggregate' ->> 'revision')::bigint, d.document ->> 'occurredAt'
+            from (
+                select u.envelope, convert_from(u.envelope, 'UTF8')::jsonb from (select unnest(p_envelopes)) as u (envelope)
+                offset 0) as d (envelope, document)  -- OFFSET 0 keeps the planner from repeating an expression at each use
+            offset 0) as h (envelope, id, event_type, schema_version, kind, key, revision, moment)
+        -- A canonical UUIDv7. A regular expression would cost more than parsing the envelope.
+        where h.id::uuid::text = h.id and h.id like '______________7%' and substr(h.id, 20, 1) in ('8', '9', 'a', 'b')
+          and h.event_type is not null and h.schema_version is not null
+          and h.kind is not null and length(h.key) between 1 and 200 and h.revision between 1 and 9007199254740991
+          and h.moment like '____-__-__T__:__:__.______Z';
     exception when data_exception or untranslatable_character or character_not_in_repertoire then
         perform seapost.outbox_explain_envelopes(p_envelopes);
         raise exception using errcode = 'SP006', message = 'invalid envelope', detail = sqlerrm;
