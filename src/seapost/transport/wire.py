@@ -14,7 +14,7 @@ import re
 from collections.abc import Sequence
 from operator import attrgetter, itemgetter
 from types import GenericAlias
-from typing import Annotated, Final, Literal, TypeAlias
+from typing import Annotated, Final, Literal, TypeAlias, cast
 from uuid import UUID
 
 import orjson
@@ -129,9 +129,8 @@ _Row: TypeAlias = tuple[str, str, int, int, str, str, str]
 """The fields of a `WireDelivery`, in their order."""
 
 _FIELDS: Final = WireDelivery.model_fields
-_ROWS: Final = TypeAdapter[list[_Row]](
-    GenericAlias(list, GenericAlias(tuple, tuple(field.rebuild_annotation() for field in _FIELDS.values())))
-)
+_ROW_RULES: Final = GenericAlias(tuple, tuple(field.rebuild_annotation() for field in _FIELDS.values()))
+_ROWS: Final = TypeAdapter(cast("type[list[_Row]]", GenericAlias(list, _ROW_RULES)))
 _row_of_document: Final = itemgetter(*(field.alias for field in _FIELDS.values()))
 _row_of_model: Final = attrgetter(*_FIELDS)
 _UNUSUAL: Final = (AttributeError, LookupError, TypeError, ValueError)

@@ -71,11 +71,15 @@ def _plan(job: Job, index: int, parent: _Parent) -> dispatching.Work:
     work = dispatching.plan_work(
         settings, names=job.destinations, loaded=[load(app) for app in job.apps], wait_seconds=job.wait_seconds
     )
+
+    def started(port: int | None) -> None:
+        parent.send(Started(port, sorted(work.destinations)))
+
     return replace(
         work,
         destinations=share(work.destinations, index, job.processes),
         maintain=job.maintain and index == 0,
-        on_started=lambda port: parent.send(Started(port, sorted(work.destinations))),
+        on_started=started,
     )
 
 
