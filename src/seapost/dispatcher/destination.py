@@ -53,7 +53,7 @@ class DestinationLoops:
             Lane(context, settings, number, intake=intake, deliverer=deliverer, breaker=self.breaker, wake=self._wake)
             for number in range(1, settings.lanes + 1)
         ]
-        context.metrics.breaker(settings.name, self.breaker.state)
+        context.metrics.declare_destination(settings.name)
 
     def nudge(self) -> None:
         """Something may be due, or the order to stop has come."""

@@ -20,8 +20,12 @@ from seapost.database.listener import Listener
 from seapost.dispatcher.batch import Cancelled
 from seapost.dispatcher.context import Context, new_owner
 from seapost.dispatcher.destination import Destination, DestinationLoops
+<<<<<<< Updated upstream
 from seapost.dispatcher.heartbeat import Heartbeat
 from seapost.dispatcher.pulse import Turn
+=======
+from seapost.dispatcher.pulse import SLACK_SECONDS, Turn
+>>>>>>> Stashed changes
 from seapost.dispatcher.recover import Recoverer
 from seapost.dispatcher.renew import Leases, Renewer
 from seapost.dispatcher.session import Pool, backoff_seconds, is_transient
@@ -32,6 +36,7 @@ from seapost.model.errors import InvalidSetting, UnsupportedDatabase
 from seapost.store import delivery_set
 from seapost.store import dispatcher as sleep_store
 from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.gauges import Gauges
 from seapost.telemetry.logging import get_logger
 from seapost.telemetry.metrics import PROCESS, Metrics
 
@@ -191,16 +196,20 @@ class Dispatcher:
     async def _watch(self) -> None:
         """Show what changes without an event of its own: time passes, a connection is lost."""
         connected: bool | None = None
-        while True:
-            for loops in self._loops.values():
-                self._context.metrics.breaker(loops.settings.name, loops.breaker.state)
-            self._context.metrics.healthy("dispatcher", not any(turn.overdue for turn in self.progress()))
-            if self._listener is not None and self._listener.connected is not connected:
-                connected = self._listener.connected
-                self._context.metrics.listener(connected)
-                if not connected and self._listener.connections:
-                    _LOG.warning(LogEvent.LISTENER_LOST, reason=self._listener.last_error)
-            await asyncio.sleep(WATCH_SECONDS)
+        pause = WATCH_SECONDS / 64  # most changes happen during startup
+        with self._context.metrics.reading() as reading:
+            while True:
+                gauges = Gauges()
+                for loops in self._loops.values():
+                    gauges.breaker(loops.settings.name, loops.breaker.state)
+                gauges.healthy("dispatcher", not self.obstacles() and not any(turn.overdue for turn in self.progress()))
+                if self._listener is not None:
+                    was_connected, connected = connected, self._listener.connected
+                    gauges.listener(connected)
+                    if was_connected and not connected:
+                        _LOG.warning(LogEvent.LISTENER_LOST, reason=self._listener.last_error)
+                reading.publish(gauges, SLACK_SECONDS)
+                await asyncio.sleep(pause := min(2 * pause, WATCH_SECONDS))
 
     def _make_listener(self, dsn: str | None, role: str | None) -> Listener | None:
         if dsn is None:
@@ -223,7 +232,6 @@ class Dispatcher:
 
     def _listening(self) -> None:
         """Notifications before this moment are lost: look everywhere (F72)."""
-        self._context.metrics.listener(connected=True)
         _LOG.info(LogEvent.LISTENER_CONNECTED, owner=self.owner)
         for loops in self._loops.values():
             loops.sweep()

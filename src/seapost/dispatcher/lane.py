@@ -102,7 +102,6 @@ class Lane:
         after = self._breaker.state
         if after is before:
             return
-        self._context.metrics.breaker(self._settings.name, after)
         if after is BreakerState.CLOSED:
             _LOG.info(LogEvent.BREAKER_CLOSED, destination=self._settings.name)
             self._wake.nudge()

@@ -21,6 +21,7 @@ from seapost.inbox.guard import Guard
 from seapost.inbox.transaction import HandlerTransaction, Open
 from seapost.model.errors import InvalidSetting, Reject, Retry
 from seapost.store.inbox import NewReceipt
+from seapost.telemetry import tracing
 
 
 class DecidingTransaction(HandlerTransaction):
@@ -87,7 +88,10 @@ class DecidingTransaction(HandlerTransaction):
             self._round,
         )
         result = item.handler.function(self._opened.handed, item.event, context)
-        return result if isinstance(result, Retry) else receipts.check(result, common, item.envelope)
+        if isinstance(result, Retry):
+            tracing.fail_current(str(result.code))
+            return result
+        return receipts.check(result, common, item.envelope)
 
 
 def arrived(item: Accepted) -> Arrived:

@@ -19,6 +19,7 @@ from seapost.inbox.effects import Effects
 from seapost.inbox.examine import Accepted, Examiner
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.launcher import Launcher
+from seapost.inbox.sampling import inbox_sampler
 from seapost.inbox.scheduler import Scheduler
 from seapost.inbox.workers import Workers
 from seapost.model.errors import InvalidSetting, SeapostError
@@ -53,6 +54,7 @@ class Receiving:
         self._launcher = Launcher(inbox, pool, sync_pool, concurrency)
         self._scheduler = Scheduler(inbox, self._launcher)
         self._effects = Effects(inbox, pool, Workers(inbox))
+        self.sampler = inbox_sampler(inbox, pool, self.ready)
 
     async def __aenter__(self) -> Self:
         return self
@@ -62,7 +64,7 @@ class Receiving:
 
     async def aclose(self) -> None:
         """Give running handlers a moment to finish, then roll back their transactions and stop the threads."""
-        await asyncio.gather(self._scheduler.aclose(), self._effects.aclose())
+        await asyncio.gather(self.sampler.aclose(), self._scheduler.aclose(), self._effects.aclose())
         if isinstance(self.inbox.transactions, Transactions):
             await asyncio.to_thread(self.inbox.transactions.close)
 

@@ -39,6 +39,10 @@ class Versions:
         """Raise what the database raises unless it answers and holds the registry."""
         _ = await asyncio.gather(*(one.ready() for one in self._receivings))
 
+    async def start_sampling(self) -> None:
+        """Keep the gauges of these inboxes current until they are closed."""
+        await asyncio.gather(*(one.sampler.start() for one in self._receivings))
+
     async def receive(self, request: DeliveryRequest) -> Sequence[Outcome]:
         """One outcome for each delivery, in order."""
         if len(self._receivings) == 1:
