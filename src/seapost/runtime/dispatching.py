@@ -6,7 +6,7 @@ import asyncio
 import gc
 import time
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, replace
 
 from seapost.contracts.receipt_registry import ReceiptRegistry, merged_receipts
@@ -17,14 +17,13 @@ from seapost.inbox.inbox import Inbox
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.databases import direct_dsn_of
 from seapost.runtime.loading import Loaded
-from seapost.runtime.monitor import monitoring
+from seapost.runtime.monitor import monitoring, outbox_sampler
 from seapost.runtime.settings import DatabaseSettings, DestinationEntry, Settings
 from seapost.runtime.signals import StopOrders, stop_orders
 from seapost.runtime.workers import (
     chosen_destinations,
     opened_destinations,
     opened_inboxes,
-    show_backlog,
     wait_for_database,
 )
 from seapost.server.probe import READY_SECONDS_MAX, Probe
@@ -120,6 +119,9 @@ async def opened_dispatcher(work: Work) -> AsyncGenerator[Dispatcher]:
         metrics.worker("dispatcher", region=settings.monitor.region)
         port = None
         if settings.monitor.port is not None:
+            sampler = outbox_sampler(pool, work.destinations, every_seconds=settings.monitor.backlog_seconds)
+            await stack.enter_async_context(sampler)
+            await asyncio.gather(*(receiving.sampler.start() for receiving in receivings))
             obstacles = _readiness(dispatcher, Probe(receiving.ready for receiving in receivings))
             port = stack.enter_context(
                 monitoring(settings.monitor.host, settings.monitor.port, dispatcher.progress, obstacles)
@@ -127,8 +129,6 @@ async def opened_dispatcher(work: Work) -> AsyncGenerator[Dispatcher]:
             address = f"http://{settings.monitor.host}:{port}"
             if work.on_started is None:  # a supervisor logs its own address
                 logging.get_logger("seapost.monitor").info(LogEvent.SERVER_STARTED, address=address)
-            backlog = asyncio.create_task(show_backlog(pool, every_seconds=settings.monitor.backlog_seconds))
-            stack.push_async_callback(_ended, backlog)
         if work.maintain:
             from seapost.runtime.maintenance import maintaining  # noqa: PLC0415 - loads archives and projections
 
@@ -191,9 +191,3 @@ async def _until_stopped(dispatcher: Dispatcher, orders: StopOrders) -> float | 
     orders.passed_to(stop)
     await dispatcher.run()
     return stopped_at
-
-
-async def _ended(task: asyncio.Task[None]) -> None:
-    _ = task.cancel()
-    with suppress(asyncio.CancelledError):
-        await task

@@ -21,7 +21,7 @@ from typing import Final
 import psycopg
 from pydantic import SecretStr
 
-from seapost.database.pool import AsyncPool, open_pool, open_sync_pool
+from seapost.database.pool import open_pool, open_sync_pool
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.inbox.drivers import CONCURRENCY
@@ -32,8 +32,6 @@ from seapost.model.errors import AddressRefused, InvalidSetting
 from seapost.runtime.cli.output import write_stderr
 from seapost.runtime.databases import connected, dsn_of
 from seapost.runtime.settings import AddressSettings, DatabaseSettings, DestinationEntry, Settings
-from seapost.store import backpressure, quarantine, retention, status
-from seapost.telemetry import metrics
 from seapost.transport.address import AddressPolicy
 from seapost.transport.http import HttpLimits, HttpTransport
 from seapost.transport.inprocess import InProcessTransport
@@ -226,38 +224,3 @@ def read_file(setting: str, path: Path) -> bytes:
         return path.read_bytes()
     except OSError as error:
         raise InvalidSetting(f"{setting}: {path} cannot be read: {error.strerror}") from None
-
-
-async def show_backlog(pool: AsyncPool, *, every_seconds: float) -> None:
-    """Keep the figures of each destination's queue current for the monitor, until cancelled (MET-01).
-
-    One bounded read at a time, however often somebody scrapes (F83); a database that is away leaves the last figures.
-    """
-    while True:
-        try:
-            async with asyncio.timeout(every_seconds * 2), pool.connection() as connection:
-                await connection.set_autocommit(True)
-                for one in await status.destinations(connection):
-                    metrics.backlog(
-                        one.destination,
-                        pending=one.pending,
-                        oldest_seconds=one.oldest_seconds,
-                        leased=one.leased,
-                        unacknowledged=one.quarantined_unacknowledged,
-                        starved_seconds=one.starved_seconds,
-                    )
-                for source, number in await quarantine.set_aside(connection):
-                    metrics.set_aside(source, number)
-                for limit in await backpressure.limits(connection):
-                    metrics.backpressure(limit.destination, closed=limit.is_closed)
-                for source in await retention.status_async(connection):
-                    metrics.retention(
-                        source.source_kind,
-                        events=source.behind_events,
-                        seconds=source.behind_seconds,
-                        ahead=source.ahead_count,
-                        partitions=source.partition_count,
-                    )
-        except (psycopg.Error, TimeoutError, OSError):
-            pass  # the dispatcher's own loops report a lost database
-        await asyncio.sleep(every_seconds)
