@@ -20,12 +20,8 @@ from seapost.database.listener import Listener
 from seapost.dispatcher.batch import Cancelled
 from seapost.dispatcher.context import Context, new_owner
 from seapost.dispatcher.destination import Destination, DestinationLoops
-<<<<<<< Updated upstream
 from seapost.dispatcher.heartbeat import Heartbeat
-from seapost.dispatcher.pulse import Turn
-=======
 from seapost.dispatcher.pulse import SLACK_SECONDS, Turn
->>>>>>> Stashed changes
 from seapost.dispatcher.recover import Recoverer
 from seapost.dispatcher.renew import Leases, Renewer
 from seapost.dispatcher.session import Pool, backoff_seconds, is_transient
