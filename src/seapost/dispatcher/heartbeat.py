@@ -1,6 +1,6 @@
 """Reports a dispatcher's state and throughput to the database, for `seapost status` and the console.
 
-Delivery never waits for a report. One that fails may have committed, so its counts are not sent again.
+Delivery continues if a report fails. It may have committed, so its counts are not sent again.
 """
 
 from __future__ import annotations
@@ -53,6 +53,7 @@ class Heartbeat:
         """Report that the dispatcher has stopped, waiting only briefly for the database."""
         self._finishing.set()
         await _wait(self._finished, FINISH_SECONDS)
+        self._finished.set()
 
     def _state(self, loops: DestinationLoops) -> str:
         name = loops.settings.name
@@ -69,6 +70,8 @@ class Heartbeat:
     async def _report(self, states: list[str]) -> None:
         try:
             for loops, state in zip(self._destinations, states, strict=True):
+                if self._finished.is_set():  # too late: cancelling a new statement would wait for a silent server
+                    return
                 async with self._context.session() as connection:
                     tally = self._context.tallies.pop(loops.settings.name, Tally())
                     await health.report(
