@@ -9,6 +9,7 @@ from seapost.contracts.receipts import (
     ConsumerReceipt,
     ProjectionAppliedReceipt,
     ProjectionReceipt,
+    PublishReceipt,
     Receipt,
     WebhookReceipt,
 )
@@ -46,7 +47,11 @@ class ReceiptType:
 WEBHOOK_RECEIPT = ReceiptType(
     "WebhookReceipt", "1", WebhookReceipt, "webhook_receipt", "webhookReceipt", is_projection=False
 )
-"""Every registry resolves it but none lists it, which keeps it out of the consumer acknowledgement (WHK-02)."""
+PUBLISH_RECEIPT = ReceiptType(
+    "PublishReceipt", "1", PublishReceipt, "publish_receipt", "publishReceipt", is_projection=False
+)
+DISPATCHER_RECEIPTS = {one.name: one for one in (WEBHOOK_RECEIPT, PUBLISH_RECEIPT)}
+"""Every registry resolves these but none lists them, which keeps them out of the consumer acknowledgement (WHK-02)."""
 
 
 class ReceiptRegistry:
@@ -109,8 +114,8 @@ class ReceiptRegistry:
         try:
             return self._types[name, schema_version]
         except KeyError:
-            if (name, schema_version) == (WEBHOOK_RECEIPT.name, WEBHOOK_RECEIPT.schema_version):
-                return WEBHOOK_RECEIPT
+            if (own := DISPATCHER_RECEIPTS.get(name)) and own.schema_version == schema_version:
+                return own
             message = f"No receipt type {name} with schema version {schema_version} is registered"
             raise UnknownContract(message, rule="unknown_receipt_type") from None
 

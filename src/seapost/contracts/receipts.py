@@ -72,3 +72,13 @@ class WebhookReceipt(Receipt, prefix="webhookReceipt"):
     webhook_receipt_digest_algorithm_version: Algorithm
     webhook_receipt_digest: Digest
     outcome: Literal["endpoint_answered_2xx"]
+
+
+class PublishReceipt(Receipt, prefix="publishReceipt"):
+    """The dispatcher's record that a broker acknowledged the event. The broker may still lose it."""
+
+    publish_receipt_ref: Identifier
+    publish_receipt_schema_version: Literal["1"]
+    publish_receipt_digest_algorithm_version: Algorithm
+    publish_receipt_digest: Digest
+    outcome: Literal["broker_acknowledged"]

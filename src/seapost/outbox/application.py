@@ -14,7 +14,7 @@ from seapost.contracts.delivery_set import (
 )
 from seapost.contracts.events import DEFAULT_PRODUCERS, UNNAMED_PRODUCER, EventRegistry
 from seapost.contracts.identifiers import check_name
-from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, WEBHOOK_RECEIPT
+from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, PUBLISH_RECEIPT, WEBHOOK_RECEIPT
 from seapost.model.errors import ContractError
 
 if TYPE_CHECKING:
@@ -44,6 +44,7 @@ class Destination:
             queue; None keeps the database's value. Applied with the routes, but not part of the delivery set.
         ordered: whether each key is delivered in revision order, one event at a time. Applied like `fair_lanes`.
         webhook: whether the destination is a plain HTTP endpoint, whose 2xx response completes a delivery.
+        publish_only: whether a broker's acknowledgement completes a delivery, for subscribers that do not run Seapost.
     """
 
     name: str
@@ -54,6 +55,7 @@ class Destination:
     fair_lanes: int | None = None
     ordered: bool | None = None
     webhook: bool = False
+    publish_only: bool = False
 
     def __post_init__(self) -> None:
         """Refuse invalid and contradictory options."""
@@ -61,6 +63,11 @@ class Destination:
             raise ContractError(f"ordered and webhook of {self.name} must be True or False", rule="wrong_type")
         if self.webhook and (self.receipt or self.projection):
             raise ContractError(f"Webhook {self.name} must not have a receipt or projection", rule="webhook")
+        if not isinstance(self.publish_only, bool):
+            raise ContractError(f"publish_only of {self.name} must be True or False", rule="wrong_type")
+        if self.publish_only and (self.webhook or self.receipt or self.projection):
+            message = f"publish_only of {self.name} must not be combined with webhook, receipt or projection"
+            raise ContractError(message, rule="publish_only")
         lanes = self.fair_lanes
         if lanes is not None and (type(lanes) is not int or not 1 <= lanes <= FAIR_LANES_MAX):
             raise ContractError(
@@ -154,12 +161,14 @@ class Application:
 
     def _member(self, event: type[Event], destination: Destination) -> DeliverySetMember:
         usual = USUAL_RECEIPT if destination.projection is None else USUAL_PROJECTION_RECEIPT
-        if destination.webhook:
-            usual = (WEBHOOK_RECEIPT.name, WEBHOOK_RECEIPT.schema_version)
+        if destination.webhook or destination.publish_only:
+            own = WEBHOOK_RECEIPT if destination.webhook else PUBLISH_RECEIPT
+            usual = (own.name, own.schema_version)
         receipt_type, receipt_version = destination.receipt or usual
         types = {one.expected_receipt_type for one in self._members.values() if one.destination == destination.name}
-        if types and (WEBHOOK_RECEIPT.name in types) != (receipt_type == WEBHOOK_RECEIPT.name):
-            raise ContractError(f"All routes to {destination.name} must agree on webhook=True", rule="webhook")
+        for option, name in (("webhook", WEBHOOK_RECEIPT.name), ("publish_only", PUBLISH_RECEIPT.name)):
+            if types and (name in types) != (receipt_type == name):
+                raise ContractError(f"All routes to {destination.name} must agree on {option}=True", rule=option)
         _ = self.receipts.get(receipt_type, receipt_version)
         target = destination.projection
         return DeliverySetMember(

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from psycopg.pq import TransactionStatus
 
 from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember, derive
-from seapost.contracts.receipt_registry import WEBHOOK_RECEIPT
+from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
 from seapost.model.errors import ContractError
 from seapost.outbox import declarations
 from seapost.outbox.declarations import BreakingChange, Declaration
@@ -70,22 +70,24 @@ class RoutePlan:
         version, found = self.definition.delivery_set_version, list[str]()
         if version == self.active_version:
             return found
-        if others := sorted({one.destination for one in self.kept if one.mandatory and not _is_webhook(one)}):
+        if others := sorted({one.destination for one in self.kept if one.mandatory and not _own_receipt(one)}):
             found.append(
                 f"other applications keep their routes to {', '.join(others)}; a consumer with its own database "
                 f"receives no new events until you run `seapost routes apply APP --consumer --version {version}` for it"
             )
-        before = {(one.destination, _is_webhook(one)) for one in self.removed}
-        converted = {one.destination for one in self.added if (one.destination, not _is_webhook(one)) in before}
+        before = {one.destination: _own_receipt(one) for one in self.removed}
+        after = {one.destination: _own_receipt(one) for one in self.added}
+        converted = {name for name in before.keys() & after.keys() if before[name] != after[name]}
         return found + [
-            f"{name} changes to or from a webhook, but its backlog keeps the old receipt type and will not be sent; "
-            f"drain it first, or use a new destination name, replay to that and retire {name}"
+            f"{name} changes to or from a webhook or publish_only, but its backlog keeps the old receipt type and will "
+            f"not be sent; drain it first, or use a new destination name, replay to that and retire {name}"
             for name in sorted(converted)
         ]
 
 
-def _is_webhook(member: DeliverySetMember) -> bool:
-    return member.expected_receipt_type == WEBHOOK_RECEIPT.name
+def _own_receipt(member: DeliverySetMember) -> str | None:
+    """The receipt type, if the dispatcher writes it instead of a consumer."""
+    return member.expected_receipt_type if member.expected_receipt_type in DISPATCHER_RECEIPTS else None
 
 
 async def plan(

@@ -13,8 +13,7 @@ from seapost.contracts.canonical import encode
 from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.envelope import Envelope, read_envelope
 from seapost.contracts.events import Event
-from seapost.contracts.receipt_registry import WEBHOOK_RECEIPT
-from seapost.contracts.receipts import WebhookReceipt
+from seapost.contracts.receipt_registry import PUBLISH_RECEIPT, WEBHOOK_RECEIPT
 from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.transport.protocol import DeliveryRequest, IncomingDelivery
@@ -35,6 +34,7 @@ class FakeConsumer:
         consumer: the consumer's name in the delivery set. Defaults to `destination`.
         receipts: the receipt writer. Defaults to `ConsumerReceipt@1`.
         webhook: stand in for the endpoint of a destination declared with `webhook=True`.
+        publish_only: stand in for the broker of a destination declared with `publish_only=True`.
 
     Attributes:
         received: the applied events, in order and without duplicates.
@@ -48,12 +48,13 @@ class FakeConsumer:
         consumer: str | None = None,
         receipts: ReceiptWriter | None = None,
         webhook: bool = False,
+        publish_only: bool = False,
     ) -> None:
         self.destination = destination
         self.consumer = consumer or destination
         self.received: list[Envelope] = []
         self.calls = 0
-        self._is_webhook = webhook
+        self._own_receipt = WEBHOOK_RECEIPT if webhook else PUBLISH_RECEIPT if publish_only else None
         self._receipts = receipts or ConsumerReceiptWriter(self.consumer, destination)
         self._script: deque[Retryable | NonRetryable] = deque()
         self._first: dict[UUID, Acknowledged] = {}
@@ -96,8 +97,11 @@ class FakeConsumer:
     def _apply(self, delivery: IncomingDelivery) -> Acknowledged:
         envelope = read_envelope(delivery.envelope)
         self.received.append(envelope)
-        if self._is_webhook:
-            receipt = WebhookReceipt.assemble(
+        if (kind := self._own_receipt) is not None:
+            fields = {"publish_receipt_ref": f"fake-{self.calls}", "outcome": "broker_acknowledged"}
+            if kind is WEBHOOK_RECEIPT:
+                fields = {"webhook_receipt_ref": f"http-200-{self.calls}", "outcome": "endpoint_answered_2xx"}
+            receipt = kind.model.assemble(
                 destination=self.destination,
                 consumer_name=self.consumer,
                 event_id=str(envelope.event_id),
@@ -105,10 +109,9 @@ class FakeConsumer:
                 event_schema_version=envelope.event_schema_version,
                 event_envelope_digest_algorithm_version=ALGORITHM,
                 event_envelope_sha256=envelope.digest.hex(),
-                webhook_receipt_ref=f"http-200-{self.calls}",
-                outcome="endpoint_answered_2xx",
+                **fields,
             )
-            return Acknowledged(encode(receipt.to_json()), ack_bytes(WEBHOOK_RECEIPT, receipt))
+            return Acknowledged(encode(receipt.to_json()), ack_bytes(kind, receipt))
         subject = ReceiptSubject(
             str(envelope.event_id), envelope.event_type, envelope.event_schema_version, envelope.digest.hex()
         )

@@ -76,6 +76,22 @@ class Transport(Protocol):
         ...
 
 
+class Listener(Protocol):
+    """The consumer's side of a broker transport. It holds no resources before `start`."""
+
+    def start(self) -> None:
+        """Begin to pass requests to the receiver in the background, reconnecting after any outage."""
+        ...
+
+    def problem(self) -> str | None:
+        """Why no request can arrive now, without secrets; None when the listener is working."""
+        ...
+
+    async def aclose(self, drain_seconds: float) -> None:
+        """Take no more requests, give the running ones `drain_seconds` to finish, and disconnect."""
+        ...
+
+
 @dataclass(frozen=True, slots=True)
 class Parcel:
     """A request and the positions of its deliveries among the claims it was built from."""

@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from typing import Final
 from uuid import UUID
 
 import orjson
 
+from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
 from seapost.model.errors import InvalidArgument
 from seapost.store import redelivery as store
 from seapost.store.redelivery import Candidate
 from seapost.upkeep.redelivery.archived import ArchivedEvents
-
-_WEBHOOK_RECEIPT: Final = "WebhookReceipt"
 
 
 class Scan:
@@ -64,8 +62,10 @@ async def _compare(
     states: dict[UUID, str] = {}
     for route in routes:
         if acknowledged := by_member.get(route.member_id):
-            if route.receipt_type == _WEBHOOK_RECEIPT:
-                raise InvalidArgument("A webhook destination keeps no receipts to reconcile with; use replay.")
+            if route.receipt_type in DISPATCHER_RECEIPTS:
+                raise InvalidArgument(
+                    "A publish_only or webhook destination keeps no receipts to reconcile with; use replay."
+                )
             differences = await store.compare(consumer, route, acknowledged)
             states |= {one.event_id: differences.get(one.event_id, "received") for one in acknowledged}
     return [

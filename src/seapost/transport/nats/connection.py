@@ -1,0 +1,163 @@
+"""A connection to NATS that is opened in the background and reopened for as long as it is needed."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Collection
+from contextlib import suppress
+from typing import Any, Final
+
+from nats import errors
+from nats.aio.client import Client
+from nats.js import JetStreamContext
+from nats.js.errors import APIError, NoStreamResponseError
+
+from seapost.model.outcome import ErrorCode, Retryable
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger, new_reference
+from seapost.transport.causes import network_cause
+from seapost.transport.nats.address import Address
+
+_log = get_logger("seapost.transport.nats")
+
+RETRY_SECONDS: Final = 0.5
+API_SECONDS: Final = 2.0
+PING_SECONDS: Final = 5
+REPORT_SECONDS: Final = 10.0
+HEADER_BYTES_MAX: Final = 2_048
+"""Reserved in each message: headers count towards `max_payload`, and the server drops a client that exceeds it."""
+
+STORE_FAILED: Final = 10077
+
+_PHRASES: Final = ("authorization violation", "authentication expired", "permissions violation", "maximum connections")
+
+
+class Connection:
+    """One destination's client. `on_open` runs for each new client, to subscribe.
+
+    Attributes:
+        interruptions: how often the server was lost or did not answer.
+        problem: the latest failure, safe to show.
+    """
+
+    def __init__(self, address: Address, on_open: Callable[[Client], Awaitable[None]] | None = None) -> None:
+        self.address = address
+        self.client = Client()
+        self.interruptions = 0
+        self.problem = "not connected"
+        self._on_open = on_open
+        self._is_subscribed = False
+        self._task: asyncio.Task[None] | None = None
+        self._reported: dict[str, float] = {}
+
+    @property
+    def is_open(self) -> bool:
+        """Whether messages can be sent now."""
+        return self._is_subscribed and self.client.is_connected
+
+    @property
+    def jetstream(self) -> JetStreamContext:
+        """The JetStream API of the current client."""
+        return JetStreamContext(self.client, timeout=API_SECONDS)
+
+    @property
+    def body_bytes_max(self) -> int:
+        """The largest body of one signed message."""
+        return max(self.client.max_payload - HEADER_BYTES_MAX, 256)
+
+    async def opened(self) -> None:
+        """Wait for the connection, without a time limit."""
+        self._task = self._task or asyncio.create_task(self._keep_open())
+        while not self.is_open:  # noqa: ASYNC110 - the client does not report every change of state
+            await asyncio.sleep(0.02)
+
+    async def aclose(self) -> None:
+        """Send what is buffered and disconnect."""
+        await cancel([self._task] if self._task else [])
+        await self._close_client()
+
+    def report(self, reason: str, event: LogEvent = LogEvent.TRANSPORT_FAILED) -> None:
+        """Log a failure, unless the same one was logged recently."""
+        self.problem, now = reason, time.monotonic()
+        self._reported = {text: at for text, at in self._reported.items() if now - at < REPORT_SECONDS}
+        if reason not in self._reported:
+            self._reported[reason] = now
+            _log.warning(event, destination=self.address.destination, reason=reason)
+
+    def reference(self, label: str, reason: str) -> str:
+        """Log why a call failed, and return the reference that its attempts store."""
+        reference = f"{label}-{new_reference()}"
+        _log.warning(
+            LogEvent.TRANSPORT_FAILED, destination=self.address.destination, reason=reason, reference=reference
+        )
+        return reference
+
+    def deferred(self, label: str, reason: str) -> Retryable:
+        """The outcome of an outage, which backs off but does not count towards `max_attempts` (BRK-04)."""
+        return Retryable(ErrorCode.DEFERRED, self.reference(label, reason), reached=False)
+
+    def unpublished(self, error: Exception | None) -> Retryable:
+        """The outcome of a message that the stream did not acknowledge."""
+        is_full = isinstance(error, APIError) and error.err_code == STORE_FAILED
+        reason = describe(error or TimeoutError()) if self.is_open else self.problem
+        return self.deferred("stream_full" if is_full else "broker_unavailable", reason)
+
+    async def _keep_open(self) -> None:
+        """The client reconnects by itself, except after an error from the server."""
+        options: dict[str, Any] = {
+            "name": f"seapost {self.address.destination}",
+            "error_cb": self._failed,
+            "disconnected_cb": self._interrupted,
+            "max_reconnect_attempts": -1,
+            "reconnect_time_wait": RETRY_SECONDS,
+            "ping_interval": PING_SECONDS,
+            "flush_timeout": PING_SECONDS,
+        }
+        while True:
+            self.client = Client()
+            try:
+                await self.client.connect(**options, **self.address.options)
+                if self._on_open is not None:
+                    await self._on_open(self.client)
+                self._is_subscribed = True
+                while not self.client.is_closed:  # noqa: ASYNC110 - as above
+                    await asyncio.sleep(RETRY_SECONDS)
+                await self._failed(self.client.last_error or errors.ConnectionClosedError())
+            except Exception as error:  # noqa: BLE001 - no failure may end the attempts to connect
+                await self._failed(error)
+            await self._close_client()
+            await asyncio.sleep(RETRY_SECONDS)
+
+    async def _close_client(self) -> None:
+        self._is_subscribed = False
+        with suppress(Exception):
+            await asyncio.wait_for(self.client.close(), API_SECONDS)
+
+    async def _failed(self, error: Exception) -> None:
+        self.report(describe(error))
+
+    async def _interrupted(self) -> None:
+        self.interruptions += 1
+
+
+def describe(error: BaseException) -> str:
+    """Explain a failure without the client's message, which can quote credentials or a payload."""
+    match error:
+        case APIError(description=str(description)):
+            return f"JetStream error {error.err_code or error.code}: {description[:200]}"
+        case APIError() | NoStreamResponseError():
+            return "JetStream is not enabled, or the stream is unavailable"
+        case errors.SecureConnWantedError():
+            return "the server does not offer TLS"
+        case TimeoutError():
+            return "the server did not answer in time"
+        case _:
+            phrase = next((phrase for phrase in _PHRASES if phrase in str(error).lower()), None)
+            return phrase or network_cause(error) or type(error).__name__
+
+
+async def cancel(tasks: Collection[asyncio.Task[Any]]) -> None:
+    """Cancel until the tasks end: the client swallows a cancellation that arrives during a flush."""
+    while pending := [task for task in tasks if task.cancel()]:
+        await asyncio.wait(pending, timeout=0.1)

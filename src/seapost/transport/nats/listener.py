@@ -1,0 +1,157 @@
+"""The consumer's side: pulls requests from the shared durable consumer and returns signed results."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import replace
+from typing import Final
+
+from nats.aio.msg import Msg
+
+from seapost.model.outcome import Retryable
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
+from seapost.transport.deadline import ANSWER_SECONDS_MIN, MARGIN_SECONDS_MAX
+from seapost.transport.nats.address import Address
+from seapost.transport.nats.channel import RECONNECT_SECONDS, Channel, Channels
+from seapost.transport.nats.connection import RETRY_SECONDS, cancel, describe
+from seapost.transport.nats.messages import BODY_BYTES_MAX, Keys, Kind, Message
+from seapost.transport.nats.streams import DURABLE, Stream
+from seapost.transport.protocol import Receiver
+from seapost.transport.wire import decode_request, encode_response
+
+_log = get_logger("seapost.transport.nats")
+
+CONCURRENCY: Final = 32
+PULL_SECONDS: Final = 1.0
+CHECK_SECONDS: Final = 3.0
+"""An idle listener checks this often that the stream still exists; a pull from a missing one only times out."""
+
+
+class NatsListener:
+    """Passes one destination's requests to `receive`, at most `concurrency` at a time.
+
+    After a batch in which every delivery failed, it pulls no more until `is_ready` is true, so that a process without
+    its database leaves the work to the others.
+    """
+
+    def __init__(
+        self,
+        address: Address,
+        keys: Keys,
+        receive: Receiver,
+        is_ready: Callable[[], Awaitable[bool]],
+        concurrency: int | None = None,
+    ) -> None:
+        self._channels = Channels(address, keys, "consumers")
+        self._connection = self._channels.connection
+        self._stream = Stream(self._connection)
+        self._receive, self._is_ready = receive, is_ready
+        self._concurrency = concurrency or CONCURRENCY
+        self._pulling: list[asyncio.Task[None]] = []
+        self._working: set[asyncio.Task[None]] = set()
+        self._is_bound = False
+        self._has_failed = False
+
+    def start(self) -> None:
+        """Connect and pull in the background, through any outage."""
+        self._pulling.append(asyncio.create_task(self._run()))
+
+    def problem(self) -> str | None:
+        """Why no request can arrive, or None."""
+        return None if self._is_bound and self._connection.is_open else self._connection.problem
+
+    async def aclose(self, drain_seconds: float) -> None:
+        """Stop pulling, wait for running batches and disconnect."""
+        try:
+            await cancel(self._pulling)
+            if self._working:
+                await asyncio.wait(self._working, timeout=drain_seconds)
+        finally:
+            await cancel(self._working)
+            await self._connection.aclose()
+
+    async def _run(self) -> None:
+        while True:
+            try:
+                await self._connection.opened()
+                await self._stream.ensure_consumer()
+                await self._pull()
+            except Exception as error:  # noqa: BLE001 - no failure of the broker may end the consumer
+                self._connection.report(describe(error))
+                await asyncio.sleep(RETRY_SECONDS)
+
+    async def _pull(self) -> None:
+        """Pull until the connection is interrupted."""
+        connection, interruptions = self._connection, self._connection.interruptions
+        subscription = await connection.jetstream.pull_subscribe_bind(DURABLE, connection.address.stream)
+        self._is_bound, checked_at = True, time.monotonic()
+        try:
+            while connection.interruptions == interruptions:
+                await self._wait_for_capacity()
+                try:
+                    pulled = await subscription.fetch(1, timeout=PULL_SECONDS)
+                except TimeoutError:
+                    if connection.is_open and time.monotonic() - checked_at > CHECK_SECONDS:
+                        await self._stream.ensure_consumer()
+                        checked_at = time.monotonic()
+                    await asyncio.sleep(0.01)  # the client also reports a refused pull as a timeout, at once
+                    continue
+                for raw in pulled:
+                    await self._accept(raw)
+        finally:
+            self._is_bound = False
+            with suppress(Exception):
+                await subscription.unsubscribe()
+
+    async def _wait_for_capacity(self) -> None:
+        while len(self._working) >= self._concurrency:
+            await asyncio.wait(self._working, return_when=asyncio.FIRST_COMPLETED)
+        while self._has_failed and not await self._is_ready():
+            self._connection.report("the inbox is not ready; pulling is paused")
+            await asyncio.sleep(RETRY_SECONDS)
+        self._has_failed = False
+
+    async def _accept(self, raw: Msg) -> None:
+        # Acknowledged before it is handled: retries belong to the outbox, which isolates an event that crashes us.
+        if raw.reply.startswith("$JS.ACK."):
+            await raw.ack()
+        request = self._channels.verify(raw)
+        if request is not None and request.kind is Kind.REQUEST:
+            task = asyncio.create_task(self._exchange(request))
+            self._working.add(task)
+            task.add_done_callback(self._working.discard)
+
+    async def _exchange(self, request: Message) -> None:
+        with self._channels.open() as channel:
+            channel.peer.set_result(request.sender)
+            offered_at = time.monotonic()
+            await self._send(channel, Kind.OFFER)
+            kind, body = Kind.WITHDRAWN, b""
+            try:
+                await asyncio.wait([channel.answer], timeout=RECONNECT_SECONDS)
+                if channel.answer.done() and (start := channel.answer.result()).kind is Kind.START:
+                    seconds = start.timeout_ms / 1000 - (time.monotonic() - offered_at)
+                    if seconds >= ANSWER_SECONDS_MIN:
+                        kind, body = Kind.RESULTS, await self._handle(start.body or request.body, seconds)
+            except Exception as error:  # noqa: BLE001 - the dispatcher retries the batch
+                _log.error(LogEvent.REQUEST_FAILED, destination=self._connection.address.destination, exc_info=error)
+                kind = Kind.FAILED
+            finally:
+                await self._send(channel, kind, body)
+
+    async def _handle(self, body: bytes, seconds: float) -> bytes:
+        request = decode_request(body, body_bytes_max=BODY_BYTES_MAX)
+        async with asyncio.timeout(seconds + MARGIN_SECONDS_MAX):
+            outcomes = await self._receive(replace(request, timeout_seconds=seconds))
+        self._has_failed |= all(isinstance(outcome, Retryable) for outcome in outcomes)
+        return encode_response(request, outcomes)
+
+    async def _send(self, channel: Channel, kind: Kind, body: bytes = b"") -> None:
+        try:
+            await self._channels.send(channel, kind, body)
+        except Exception as error:  # noqa: BLE001 - the same as a lost message
+            self._connection.report(describe(error))
