@@ -1,0 +1,185 @@
+"""Receives deliveries from a broker, in an application's process or in its own."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import time
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
+from dataclasses import replace
+from typing import Final, Self
+
+from seapost.dispatcher.pulse import Pulse
+from seapost.inbox.inbox import Inbox
+from seapost.inbox.receive import Receiving
+from seapost.inbox.versions import by_place
+from seapost.model.errors import InvalidSetting, SeapostError
+from seapost.model.outcome import ErrorCode, Outcome, Retryable
+from seapost.runtime.event_loop import Loop, run_worker
+from seapost.runtime.loading import classify
+from seapost.runtime.monitor import monitoring
+from seapost.runtime.settings import AddressSettings, Settings, resolve_settings
+from seapost.runtime.signals import stop_orders
+from seapost.runtime.transports import Endpoint, factories_of
+from seapost.runtime.workers import opened_inboxes, wait_for_database
+from seapost.server.probe import Probe
+from seapost.telemetry import logging, metrics
+from seapost.telemetry.catalog import LogEvent
+from seapost.transport.protocol import DeliveryRequest, Listener
+
+_log = logging.get_logger("seapost.consumer")
+
+HEALTH_SECONDS: Final = 2.0
+BLOCKED_SECONDS: Final = 60.0
+
+
+class Consumer:
+    """Applies the deliveries that arrive through a broker. Any number of consumers can share a destination.
+
+    `async with consumer` works in the background of the running event loop; `consumer.run()` takes over the process.
+
+    Args:
+        inboxes: the inboxes to serve.
+        url: the broker. By default each inbox uses the `url` of its destination in the settings.
+        dsn: the consumers' database.
+        settings: instead of `dsn`. With neither, settings come from the environment and `seapost.toml` at startup.
+        wait_seconds: how long startup waits for the database, and then for the broker.
+    """
+
+    def __init__(
+        self,
+        *inboxes: Inbox,
+        url: str | None = None,
+        dsn: str | None = None,
+        settings: Settings | None = None,
+        wait_seconds: float = 30.0,
+    ) -> None:
+        self._inboxes = classify("inboxes", inboxes).inboxes
+        self._names = tuple(sorted({inbox.destination for inbox in self._inboxes}))
+        self._url, self._dsn, self._settings = url, dsn, settings
+        self._wait_seconds = wait_seconds
+        self._stack: AsyncExitStack | None = None
+        self._served: list[_Destination] = []
+
+    def run(self, *, loop: Loop | str = Loop.AUTO) -> dict[str, object]:
+        """Consume until SIGTERM or SIGINT, with health checks on `monitor.port`. Call it in the main thread.
+
+        Returns:
+            The report of `seapost consume --json`.
+        """
+        run_worker(self._run(), Loop(loop))
+        consumers = sorted(inbox.name for inbox in self._inboxes)
+        return {"consumers": consumers, "destinations": list(self._names), "stopped": True}
+
+    @asynccontextmanager
+    async def lifespan(self, _app: object = None) -> AsyncGenerator[None]:
+        """Run for as long as an ASGI application does: `FastAPI(lifespan=consumer.lifespan)`."""
+        async with self:
+            yield
+
+    def problems(self) -> list[str]:
+        """Why deliveries cannot arrive from the broker, for a readiness probe. Empty if they can."""
+        if not self._served:
+            return ["not running"]
+        return [f"{one.name}: {problem}" for one in self._served if (problem := one.listener.problem())]
+
+    async def __aenter__(self) -> Self:
+        if self._stack is not None:
+            raise RuntimeError("This Consumer is already running.")
+        self._stack = AsyncExitStack()
+        try:
+            await self._open(self._stack, self._resolved())
+        except BaseException:
+            await self.__aexit__()
+            raise
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        stack, self._stack, self._served = self._stack, None, []
+        if stack is not None:
+            await stack.aclose()
+
+    def _resolved(self) -> Settings:
+        return resolve_settings(self._dsn, self._settings, "consumer", destinations=self._names)
+
+    async def _open(self, stack: AsyncExitStack, settings: Settings) -> None:
+        served = [_Destination(name, self._url, settings) for name in self._names]
+        dsn = await wait_for_database(settings.consumer, "consumer", wait_seconds=self._wait_seconds)
+        receivings = await stack.enter_async_context(opened_inboxes(self._inboxes, settings.consumer, dsn))
+
+        @stack.push_async_callback
+        async def close() -> None:
+            await asyncio.gather(*(one.listener.aclose(settings.receiver.drain_seconds) for one in served))
+
+        for one in served:
+            one.start(receivings)
+        self._served = served
+        deadline = time.monotonic() + max(self._wait_seconds, 1.0)
+        while problems := self.problems():
+            if time.monotonic() > deadline:
+                raise SeapostError(f"The broker is not available for {'; '.join(problems)}.")
+            await asyncio.sleep(0.02)
+        metrics.worker("receiver", region=settings.monitor.region)
+
+    async def _run(self) -> None:
+        with stop_orders() as orders:  # the first signal cancels `_watch`, the second the drain
+            try:
+                async with self:
+                    gc.freeze()
+                    await self._watch()
+            except asyncio.CancelledError:
+                if not orders.count:
+                    raise
+        _log.info(LogEvent.SERVER_STOPPED)
+
+    async def _watch(self) -> None:
+        """Keep the health checks current until cancelled."""
+        monitor, pulse, problems = self._resolved().monitor, Pulse("consumer", time.monotonic), list[str]()
+        with ExitStack() as stack:
+            address = None
+            if monitor.port is not None:
+                health = monitoring(monitor.host, monitor.port, lambda: [pulse.turn()], lambda: problems)
+                address = f"http://{monitor.host}:{stack.enter_context(health)}"
+            _log.info(LogEvent.SERVER_STARTED, address=address, consumers=[inbox.name for inbox in self._inboxes])
+            while True:
+                pulse.expect(BLOCKED_SECONDS)
+                await asyncio.sleep(HEALTH_SECONDS)
+                if address is not None:
+                    ready = await asyncio.gather(*(one.is_ready() for one in self._served))
+                    problems = self.problems() + ([] if all(ready) else ["inbox: not ready"])
+
+
+class _Destination:
+    """One destination's listener and inboxes. The listener is built first, so that bad settings fail at once."""
+
+    def __init__(self, name: str, url: str | None, settings: Settings) -> None:
+        address = settings.destinations[name].address if name in settings.destinations else AddressSettings()
+        endpoint = Endpoint(name, address.model_copy(update={"url": url or address.url}), settings)
+        factories = factories_of(endpoint) if endpoint.url else None
+        if factories is None or factories.listener is None:
+            raise InvalidSetting(
+                f"destinations.{name}.url: must be a broker's URL, such as nats://HOST. For HTTP, use `seapost serve`."
+            )
+        self.name = name
+        self._seconds_max = settings.receiver.handle_seconds
+        self._inboxes = by_place([])
+        self._probe = Probe([])
+        self.listener: Listener = factories.listener(endpoint, self._receive, self.is_ready)
+
+    def start(self, receivings: Sequence[Receiving]) -> None:
+        self._inboxes = by_place(one for one in receivings if one.inbox.destination == self.name)
+        self._probe = Probe(one.ready for one in self._inboxes.values())
+        self.listener.start()
+
+    async def is_ready(self) -> bool:
+        return await self._probe.failure() is None
+
+    async def _receive(self, request: DeliveryRequest) -> Sequence[Outcome]:
+        inbox = self._inboxes.get((request.destination, request.consumer_name))
+        if inbox is None:
+            _log.warning(LogEvent.REQUEST_REFUSED, problem="unknown-consumer", consumer=request.consumer_name)
+            return [Retryable(ErrorCode.DEFERRED, "unknown_consumer", 1.0)] * len(request.deliveries)
+        if (limit := self._seconds_max) is not None:
+            request = replace(request, timeout_seconds=min(request.timeout_seconds or limit, limit))
+        return await inbox.receive(request)

@@ -1,0 +1,148 @@
+"""Chooses a broker transport by the scheme of a destination's URL (BRK-08)."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, field
+from importlib.metadata import entry_points
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Final, NamedTuple, TypeVar
+
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
+
+from seapost.model.errors import InvalidSetting
+from seapost.runtime.settings import AddressSettings, Settings
+from seapost.transport.nats.address import SCHEMES, Address
+from seapost.transport.nats.messages import Keys
+from seapost.transport.protocol import Listener, Receiver, Transport
+from seapost.transport.token import TokenSigner, TokenVerifier, load_private_key, load_public_key
+
+ENTRY_POINTS: Final = "seapost.transports"
+CONSUMER_ISSUER: Final = "seapost-consumer"
+
+_HTTP: Final = ("http", "https")
+
+KeyT = TypeVar("KeyT")
+
+
+@dataclass(frozen=True, slots=True)
+class Endpoint:
+    """What a transport or listener is built from: a destination, its address and the settings of the process."""
+
+    destination: str
+    address: AddressSettings
+    settings: Settings = field(repr=False)
+
+    @property
+    def url(self) -> str:
+        """The destination's URL, which may contain credentials."""
+        return self.address.url or ""
+
+    def dispatcher_keys(self) -> tuple[TokenSigner, TokenVerifier]:
+        """The dispatcher's signer, and its verifier for the messages of this destination's consumers."""
+        key, workload = self._private_key(), self.settings.workload
+        trusted = _public_keys(f"destinations.{self.destination}.consumer_key_files", self.address.consumer_key_files)
+        verifier = TokenVerifier(trusted or [key.public_key()], issuer=CONSUMER_ISSUER)
+        return TokenSigner(key, issuer=workload.issuer, workload=workload.name), verifier
+
+    def consumer_keys(self) -> tuple[TokenSigner, TokenVerifier]:
+        """A consumer's signer, and its verifier for the messages of dispatchers."""
+        receiver = self.settings.receiver
+        if not (trusted := _public_keys("receiver.public_key_files", receiver.public_key_files)):
+            raise InvalidSetting("receiver.public_key_files: must list the public key of each dispatcher.")
+        verifier = TokenVerifier(trusted, issuer=receiver.issuer, workloads=receiver.workloads or None)
+        return TokenSigner(self._private_key(), issuer=CONSUMER_ISSUER, workload=self.destination), verifier
+
+    def _private_key(self) -> Ed25519PrivateKey:
+        if (path := self.settings.workload.private_key_file) is None:
+            raise InvalidSetting("workload.private_key_file: must be set; `seapost init` creates a key pair.")
+        return _key("workload.private_key_file", path, load_private_key)
+
+
+def _public_keys(setting: str, paths: Sequence[Path]) -> list[Ed25519PublicKey]:
+    return [_key(setting, path, load_public_key) for path in paths]
+
+
+def _key(setting: str, path: Path, load: Callable[[bytes], KeyT]) -> KeyT:
+    try:
+        return load(path.read_bytes())
+    except OSError as error:
+        raise InvalidSetting(f"{setting}: {path} cannot be read: {error.strerror}") from None
+    except InvalidSetting as error:
+        raise InvalidSetting(f"{setting}: {error.message}") from None
+
+
+TransportFactory = Callable[[Endpoint], Transport]
+ListenerFactory = Callable[[Endpoint, Receiver, Callable[[], Awaitable[bool]]], Listener]
+
+
+class Factories(NamedTuple):
+    """Both sides of one URL scheme."""
+
+    transport: TransportFactory
+    listener: ListenerFactory | None
+
+
+def register_transport(scheme: str, transport: TransportFactory, listener: ListenerFactory | None = None) -> None:
+    """Use a transport for the destinations whose URL has this scheme. Idempotent.
+
+    Args:
+        transport: builds the dispatcher's side from an `Endpoint`.
+        listener: builds the consumer's side from an `Endpoint`, the inbox's `receive` and its readiness check.
+
+    Raises:
+        InvalidSetting: the scheme is malformed, or already has another transport.
+    """
+    if not re.fullmatch(r"[a-z][a-z0-9+.-]{0,31}", scheme):
+        raise InvalidSetting("scheme: must be a lower-case URL scheme without ://, such as amqp.")
+    factories = Factories(transport, listener)
+    if scheme in _HTTP or _registered.setdefault(scheme, factories) != factories:
+        raise InvalidSetting(f"scheme: {scheme} already has a transport.")
+
+
+def factories_of(endpoint: Endpoint) -> Factories | None:
+    """The factories for the endpoint's URL; None for HTTP."""
+    scheme, section = endpoint.url.partition(":")[0].lower(), f"destinations.{endpoint.destination}"
+    if scheme not in (*_HTTP, *_registered):
+        for entry in entry_points(group=ENTRY_POINTS, name=scheme):
+            entry.load()
+    if scheme not in (known := (*_HTTP, *_registered)):
+        raise InvalidSetting(f"{section}.url: the scheme must be one of {', '.join(known)}.")
+    foreign = ("webhook_", "proxy") if scheme in SCHEMES else ("nats_", "consumer_" if scheme in _HTTP else "webhook_")
+    for name in sorted(endpoint.address.model_fields_set):
+        if name.startswith(foreign):
+            raise InvalidSetting(f"{section}.{name}: must not be set for a URL with the scheme {scheme}.")
+    return _registered.get(scheme)
+
+
+def _nats_address(endpoint: Endpoint) -> Address:
+    try:
+        if find_spec("nats") is None:
+            raise InvalidSetting("url: NATS needs the nats extra: pip install '.[nats]'")
+        return Address.of(endpoint.destination, endpoint.url, endpoint.address, endpoint.address.ca_file)
+    except InvalidSetting as error:
+        raise InvalidSetting(f"destinations.{endpoint.destination}.{error.message}") from None
+
+
+def _nats_transport(endpoint: Endpoint) -> Transport:
+    address = _nats_address(endpoint)
+    from seapost.transport.nats import cloudevents, transport  # noqa: PLC0415 - needs the extra
+
+    if address.settings.nats_mode == "cloudevents":
+        return cloudevents.CloudEventsTransport(address)
+    return transport.NatsTransport(address, Keys(endpoint.destination, *endpoint.dispatcher_keys()))
+
+
+def _nats_listener(endpoint: Endpoint, receive: Receiver, is_ready: Callable[[], Awaitable[bool]]) -> Listener:
+    address = _nats_address(endpoint)
+    from seapost.transport.nats.listener import NatsListener  # noqa: PLC0415 - needs the extra
+
+    if address.settings.nats_mode != "receipts":
+        raise InvalidSetting(f"destinations.{endpoint.destination}.nats_mode: must be receipts for an inbox.")
+    keys = Keys(endpoint.destination, *endpoint.consumer_keys())
+    return NatsListener(address, keys, receive, is_ready, endpoint.settings.receiver.concurrency_max)
+
+
+_registered: Final[dict[str, Factories]] = dict.fromkeys(SCHEMES, Factories(_nats_transport, _nats_listener))
