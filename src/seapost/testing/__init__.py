@@ -10,6 +10,7 @@ from seapost.testing.build import build, received
 from seapost.testing.consumer import FakeConsumer
 from seapost.testing.databases import DatabaseServer, TestDatabase, serve_databases
 from seapost.testing.drain import Drained, run_until_idle, run_until_idle_async
+from seapost.testing.transports import transport_checks
 
 __all__ = [
     "AppendedEvent",
@@ -25,4 +26,5 @@ __all__ = [
     "run_until_idle",
     "run_until_idle_async",
     "serve_databases",
+    "transport_checks",
 ]
