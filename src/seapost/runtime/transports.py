@@ -110,7 +110,7 @@ def factories_of(endpoint: Endpoint) -> Factories | None:
             entry.load()
     if scheme not in (known := (*_HTTP, *_registered)):
         raise InvalidSetting(f"{section}.url: the scheme must be one of {', '.join(known)}.")
-    foreign = ("webhook_", "proxy") if scheme in SCHEMES else ("nats_", "consumer_" if scheme in _HTTP else "webhook_")
+    foreign = ("webhook_", "proxy") if scheme in SCHEMES else ("nats_",)
     for name in sorted(endpoint.address.model_fields_set):
         if name.startswith(foreign):
             raise InvalidSetting(f"{section}.{name}: must not be set for a URL with the scheme {scheme}.")

@@ -75,6 +75,9 @@ class Connection:
     async def aclose(self) -> None:
         """Send what is buffered and disconnect."""
         await cancel([self._task] if self._task else [])
+        if self.is_open:
+            with suppress(Exception):
+                await self.client.flush(1)
         await self._close_client()
 
     def report(self, reason: str, event: LogEvent = LogEvent.TRANSPORT_FAILED) -> None:
