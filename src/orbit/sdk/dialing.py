@@ -7,6 +7,7 @@ library writes frames and headers into its own log at debug level, so it gets a 
 from __future__ import annotations
 
 import logging
+import ssl
 from collections.abc import Callable
 from http import HTTPStatus
 from typing import Any, Final, cast
@@ -25,6 +26,7 @@ from orbit.sdk.addresses import CLIENT_NAME, Access
 from orbit.sdk.answers import error_in
 from orbit.sdk.errors import ConnectionClosed, OrbitApiError, OrbitSdkError, Unreachable, cause_of
 from orbit.sdk.frames import BadFrame
+from orbit.sdk.tls_socket import SharedTlsSocket
 from orbit.sdk.waiting import retry_after
 from orbit.wire.frames import PROTOCOL
 from orbit.wire.nack import NACK_PROTOCOL
@@ -55,6 +57,20 @@ class _Connect(connect_async):
 
     def process_redirect(self, exc: Exception) -> Exception:
         return exc
+
+
+class _Socket(Socket):
+    """Shares TLS safely with the library's reader thread and, like `_Connect`, follows no redirect."""
+
+    def __init__(self, raw: object, *args: Any, **kwargs: Any) -> None:
+        shared: Any = SharedTlsSocket(raw) if isinstance(raw, ssl.SSLSocket) else raw
+        super().__init__(shared, *args, **kwargs)
+
+    def handshake(self, *args: Any, **kwargs: Any) -> None:
+        try:
+            super().handshake(*args, **kwargs)
+        except InvalidStatus as error:
+            raise _refusal(error) from error
 
 
 def _options(access: Access, timeout: float) -> dict[str, Any]:
@@ -88,9 +104,10 @@ async def dial_async(access: Access, timeout: float) -> AsyncSocket:  # noqa: AS
 
 def dial(access: Access, timeout: float) -> Socket:
     """As `dial_async`."""
+    options = _options(access, timeout) | {"create_connection": _Socket}
     try:
         # Entered at once: what newer versions of the library give before that is no socket yet.
-        socket = cast("Callable[..., Socket]", connect)(access.events_url, **_options(access, timeout)).__enter__()
+        socket = cast("Callable[..., Socket]", connect)(access.events_url, **options).__enter__()
     except (OSError, InvalidHandshake, InvalidMessage, EOFError) as error:
         raise _refusal(error) from error
     if socket.subprotocol not in {PROTOCOL, NACK_PROTOCOL}:

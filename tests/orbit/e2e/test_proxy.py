@@ -5,11 +5,14 @@ import shutil
 import socket
 import ssl
 import subprocess
+import threading
+from uuid import uuid4
 
 import httpx
 import pytest
+from websockets.asyncio.server import serve
 
-from orbit.sdk import TaskRunner, Unreachable, Worker
+from orbit.sdk import OrbitApiError, TaskRunner, Unreachable, Worker
 from tests.kit.eventually import eventually, eventually_async
 from tests.kit.serving import free_port
 from tests.kit.tree import ROOT
@@ -67,6 +70,53 @@ async def test_the_largest_result_passes_through_nginx(one_scene, proxy, flavour
     async with flavour.consuming(url, token, subscription, collecting(received), ca=ca) as consuming:
         await eventually_async(lambda: consuming.consumer.stats.acked == 1)
     assert len(received[0].result_text) == 2**20
+
+
+async def test_threads_never_enter_openssl_together(one_scene, proxy, flavour):
+    """A write beside a read can be lost, so no call may block or overlap another."""
+    (url, ca), token, inside, faults = proxy, one_scene.caller().token, threading.Lock(), []
+
+    def watched(method):
+        def call(self, *arguments):
+            if self.gettimeout() != 0 or not inside.acquire(blocking=False):
+                faults.append(method.__name__)
+                return method(self, *arguments)
+            try:
+                return method(self, *arguments)
+            finally:
+                inside.release()
+
+        return call
+
+    class Watched(ssl.SSLSocket):
+        recv, send = watched(ssl.SSLSocket.recv), watched(ssl.SSLSocket.send)
+
+    context = ssl.create_default_context(cafile=ca)
+    context.sslsocket_class = Watched
+    async with flavour.client("ManagementClient", url, token, ca=ca) as manager:
+        made = await manager.create_subscription(name=f"threads-{flavour.is_async}", queue="billing")
+    async with flavour.connection(url, token, made.subscription_id, ca=context) as connection:
+        for _ in range(5):
+            await connection.pull(1)
+    assert faults == []
+
+
+async def test_the_event_connection_follows_no_redirect(flavour):
+    """The token goes only to the configured URL."""
+    paths = []
+
+    def redirect(connection, request):
+        paths.append(request.path)
+        response = connection.respond(307, "")
+        response.headers["Location"] = "/elsewhere"
+        return response
+
+    async with serve(None, "127.0.0.1", 0, process_request=redirect) as server:
+        url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        with pytest.raises(OrbitApiError) as caught:
+            async with flavour.connection(url, "orbit_" + "a" * 43, uuid4()):
+                pass
+    assert (caught.value.status, paths) == (307, ["/v1/events/connect"])
 
 
 def test_an_unknown_certificate_is_refused_until_it_is_trusted(one_scene, proxy, monkeypatch):
