@@ -10,7 +10,7 @@ import pytest
 from tests.kit.clock import Clock
 from tests.kit.database import TestDatabase
 from tests.kit.kernel import Kernel
-from tests.kit.planners import PLANNERS, pages_of, use_planner
+from tests.kit.planners import PLANNERS, pages_of, stop_autovacuum, use_planner
 from tests.kit.tenants import append_of, fair, tenant_in
 
 pytestmark = pytest.mark.req("CLM-01", "CLM-02", "F23")
@@ -76,6 +76,7 @@ def _index_rows_read(kernel: Kernel) -> int:
 @pytest.mark.parametrize("backlogs", [(5_000,), (5_000, 5_000, 3, 1), (100,) * LANES, (2_000, 7, 40, 200, 1)], ids=str)
 def test_a_claim_reads_few_rows_more_than_it_takes(lean_kernel: Kernel, backlogs: tuple[int, ...]) -> None:
     """Whatever the backlogs of the lanes, a claim of 500 reads at most three times as many entries of its index."""
+    stop_autovacuum(lean_kernel)
     fair(lean_kernel, LANES)
     for lane, count in enumerate(backlogs):
         append_of(lean_kernel, tenant_in(lean_kernel, lane, LANES), count)
@@ -87,6 +88,7 @@ def test_a_claim_reads_few_rows_more_than_it_takes(lean_kernel: Kernel, backlogs
 
 def test_plans_made_on_empty_tables_stay_bounded_behind_a_backlog(lean_kernel: Kernel, database: TestDatabase) -> None:
     """A claim whose plans were made on empty, vacuumed tables touches as few pages behind 20,000 rows as behind 200."""
+    stop_autovacuum(lean_kernel)
     fair(lean_kernel, LANES)
     lean_kernel.run("vacuum analyze")
     kernel = Kernel(database.connect(autocommit=True))
@@ -106,6 +108,7 @@ def test_dead_rows_behind_an_old_snapshot_are_skipped_in_each_lane(lean_kernel: 
     """With 20,000 dead entries that no vacuum may remove, hints keep a claim as cheap as on a fresh table, although the
     loud lane lags behind the quiet one; without hints it pays for them.
     """
+    stop_autovacuum(lean_kernel)
     fair(lean_kernel, LANES)
     loud, quiet = (tenant_in(lean_kernel, lane, LANES) for lane in (10, 20))
     old = database.connect()

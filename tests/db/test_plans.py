@@ -13,7 +13,7 @@ from tests.kit.builders import BILLING, SEARCH, SHIPPED
 from tests.kit.clock import Clock
 from tests.kit.database import TestDatabase
 from tests.kit.kernel import Kernel
-from tests.kit.planners import PLANNERS, pages_of, use_planner
+from tests.kit.planners import PLANNERS, pages_of, stop_autovacuum, use_planner
 
 BACKLOG = 20_000
 
@@ -95,6 +95,7 @@ def test_plans_made_on_empty_tables_stay_bounded_behind_a_backlog(lean_kernel: K
     """The plans were made when the tables were empty and vacuumed; behind 20,000 rows each verb touches as few
     pages.
     """
+    stop_autovacuum(lean_kernel)
     clock = Clock(lean_kernel.connection)
     lean_kernel.append_new()
     old = lean_kernel.claim_one()
@@ -133,8 +134,7 @@ def _measure(kernel: Kernel, clock: Clock, backlog: int) -> dict[str, int]:
     kernel.acknowledge(*kernel.claim(limit=50, suspects=True))
     _receive(kernel, [builders.new_event_id() for _ in range(min(backlog, 10_000))])
     known = [row[0] for row in kernel.rows("select event_id from seapost.inbox_receipts limit 50")]
-    # So many new rows bring the server to analyse them by itself; the next call makes its plans anew and reads the
-    # catalogs for that, which is not what a call costs.
+    # The first call after ANALYZE plans again and reads the catalogs, so it is not counted.
     kernel.run("analyze seapost.inbox_receipt")
     _receive(kernel, known)
     pages["receive"], _ = pages_of(kernel, lambda session: _receive(session, known))

@@ -20,6 +20,7 @@ from tests.kit import builders
 from tests.kit.builders import BILLING
 from tests.kit.database import DatabaseServer, TestDatabase
 from tests.kit.kernel import Kernel
+from tests.kit.planners import stop_autovacuum
 from tests.kit.plans import Ran, Watched
 
 ROWS: Final = int(os.environ.get("SEAPOST_PLAN_ROWS", "20000"))
@@ -65,6 +66,7 @@ def backlog(database_server: DatabaseServer) -> Iterator[Backlog]:
     """Plan on empty, vacuumed tables in one session; then fill them, and open another session."""
     database = database_server.create(GuardLevel.LEAN)
     early = Kernel(database.connect(autocommit=True))
+    stop_autovacuum(early)
     early.route()
     early.run("set jit = off")
     early.run("set plan_cache_mode = force_generic_plan")

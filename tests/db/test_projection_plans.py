@@ -14,7 +14,7 @@ from seapost.store.projections import Advance, AggregateKey, Gap
 from tests.kit import builders
 from tests.kit.database import TestDatabase
 from tests.kit.kernel import Kernel
-from tests.kit.planners import pages_of, use_planner
+from tests.kit.planners import pages_of, stop_autovacuum, use_planner
 
 TARGET = ProjectionTarget("parcels", "1")
 BATCH = 50
@@ -30,6 +30,7 @@ def test_plans_made_on_empty_tables_stay_bounded_behind_a_large_projection(datab
     projections.register(
         kernel.connection, target=TARGET, pairs=[], tables=[], receipt_key="c@parcels@1", actor="tester"
     )
+    stop_autovacuum(kernel)
     kernel.run("vacuum analyze")
     use_planner(kernel, {"plan_cache_mode": "force_generic_plan"})
     with kernel.connection.transaction(force_rollback=True):

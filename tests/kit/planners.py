@@ -35,6 +35,14 @@ def use_planner(kernel: Kernel, settings: dict[str, str]) -> None:
         kernel.value("select set_config(%s, %s, false)", name, value)
 
 
+def stop_autovacuum(kernel: Kernel) -> None:
+    """An automatic ANALYZE would discard the plans under test, and planning again adds catalog pages to a count."""
+    tables = "select relname from pg_class where relnamespace = 'seapost'::regnamespace and relkind = 'r'"
+    for (name,) in kernel.rows(tables):
+        table = sql.Identifier("seapost", name)
+        kernel.connection.execute(sql.SQL("alter table {} set (autovacuum_enabled = off)").format(table))
+
+
 def pages_of(kernel: Kernel, call: Callable[[Kernel], Any]) -> tuple[int, Any]:
     """The pages that a call touches in shared buffers, as the session's own statistics count them, and its result."""
     cursor = psycopg.ClientCursor(kernel.connection)
