@@ -12,6 +12,7 @@ BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check --quiet --quiet
 
 FLIGHTS ?= january
+TRANSPORT ?= http
 SEED ?= 1
 # More workers than cores, because some tests wait for leases to expire.
 WORKERS ?= $(shell cores=$$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN); echo $$((cores < 8 ? cores + 1 : 8)))
@@ -102,8 +103,8 @@ runtime: $(VENV)/.runtime
 
 # Work -----------------------------------------------------------------------------------------------
 
-demo: runtime ## Deliver a month of flight data to two consumers while killing processes (FLIGHTS=all, SEED=n)
-	@FLIGHTS=$(FLIGHTS) SEED=$(SEED) $(BIN)/python -m examples.flights
+demo: runtime ## Deliver a month of flight data to two consumers while killing processes (FLIGHTS=all, SEED=n, TRANSPORT=nats)
+	@TRANSPORT=$(TRANSPORT) FLIGHTS=$(FLIGHTS) SEED=$(SEED) $(BIN)/python -m examples.flights
 
 archive-drill: runtime ## Run the demo, archive it, restore it on a second server and compare (FLIGHTS=n, SEED=n)
 	@DRILL=1 FLIGHTS=$(FLIGHTS) SEED=$(SEED) $(BIN)/python -m examples.flights
@@ -121,9 +122,16 @@ orbit-crash: venv ## Crash PostgreSQL while workers confirm results, with and wi
 	@ORBIT_CRASH_ROUNDS=$(or $(ROUNDS),200) $(BIN)/python -m pytest -n 0 $(PYTEST_ARGS) tests/orbit/fault/test_fence_crash.py
 
 # The = matters: pytest takes a file that stands alone and exists for the only one to test.
-test: venv ## Run every test on an embedded PostgreSQL (WORKERS=n, PYTEST_ARGS=...)
+test: venv ## Run the tests on an embedded PostgreSQL (WORKERS=n, PYTEST_ARGS=...)
 	@mkdir -p build
-	@$(TEST_ENV) $(BIN)/python -m pytest -n $(WORKERS) --trace-json=build/trace.json $(PYTEST_ARGS)
+	@$(TEST_ENV) $(BIN)/python -m pytest -n $(WORKERS) --trace-json=build/trace.json \
+		--ignore=tests/browser --ignore=tests/prometheus $(PYTEST_ARGS)
+
+test-browser: venv ## Test the console in Chromium (Debian: apt-get install chromium)
+	@$(TEST_ENV) $(BIN)/python -m pytest $(PYTEST_ARGS) tests/browser
+
+test-monitoring: venv ## Test the alert rules and the dashboard (Debian: apt-get install prometheus)
+	@$(TEST_ENV) $(BIN)/python -m pytest $(PYTEST_ARGS) tests/prometheus
 
 test-quick: venv ## Run the main paths of all three packages, in about a minute
 	@$(TEST_ENV) $(BIN)/python -m pytest -n $(WORKERS) $(PYTEST_ARGS) $(QUICK_TESTS)
@@ -167,8 +175,8 @@ fencing: venv ## Check that every operation and driver rejects stale fencing tok
 fencing-rivals: venv rivals ## Compare how Seapost and other queues handle a stale acknowledgement
 	@$(BIN)/python -m benchmarks.fencing
 
-faults: venv ## Run the fault-injection matrix with many seeds; about 15 min (SEED=n ROUNDS=n FAULT=name)
-	@$(BIN)/python -m tests.fault.matrix --seed $(SEED) --rounds $(ROUNDS) $(addprefix --fault ,$(FAULT))
+faults: venv ## Run the fault-injection matrix with many seeds (WORKERS=n SEED=n ROUNDS=n FAULT=name)
+	@$(BIN)/python -m tests.fault.matrix --jobs $(WORKERS) --seed $(SEED) --rounds $(ROUNDS) $(addprefix --fault ,$(FAULT))
 
 proof-faults: venv ## Check that projection verification detects corrupted rows; 5 min (FAULTS=n, SEED=n)
 	@FAULTS=$(FAULTS) SEAPOST_SEED=$(SEED) $(BIN)/python -m tests.proof

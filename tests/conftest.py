@@ -13,6 +13,7 @@ os.environ.pop("DATABASE_URL", None)  # the programs fall back to it, and it may
 
 pytest_plugins = [
     "tests.kit.speed",  # first: it also speeds up the imports of the others
+    "tests.kit.properties",
     "tests.kit.database",
     "tests.kit.kernel",
     "tests.oceanway.kit.database",

@@ -1,6 +1,8 @@
 """Real databases for the tests of Seapost itself; they are those that `seapost.testing` gives to its users.
 
 `SEAPOST_TEST_DSN` names a server to make them on, as a superuser; by default each test process starts one of its own.
+`{worker}` in it stands for the number of the test process. On a shared server, one test's open transaction keeps
+another's dead rows, and each CREATE DATABASE checkpoints them all.
 """
 
 from __future__ import annotations
@@ -29,7 +31,8 @@ def assert_places(connection: Connection) -> None:
 @pytest.fixture(scope="session")
 def database_server() -> Iterator[DatabaseServer]:
     """Serve the whole test process: a server of its own, or the one that SEAPOST_TEST_DSN names."""
-    with serve_databases(os.environ.get(SERVER_VARIABLE)) as databases:
+    worker = os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw")
+    with serve_databases(os.environ.get(SERVER_VARIABLE, "").replace("{worker}", worker)) as databases:
         yield databases
 
 

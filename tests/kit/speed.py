@@ -12,6 +12,7 @@ MOSTLY_WAITING = (
     "test_demo_flights.py",
     "test_random_faults.py",
     "tests/fault/",
+    "tests/nats/",
 )
 
 # Modules and collected tests live until the end, so scanning them for garbage is wasted time.

@@ -31,7 +31,9 @@ def test_the_identity_of_the_specification_has_its_check_value(orbit_scene: Scen
 
 
 @pytest.mark.req("orbit:IDM-03", "orbit:IDM-05", "orbit:T-P07")
-@settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(
+    max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow]
+)
 @given(parts=PARTS, other=PARTS)
 def test_an_identity_has_64_characters_and_belongs_to_one_list_of_parts(
     orbit_scene: Scene, parts: list[str], other: list[str]

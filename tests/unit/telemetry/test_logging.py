@@ -50,7 +50,7 @@ def test_record_is_a_line_with_time_level_event_and_fields(stream: io.StringIO) 
 
 
 @pytest.mark.req("SEC-17")
-@settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
 @given(st.recursive(st.text() | st.binary() | st.floats() | st.integers(), lambda inner: st.lists(inner, max_size=3)))
 def test_every_value_stays_one_ascii_line(stream: io.StringIO, value: object) -> None:
     """Whatever a field holds, the record is one line of printable ASCII that JSON reads back."""
