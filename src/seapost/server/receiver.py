@@ -125,6 +125,7 @@ class _Receiver:
 
     async def metrics(self) -> Response:
         """What the process counted."""
+        await asyncio.gather(*(versions.start_sampling() for versions in self._receivings.values()))
         return Response(metrics.exposition(), headers={"content-type": metrics.CONTENT_TYPE})
 
     async def _guarded(
