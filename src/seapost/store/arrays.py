@@ -19,7 +19,7 @@ from psycopg.pq import Format
 from typing_extensions import override
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
 
 _HEADER = Struct("!5i")
 _LENGTH = Struct("!i")
@@ -27,8 +27,14 @@ _EMPTY = Struct("!3i")
 _INT8 = Struct("!iq")
 _INTERVAL = Struct("!iqii")
 _NULL = _LENGTH.pack(-1)
+_UUID_LENGTH = _LENGTH.pack(16)
 _EPOCH = datetime(2000, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
+
+
+def columns(rows: Sequence[tuple[object, ...]], width: int) -> Iterable[tuple[Any, ...]]:
+    """Transpose rows that have `width` values each."""
+    return zip(*rows, strict=True) if rows else [()] * width
 
 
 class UuidArray(list[UUID]):
@@ -62,6 +68,7 @@ class TimestampArray(list["datetime | None"]):
 class _ArrayDumper(Dumper):
     format = Format.BINARY
     element_oid: ClassVar[int] = 0
+    is_nullable: ClassVar[bool] = False
 
     @abstractmethod
     def items(self, obj: Any) -> Iterable[bytes]:  # noqa: ANN401 - each subclass knows its own
@@ -72,7 +79,7 @@ class _ArrayDumper(Dumper):
         """The array as `array_recv` reads it."""
         if not obj:
             return _EMPTY.pack(0, 0, self.element_oid)
-        has_null = 1 if None in obj else 0
+        has_null = self.is_nullable and None in obj
         return b"".join((_HEADER.pack(1, has_null, self.element_oid, len(obj), 1), *self.items(obj)))
 
 
@@ -82,7 +89,7 @@ class _UuidDumper(_ArrayDumper):
 
     @override
     def items(self, obj: list[UUID]) -> Iterable[bytes]:
-        return [b"\x00\x00\x00\x10" + item.bytes for item in obj]
+        return (_UUID_LENGTH, _UUID_LENGTH.join([item.int.to_bytes(16) for item in obj]))
 
 
 class _ByteaDumper(_ArrayDumper):
@@ -91,6 +98,9 @@ class _ByteaDumper(_ArrayDumper):
 
     @override
     def items(self, obj: list[bytes]) -> Iterable[bytes]:
+        if len(set(map(len, obj))) == 1:  # digests, and the receipts of one event type
+            length = _LENGTH.pack(len(obj[0]))
+            return (length, length.join(obj))
         return [_LENGTH.pack(len(item)) + item for item in obj]
 
 
@@ -106,6 +116,7 @@ class _Int8Dumper(_ArrayDumper):
 class _TextDumper(_ArrayDumper):
     oid = 1009
     element_oid = 25
+    is_nullable = True
 
     @override
     def items(self, obj: list[str | None]) -> Iterable[bytes]:
@@ -134,6 +145,7 @@ class _IntervalDumper(_ArrayDumper):
 class _TimestampDumper(_ArrayDumper):
     oid = 1185
     element_oid = 1184
+    is_nullable = True
 
     @override
     def items(self, obj: list[datetime | None]) -> Iterable[bytes]:

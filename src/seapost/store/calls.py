@@ -2,8 +2,7 @@
 
 Queries are `LiteralString`: no caller can build one from data. Results come in binary form as plain tuples, whatever
 row factory and kind of cursor the user's connection has: a `ClientCursor`, which is Django's default, knows no binary
-parameters. Where a result holds many identifiers, they are read by `store.uuids`, on our own cursor only; for a few,
-telling the cursor would cost more than it saves.
+parameters.
 """
 
 from __future__ import annotations
@@ -15,7 +14,6 @@ from psycopg.rows import class_row, tuple_row
 
 from seapost.database.sqlstates import translated
 from seapost.database.statement_monitor import announce
-from seapost.store.uuids import UUID_OID, UuidLoader
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -44,15 +42,11 @@ async def call_async(
     connection: psycopg.AsyncConnection[Any],
     query: LiteralString,
     arguments: Sequence[object] = (),
-    *,
-    many_identifiers: bool = False,
 ) -> list[Row]:
     """Run one statement on an async connection and return its rows."""
     announce(connection, query)
     with translated():
         cursor = AsyncCursor(connection, row_factory=tuple_row)
-        if many_identifiers:
-            cursor.adapters.register_loader(UUID_OID, UuidLoader)
         _ = await cursor.execute(query, arguments, binary=True)
         return await cursor.fetchall()
 

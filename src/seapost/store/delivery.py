@@ -21,6 +21,7 @@ from seapost.store.arrays import (
     TextArray,
     TimestampArray,
     UuidArray,
+    columns,
 )
 from seapost.store.calls import call_async
 
@@ -97,9 +98,8 @@ async def claim(
             first_lane,
             bytes_max,
         ),
-        many_identifiers=True,
     )
-    if any(row[7] not in members for row in rows):
+    if not {row[7] for row in rows} <= members.keys():
         members.update(await delivery_set.members(connection))
     return [
         Claim(
@@ -142,18 +142,19 @@ async def acknowledge(
     settlements: Sequence[Settlement],
 ) -> list[Refusal]:
     """Confirm deliveries of one destination and one receipt type; return the refused ones (DLV-07, DLV-12)."""
+    fences, digests, references, candidates = columns(settlements, 4)
     return await _refusals(
         connection,
         "select * from seapost.delivery_acknowledge_v1(%b, %b, %b, %b, %b, %b, %b, %b, %b, %b)",
         (
             destination,
-            *_fences([item.fence for item in settlements]),
-            ByteaArray(item.event_digest for item in settlements),
+            *_fences(fences),
+            ByteaArray(digests),
             receipt_type,
             receipt_schema_version,
             receipt_algorithm,
-            TextArray(item.receipt_ref for item in settlements),
-            ByteaArray(item.receipt_candidate for item in settlements),
+            TextArray(references),
+            ByteaArray(candidates),
         ),
     )
 
@@ -212,11 +213,8 @@ async def recover(connection: Connection, *, limit: int, delay_seconds: float = 
 
 
 def _fences(fences: Sequence[Fence]) -> tuple[UuidArray, Int8Array, UuidArray]:
-    return (
-        UuidArray(fence.event_id for fence in fences),
-        Int8Array(fence.attempt_id for fence in fences),
-        UuidArray(fence.token for fence in fences),
-    )
+    event_ids, attempt_ids, tokens = columns(fences, 3)
+    return UuidArray(event_ids), Int8Array(attempt_ids), UuidArray(tokens)
 
 
 async def _refusals(connection: Connection, query: LiteralString, arguments: tuple[object, ...]) -> list[Refusal]:

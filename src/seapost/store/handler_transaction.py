@@ -14,7 +14,7 @@ from uuid import UUID
 from psycopg import AsyncConnection, Connection
 
 from seapost.database.statement_monitor import OWN_STATEMENT
-from seapost.store.arrays import ByteaArray, TextArray, UuidArray
+from seapost.store.arrays import ByteaArray, TextArray, UuidArray, columns
 from seapost.store.calls import call, call_async
 from seapost.store.inbox import KnownReceipt, NewReceipt, receipt_arguments
 from seapost.store.other_drivers import AsyncpgConnection, translated_cause
@@ -46,8 +46,10 @@ async def begin(
     parameters: Sequence[str],
 ) -> tuple[dict[UUID, KnownReceipt], datetime, list[str]]:
     """Lock the events and block COMMIT; return the known receipts, `committed_at` and the values of `parameters`."""
-    event_ids, digests = UuidArray([event[0] for event in events]), ByteaArray([event[1] for event in events])
-    rows = await _fetch(connection, _BEGIN, TextArray(parameters), consumer, event_ids, digests, lock_timeout)
+    event_ids, digests = columns(events, 2)
+    rows = await _fetch(
+        connection, _BEGIN, TextArray(parameters), consumer, UuidArray(event_ids), ByteaArray(digests), lock_timeout
+    )
     return {row[2]: KnownReceipt(*row[2:]) for row in rows if row[2] is not None}, rows[0][0], rows[0][1]
 
 

@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from uuid import UUID
 
-from seapost.store.arrays import ByteaArray, TextArray, UuidArray
+from seapost.store.arrays import ByteaArray, TextArray, UuidArray, columns
 from seapost.store.calls import Row, call, call_async
 
 if TYPE_CHECKING:
@@ -142,10 +142,5 @@ def _known_at(rows: list[Row]) -> tuple[dict[UUID, KnownReceipt], datetime]:
 
 def receipt_arguments(consumer: str, receipts: Sequence[NewReceipt]) -> tuple[object, ...]:
     """The arguments of the SQL functions that write receipts."""
-    return (
-        consumer,
-        UuidArray(item.event_id for item in receipts),
-        ByteaArray(item.event_digest for item in receipts),
-        TextArray(item.receipt_ref for item in receipts),
-        ByteaArray(item.candidate for item in receipts),
-    )
+    event_ids, digests, references, candidates = columns(receipts, 4)
+    return consumer, UuidArray(event_ids), ByteaArray(digests), TextArray(references), ByteaArray(candidates)
