@@ -52,6 +52,7 @@ class Intake:
         self._working = 0
         self._failures = 0
         self._linger_until = -math.inf
+        self._was_partial = False
 
     async def next_batch(self, pulse: Pulse) -> Batch | None:
         """The next claimed batch; None when the dispatcher stops. Call `finished` when it is settled."""
@@ -77,6 +78,10 @@ class Intake:
 
     async def _try(self) -> Batch | None:
         """One claim, or one wait for a reason to claim."""
+        if self._was_partial:
+            self._was_partial = False
+            await self._wake.caught_up()
+            return None
         limit, wait_seconds = self._allowed()
         if limit == 0:
             await self._wake.pause(min(wait_seconds, PAUSE_SECONDS_MAX))
@@ -99,7 +104,8 @@ class Intake:
             await self._wake.rest()
             return None
         batch.epoch = epoch
-        if self._settings.linger_seconds and not self._is_full(batch, limit):
+        self._was_partial = not self._is_full(batch, limit)
+        if self._settings.linger_seconds and self._was_partial:
             self._linger_until = self._context.clock() + self._settings.linger_seconds
         if self._bucket is not None:
             self._bucket.take(len(batch.claims))
@@ -107,8 +113,10 @@ class Intake:
 
     def _is_full(self, batch: Batch, limit: int) -> bool:
         """Whether the batch could not hold another delivery like its largest."""
+        if len(batch.claims) >= limit:
+            return True
         sizes = [len(claim.envelope) for claim in batch.claims]
-        return len(sizes) >= limit or sum(sizes) + max(sizes) > self._context.claim_bytes_max
+        return sum(sizes) + max(sizes) > self._context.claim_bytes_max
 
     def _allowed(self) -> tuple[int, float]:
         """How many deliveries may be claimed now, and if none, how long to wait."""

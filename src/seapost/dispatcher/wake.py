@@ -23,6 +23,7 @@ from seapost.telemetry.logging import get_logger
 
 POLL_JITTER: Final = 0.1
 DECLARATIONS_MAX: Final = 3
+HEAD_START_SECONDS: Final = 0.003
 
 _LOG: Final = get_logger("seapost.dispatcher")
 
@@ -101,6 +102,11 @@ class Wake:
         self._rested = False
         if busy:
             await self.withdraw()
+
+    async def caught_up(self) -> None:
+        """A claim emptied the queue. If appends still notify, let its batch reach the handler before claiming again."""
+        if self.declared:
+            await self._wait(HEAD_START_SECONDS)
 
     async def pause(self, seconds: float) -> None:
         """Wait for a reason other than an empty queue; nobody needs to notify meanwhile."""

@@ -185,3 +185,16 @@ async def test_only_the_order_to_stop_ends_a_linger() -> None:
     assert not lingering.done()
     stopping.request()
     await asyncio.wait_for(lingering, 5)
+
+
+async def test_a_partial_claim_delays_the_next_only_while_appends_notify(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A notification ends the delay."""
+    monkeypatch.setattr("seapost.dispatcher.wake.HEAD_START_SECONDS", 3_600.0)
+    wake = _wake(FakeListener())
+    await wake.caught_up()
+    await wake.rest()
+    waiting = asyncio.create_task(wake.caught_up())
+    await asyncio.sleep(0)
+    assert not waiting.done()
+    wake.nudge()
+    await waiting

@@ -9,7 +9,7 @@ set search_path = pg_catalog, pg_temp
 as $$
 begin
     if p_destination is null or p_event_ids is null or cardinality(p_event_ids) > 10000
-       or exists (select from unnest(p_lengths) as l (n) where n is distinct from cardinality(p_event_ids)) then
+       or (cardinality(p_event_ids) = all (coalesce(p_lengths, '{}'))) is not true then
         raise exception using errcode = 'SP013', message = 'array arguments must have the same length, at most 10000';
     end if;
 end $$;

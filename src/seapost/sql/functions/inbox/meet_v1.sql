@@ -12,6 +12,7 @@ language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
+set plan_cache_mode = force_generic_plan  -- short arrays would have each call planned anew
 as $$
 #variable_conflict use_column
 begin
