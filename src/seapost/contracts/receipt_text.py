@@ -9,10 +9,12 @@ from the frozen member and the stored event what the receipt must say, writes th
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 from datetime import datetime
 from functools import lru_cache
 from hashlib import sha256
 from typing import Final, NamedTuple
+from uuid import UUID
 
 from seapost.contracts.identifiers import check_event_type, check_name, check_version
 
@@ -99,6 +101,28 @@ class ConsumerReceiptTexts(NamedTuple):
         if not (is_usual or _REFERENCE.fullmatch(reference)) or not _is_moment(moment):
             return None
         return reference, moment
+
+
+@dataclass(slots=True)
+class LocalReceipt:
+    """A `ConsumerReceipt@1` that an inbox of this process has just committed, with its default reference."""
+
+    texts: ConsumerReceiptTexts
+    event_id: UUID
+    event_digest: bytes
+    reference: str
+    candidate: bytes
+    committed_at: str
+
+    def serialize(self) -> tuple[bytes, bytes]:
+        """Return the canonical receipt and acknowledgement."""
+        texts, digest, reference = self.texts, hex_digest(self.candidate), self.reference.encode()
+        event_id, event_digest = reference.removeprefix(texts.reference_head), self.event_digest.hex().encode()
+        moment = self.committed_at.encode()
+        return (
+            texts.receipt(event_id, event_digest, receipt_digest=digest, reference=reference, moment=moment),
+            texts.ack(event_id, event_digest, receipt_digest=digest, reference=reference),
+        )
 
 
 @lru_cache(maxsize=TEXTS_MAX)

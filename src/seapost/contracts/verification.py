@@ -12,20 +12,22 @@ verdict.
 from __future__ import annotations
 
 import hmac
+from contextlib import suppress
 from hashlib import sha256
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from seapost.contracts.ack import ack_bytes, decode_ack
 from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.envelope import read_envelope
-from seapost.contracts.receipt_text import consumer_receipt_texts, is_event_id
+from seapost.contracts.receipt_text import ConsumerReceiptTexts, LocalReceipt, consumer_receipt_texts, is_event_id
 from seapost.contracts.receipts import ConsumerReceipt, ProjectionReceipt
-from seapost.model.errors import ContractError
+from seapost.model.errors import ContractError, SeapostError
 
 if TYPE_CHECKING:
     from seapost.contracts.receipt_registry import ReceiptRegistry, ReceiptType
     from seapost.contracts.receipts import Receipt
     from seapost.model.delivery import Claim
+    from seapost.model.delivery_set import Member
     from seapost.model.outcome import Acknowledged
 
 
@@ -49,6 +51,40 @@ class VerifiedReceipt(NamedTuple):
     algorithm: str
 
 
+class LocalVerifier:
+    """Compares receipts from this process with their claims by field, so that none is serialized, parsed or hashed.
+
+    The database still checks the candidate's bytes and computes its digest.
+    """
+
+    def __init__(self, registry: ReceiptRegistry) -> None:
+        self._registry = registry
+        self._expected: dict[int, ConsumerReceiptTexts | None] = {}
+
+    def verify(self, claim: Claim, acknowledged: Acknowledged) -> LocalReceipt | None:
+        """The receipt if it proves this delivery; otherwise `verify_acknowledgement` must decide."""
+        receipt, member = acknowledged.source, claim.member
+        if type(receipt) is not LocalReceipt:
+            return None
+        if member.member_id not in self._expected:
+            self._expected[member.member_id] = self._texts(member)
+        expected = (self._expected[member.member_id], claim.fence.event_id, claim.event_digest)
+        return receipt if (receipt.texts, receipt.event_id, receipt.event_digest) == expected else None
+
+    def _texts(self, member: Member) -> ConsumerReceiptTexts | None:
+        with suppress(SeapostError):
+            kind = self._registry.get(member.receipt_type, member.receipt_schema_version)
+            if _is_built_in(kind) and member.projection is None:
+                return consumer_receipt_texts(
+                    member.consumer_name, member.destination, member.event_type, member.schema_version
+                )
+        return None
+
+
+def _is_built_in(kind: ReceiptType) -> bool:
+    return kind.model is ConsumerReceipt and kind.compare is None and kind.ack_kind == CONSUMER_RECEIPT_KIND
+
+
 def verify_acknowledgement(registry: ReceiptRegistry, claim: Claim, acknowledged: Acknowledged) -> VerifiedReceipt:
     """Check receipt and acknowledgement against the claim.
 
@@ -60,7 +96,7 @@ def verify_acknowledgement(registry: ReceiptRegistry, claim: Claim, acknowledged
     """
     member = claim.member
     kind = registry.get(member.receipt_type, member.receipt_schema_version)
-    if kind.model is ConsumerReceipt and kind.compare is None and kind.ack_kind == CONSUMER_RECEIPT_KIND:
+    if _is_built_in(kind):
         recognised = _recognise(kind, claim, acknowledged)
         if recognised is not None:
             return recognised

@@ -18,7 +18,8 @@ from functools import partial
 from typing import Final, assert_never
 from uuid import UUID
 
-from seapost.contracts.verification import VerifiedReceipt, verify_acknowledgement
+from seapost.contracts.digest import ALGORITHM
+from seapost.contracts.verification import LocalVerifier, VerifiedReceipt, verify_acknowledgement
 from seapost.dispatcher import policy
 from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.context import Context
@@ -73,6 +74,7 @@ class Settler:
         self._context = context
         self._settings = settings
         self._writer = Writer(context, settings, pulse)
+        self._local = LocalVerifier(context.receipts)
 
     async def run_once(self, batch: Batch, outcomes: Sequence[tuple[Claim, Outcome]]) -> Settled:
         """Verify and write the outcomes; claims known to be lost are left out."""
@@ -121,6 +123,11 @@ class Settler:
         plan = Plan(stalled=all(policy.accuses_consumer(outcome) for _, outcome in outcomes))
         for position, (claim, outcome) in enumerate(outcomes, start=1):
             match outcome:
+                case Acknowledged() if local := self._local.verify(claim, outcome):
+                    key = (claim.member.receipt_type, claim.member.receipt_schema_version, ALGORITHM)
+                    plan.settlements.setdefault(key, []).append(
+                        Settlement(claim.fence, claim.event_digest, local.reference, local.candidate)
+                    )
                 case Acknowledged():
                     verified = self._verify(claim, outcome)
                     if isinstance(verified, VerifiedReceipt):

@@ -63,7 +63,8 @@ def mark_stragglers(
 
     Many timeouts in one call indicate an outage instead; as suspects they would be retried one by one after it.
     """
-    if not 0 < sum(map(_timed_out, outcomes)) <= STRAGGLERS_MAX:
+    retries = [outcome for outcome in outcomes if isinstance(outcome, Retryable)]
+    if not 0 < sum(map(_timed_out, retries)) <= STRAGGLERS_MAX:
         return outcomes
     slow = seconds >= SLOW_SHARE * settings.timeout_seconds
     return [

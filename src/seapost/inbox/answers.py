@@ -9,6 +9,7 @@ from typing import Final
 from seapost.inbox.examine import Accepted, Refused
 from seapost.inbox.failures import HandlerFailed, HandlerTimedOut, TransactionLost, outcome_of
 from seapost.inbox.inbox import Inbox
+from seapost.inbox.receipts import ConsumerReceiptWriter
 from seapost.model.errors import Reject, Retry
 from seapost.model.outcome import RECEIPT_EXPIRED, Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.store.inbox import KnownReceipt
@@ -32,7 +33,9 @@ class Answers:
 
     def applied(self, item: Accepted, committed_at: datetime) -> Outcome:
         """The event's receipt has just been committed."""
-        writer = self.inbox.receipts
+        writer, delivery = self.inbox.receipts, item.delivery
+        if type(writer) is ConsumerReceiptWriter:  # a subclass may write other texts
+            return writer.committed(item.subject, delivery.event_id, delivery.digest, item.candidate, committed_at)
         reference = writer.reference(item.subject)
         return writer.answer(item.subject, candidate=item.candidate, reference=reference, committed_at=committed_at)
 

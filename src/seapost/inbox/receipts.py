@@ -10,11 +10,12 @@ from __future__ import annotations
 from datetime import datetime
 from functools import lru_cache
 from typing import NamedTuple, Protocol
+from uuid import UUID
 
 from seapost.contracts.ack import ack_bytes
 from seapost.contracts.identifiers import write_timestamp
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
-from seapost.contracts.receipt_text import ConsumerReceiptTexts, consumer_receipt_texts, hex_digest
+from seapost.contracts.receipt_text import ConsumerReceiptTexts, LocalReceipt, consumer_receipt_texts, hex_digest
 from seapost.contracts.receipts import ConsumerReceipt
 from seapost.model.outcome import Acknowledged
 
@@ -84,6 +85,15 @@ class ConsumerReceiptWriter:
         return Acknowledged(
             texts.receipt(event_id, event_digest, receipt_digest=digest, reference=named, moment=moment.encode()),
             texts.ack(event_id, event_digest, receipt_digest=digest, reference=named),
+        )
+
+    def committed(
+        self, subject: ReceiptSubject, event_id: UUID, event_digest: bytes, candidate: bytes, committed_at: datetime
+    ) -> Acknowledged:
+        """Like `answer`, for a receipt that was just written from `reference` and `candidate`."""
+        texts, reference = self._texts(subject), self.reference(subject)
+        return Acknowledged.lazy(
+            LocalReceipt(texts, event_id, event_digest, reference, candidate, _moment(committed_at))
         )
 
     def _texts(self, subject: ReceiptSubject) -> ConsumerReceiptTexts:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Final
+from typing import TYPE_CHECKING, Final, Protocol, Self
 
 RECEIPT_EXPIRED = "receipt_expired"
 """The reference of a `digest_conflict` whose event is older than the consumer's horizon."""
@@ -76,12 +76,41 @@ UNCOUNTED_CODES = frozenset(
 )
 
 
-@dataclass(frozen=True, slots=True)
+class ReceiptSource(Protocol):
+    """A committed receipt that has not been serialized."""
+
+    def serialize(self) -> tuple[bytes, bytes]:
+        """Return the receipt and its acknowledgement as JSON text."""
+        ...
+
+
+@dataclass(frozen=True)
 class Acknowledged:
     """The consumer answered with a receipt and an acknowledgement; both are still unverified JSON text."""
 
     receipt: bytes
     ack: bytes
+
+    @classmethod
+    def lazy(cls, source: ReceiptSource) -> Self:
+        """An outcome whose texts are built on first use; a dispatcher in the same process never needs them."""
+        outcome = object.__new__(cls)
+        outcome.__dict__["source"] = source
+        return outcome
+
+    @property
+    def source(self) -> ReceiptSource | None:
+        """The argument of `lazy`, if that made this outcome."""
+        return self.__dict__.get("source")
+
+    if not TYPE_CHECKING:  # a type checker would accept any attribute
+
+        def __getattr__(self, name: str) -> bytes:
+            fields = self.__dict__
+            if name not in {"receipt", "ack"} or "source" not in fields:
+                raise AttributeError(name)
+            fields["receipt"], fields["ack"] = fields["source"].serialize()
+            return fields[name]
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
+from datetime import UTC, datetime
 from typing import Any
 
 import pytest
@@ -14,7 +15,8 @@ from seapost.contracts.canonical import encode
 from seapost.contracts.envelope import Envelope
 from seapost.contracts.receipt_registry import ReceiptRegistry
 from seapost.contracts.receipts import ConsumerReceipt, Receipt
-from seapost.contracts.verification import VerifiedReceipt, verify_acknowledgement, verify_by_contract
+from seapost.contracts.verification import LocalVerifier, VerifiedReceipt, verify_acknowledgement, verify_by_contract
+from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject
 from seapost.model.delivery import Claim
 from seapost.model.errors import ContractError, DigestMismatch, UnknownContract
 from seapost.model.outcome import Acknowledged
@@ -270,3 +272,34 @@ def test_the_time_of_a_receipt_must_exist(moment: str) -> None:
     document = receipt().to_json() | {"committedAt": moment}
     recognised, read = _both_verdicts(claim(), Acknowledged(encode(document), ack(receipt())))
     assert recognised == read
+
+
+@pytest.mark.req("DLV-07", "DLV-11")
+def test_a_local_receipt_proves_only_its_own_delivery() -> None:
+    """Comparing fields gives the same verdicts as decoding the receipt's texts."""
+    held, registry = claim(), receipt_registry()
+    route, event_id = held.member, held.fence.event_id
+    writer = ConsumerReceiptWriter(route.consumer_name, route.destination)
+    subject = ReceiptSubject(str(event_id), route.event_type, route.schema_version, held.event_digest.hex())
+    outcome = writer.committed(subject, event_id, held.event_digest, writer.candidate(subject), datetime.now(UTC))
+    local, decoded = LocalVerifier(registry).verify(held, outcome), verify_by_contract(registry, held, outcome)
+    assert local is not None
+    assert (local.reference, local.candidate) == (decoded.ref, decoded.candidate)
+    assert outcome == Acknowledged(outcome.receipt, outcome.ack)
+    assert LocalVerifier(registry).verify(held, replace(outcome, ack=b"{}")) is None
+    routes = [
+        replace(route, destination="audit"),
+        replace(route, consumer_name="auditor"),
+        replace(route, event_type="other@1"),
+        replace(route, schema_version="9"),
+        replace(route, receipt_type=claim(SEARCH).member.receipt_type),
+        replace(route, projection=claim(SEARCH).member.projection),
+    ]
+    for other in (
+        replace(held, event_digest=bytes(32)),
+        replace(held, fence=held.fence._replace(event_id=OTHER_EVENT_ID)),
+        *(replace(held, member=one) for one in routes),
+    ):
+        assert LocalVerifier(registry).verify(other, outcome) is None
+        with pytest.raises(ContractError):
+            _ = verify_by_contract(registry, other, outcome)
