@@ -14,8 +14,9 @@ from typing import Final
 
 import jwt
 from starlette.concurrency import run_in_threadpool
+from starlette.exceptions import HTTPException
 from starlette.requests import Request
-from starlette.responses import Response
+from starlette.responses import PlainTextResponse, Response
 
 from seapost.console.problems import Problem
 from seapost.model.errors import InvalidSetting
@@ -107,8 +108,11 @@ class Access:
     async def identify(self, request: Request) -> User | Response | None:
         """The request's user, the hook's own response, or None."""
         if self.authenticate is not None:
-            found = await run_in_threadpool(self.authenticate, request)
-            found = await found if inspect.isawaitable(found) else found
+            try:
+                found = await run_in_threadpool(self.authenticate, request)
+                found = await found if inspect.isawaitable(found) else found
+            except HTTPException as error:  # how FastAPI's security schemes refuse
+                return PlainTextResponse(str(error.detail), error.status_code, error.headers)
             if found is not None and not isinstance(found, User | Response):
                 raise Problem(500, "Authentication failed", "authenticate: must return a User, a Response or None.")
             return found

@@ -46,6 +46,8 @@ def _database_problem(error: psycopg.Error) -> Problem | None:
         case psycopg.errors.InsufficientPrivilege():
             detail = f"PostgreSQL reports: {error.diag.message_primary}. Seapost's pages need `seapost_operator`."
             return Problem(503, "The database login lacks a role", detail)
+        case psycopg.errors.InvalidParameterValue() if error.diag.source_file == "guc.c":  # such as an unknown role
+            return Problem(503, "The database refused a setting", f"PostgreSQL reports: {error.diag.message_primary}.")
         case psycopg.errors.UndefinedTable() | psycopg.errors.UndefinedFunction() | psycopg.errors.InvalidSchemaName():
             return Problem(503, "The database is not migrated", "Run the `migrate` command of this release.")
         case psycopg.errors.QueryCanceled() | psycopg.errors.LockNotAvailable():
