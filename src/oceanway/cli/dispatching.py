@@ -10,14 +10,16 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from oceanway.cli.composition import receipts
+from oceanway.cli.composition import events_of, receipts
 from oceanway.cli.health import READY_SECONDS_MAX
-from oceanway.cli.monitoring import Backlog, exported
+from oceanway.cli.monitoring import exported
 from oceanway.installation.keys import load_signer
 from oceanway.installation.layout import DESTINATIONS, DISPATCHED, Kind, process_of
 from seapost.database import open_pool
 from seapost.dispatcher import Destination, DestinationSettings, Dispatcher, DispatcherSettings, pool_size
+from seapost.runtime.monitor import outbox_sampler
 from seapost.runtime.signals import stop_orders
+from seapost.telemetry import metrics
 from seapost.transport import AddressPolicy, HttpLimits, HttpTransport
 
 if TYPE_CHECKING:
@@ -93,14 +95,10 @@ async def dispatcher(settings: Settings, database: Database) -> AsyncGenerator[D
             Destination(one, await stack.enter_async_context(_transport(settings, signer, one.name, one.lanes)))
             for one in chosen
         ]
-        backlog = Backlog(pool, database, settings.monitor.interval_seconds)
-        await backlog.sample()
-        sampling = asyncio.create_task(backlog.follow())
-        try:
+        metrics.worker(process.workload, region=settings.monitor.region)
+        written = {event.event_type for event in events_of(database)}
+        async with outbox_sampler(pool, names, every_seconds=settings.monitor.interval_seconds, event_types=written):
             yield Dispatcher(pool, destinations, listen_dsn=dsn, settings=own, receipts=known)
-        finally:
-            _ = sampling.cancel()
-            _ = await asyncio.wait([sampling])
 
 
 def _destination_settings(settings: Settings, name: str) -> DestinationSettings:

@@ -7,6 +7,7 @@ import gc
 import socket
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
+from functools import partial
 from threading import Event
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
@@ -28,7 +29,7 @@ from seapost.errors import InvalidSetting
 from seapost.inbox import Receiving, needs_sync_pool
 from seapost.runtime.http import HttpServer, listen
 from seapost.runtime.signals import StopOrders, stop_orders
-from seapost.telemetry import metrics
+from seapost.telemetry import Gauges, Sampler, metrics
 
 if TYPE_CHECKING:
     from starlette.types import ASGIApp, Receive, Scope, Send
@@ -108,17 +109,21 @@ async def application(settings: Settings, owner: str) -> AsyncGenerator[OwnerApp
         register_reads(serving, pool)
         relayed, health = relay.Relay(), Health(pool)
         serving.register(relay.operation(process.database), relayed.keep)
-
-        async def scrape() -> bytes:
-            metrics.healthy(process.workload, await health.is_ready())
-            return await asyncio.to_thread(relayed.exposition)
-
         endpoint = ReadsEndpoint(serving, threads=settings.serve.read_threads)
         stack.push_async_callback(asyncio.to_thread, endpoint.close)
         versions = (
             await asyncio.to_thread(projected_versions, dsn, process.subject) if process.subject in CONSUMERS else []
         )
         receivings = await _receivings(stack, dsn, inboxes_of(process.subject, reader, versions), size)
+
+        async def check(_: Gauges) -> None:
+            if not await health.is_ready():
+                raise ConnectionError("The database does not answer.")
+
+        sampler = Sampler({"reads": check}, every_seconds=settings.monitor.interval_seconds, part=process.workload)
+        await stack.enter_async_context(sampler)
+        await asyncio.gather(*(receiving.sampler.start() for receiving in receivings))
+        scrape = partial(asyncio.to_thread, relayed.exposition)
         yield OwnerApplication(endpoint, _receiver(settings, receivings) if receivings else health, scrape)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import gc
 import signal
 from collections.abc import Generator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from datetime import timedelta
 from threading import Event
 from typing import TYPE_CHECKING, Any, Final
@@ -16,8 +16,10 @@ from oceanway.cli.starting import wait_for_release
 from oceanway.installation.keys import load_signer
 from oceanway.installation.layout import Kind, process_of
 from oceanway.reads.http import HttpReader
+from oceanway.upkeep.unbilled import counting_unbilled
 from oceanway.works.loop import Pace, WorkLoop, run_loops
 from seapost.database import open_sync_pool
+from seapost.telemetry import metrics
 
 if TYPE_CHECKING:
     from types import FrameType
@@ -74,10 +76,15 @@ def loops(settings: Settings, loop: str) -> Generator[list[WorkLoop]]:
     with (
         HttpReader(settings.owners, signer=signer) as reader,
         open_sync_pool(dsn, part=f"work-{loop}", size_max=work.pool_size, pin_search_path=True) as pool,
+        ExitStack() as stack,
     ):
         lease = timedelta(seconds=work.lease_seconds)
         steps = steps_of(loop, pool, reader, lease=lease, charge_failed_attempts=policy.charge_failed_attempts)
-        yield [WorkLoop(name, step, _pace(work)) for name, step in steps]
+        running = [WorkLoop(name, step, _pace(work)) for name, step in steps]
+        if loop == "finalization":
+            running.append(stack.enter_context(counting_unbilled(settings, pool)))
+        metrics.worker(process.workload, region=settings.monitor.region)
+        yield running
 
 
 def _pace(work: WorkSettings) -> Pace:

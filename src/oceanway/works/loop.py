@@ -17,6 +17,7 @@ from typing import Final
 
 from seapost.dispatcher import Pulse
 from seapost.errors import InvalidSetting, Retry
+from seapost.telemetry import Reading, metrics
 from seapost.telemetry.logging import get_logger
 
 JITTER: Final = 0.25
@@ -80,10 +81,16 @@ class WorkLoop:
 
     def run(self, stop: Event) -> None:
         """Work until `stop` is set."""
+        with metrics.PROCESS.reading() as reading:
+            self._run(stop, reading)
+
+    def _run(self, stop: Event, reading: Reading) -> None:
         pace = self._pace
         idle, failing = pace.idle_seconds_min, pace.failure_seconds_min
         while not stop.is_set():
             self.pulse.expect(STEP_SECONDS_MAX + (1 + JITTER) * max(idle, failing))
+            valid_seconds = self.pulse.turn().limit_seconds
+            reading.healthy(f"loop.{self.name}", working=not self.is_failing, valid_seconds=valid_seconds)
             count = self._stepped()
             self.is_failing = count is None
             if count is None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from typing import Any
 
 import pytest
@@ -20,7 +21,9 @@ from oceanway.contracts.events import FinalizationReconciliationResolutionApplie
 from oceanway.contracts.facts.resolution import InvestigationEvidenceReference
 from seapost.model.errors import ContractError, InvalidToken
 from seapost.model.outcome import Acknowledged, NonRetryable
+from seapost.telemetry import metrics
 from tests.kit.database import TestDatabase
+from tests.kit.telemetry import values
 from tests.oceanway.kit.billing_finalization import Billing, running_billing
 from tests.oceanway.kit.billing_finalization_commands import Chain, chain_for
 from tests.oceanway.kit.billing_finalization_runs import Run
@@ -322,7 +325,10 @@ def test_without_the_command_chain_nothing_enters_a_case(billing: Billing) -> No
         billing.accept(run.measure("attempt-0", "key-0", "4"), run.close())
         run.in_conflict()
         billing.alone(run)
+        postponed = partial(values, name="oceanway_finalizations_postponed_total", reason="conflict_gate_closed")
+        before = sum(postponed(metrics.exposition()))
         closed = billing.once()
+        assert postponed(metrics.exposition()) == [before + 1]
         assert closed.waiting["conflict_gate_closed"] == 1
         forced = billing.once(gate=True)
         assert forced.waiting["GateClosed"] == 1

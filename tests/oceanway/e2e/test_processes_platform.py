@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Generator, Iterator
 from contextlib import ExitStack, contextmanager
+from datetime import timedelta
 
 import httpx
 import psycopg
@@ -13,6 +15,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from psycopg import conninfo
 
 from oceanway.bench.single import Calls
+from oceanway.billing.store_metrics import count_overdue
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.installing import prepare
 from oceanway.cli.main import run
@@ -26,6 +29,7 @@ from seapost.harness.scratch import free_port
 from seapost.harness.supervisor import CRASHES_MAX, DemoFailed, Supervisor
 from seapost.model.errors import InvalidSetting
 from seapost.testing.databases import DatabaseServer
+from tests.kit.documents import ROOT
 from tests.kit.eventually import eventually
 from tests.kit.forked import PRELOAD
 
@@ -234,10 +238,19 @@ def test_every_process_exports_metrics(platform, processes, capsys):
 
         eventually(lambda: acknowledged() == 9, what="the nine deliveries of one run")
         samples = _scrape(platform.addresses.values())
-        for name in ("seapost_worker_info", "seapost_worker_healthy"):
-            assert {one.labels["part"] for one in samples if one.name == name and one.value} >= set(processes.members)
+
+        def parts(name):
+            return {
+                one.labels["part"] for one in _scrape(platform.addresses.values()) if one.name == name and one.value
+            }
+
+        eventually(lambda: parts("seapost_worker_info") & parts("seapost_worker_healthy") >= set(processes.members))
         names = {one.name.removeprefix("seapost_") for one in samples}
         assert names >= {"deliveries_pending", "consumer_receipts_missing", "consumer_apply_seconds_count"}
+        rules = (ROOT / "docs/oceanway/alerts.yml").read_text()
+        assert set(re.findall(r'part="([^"]+)"', rules)) == set(processes.members)
+        alerted = {"seapost_consumer_revision_gaps", *re.findall(r"oceanway_\w+", rules)}
+        eventually(lambda: alerted <= {one.name for one in _scrape(platform.addresses.values())}, what=str(alerted))
         eventually(lambda: run(["prove", "--receipts", *config]) == ExitCode.DONE)
 
         calls.admit(1)
@@ -247,6 +260,8 @@ def test_every_process_exports_metrics(platform, processes, capsys):
         assert run(["status", *config, "--json"]) == ExitCode.CHECK_FAILED
         [stuck] = json.loads(capsys.readouterr().out)["stuckRuns"]
         assert (stuck["runId"], stuck["held"], stuck["cause"]) == ("call-1", "1", "not_started")
+        overdue = [count_overdue(sessions[Database.BILLING], timedelta(hours=hours), 10) for hours in (0, 1)]
+        assert overdue == [1, 0]
         processes.start("expiry", *supervise.OCEANWAY, "work", "expiry", "--metrics-port", str(port), *config)
         eventually(lambda: finalized(sessions[Database.BILLING]) == 2)
         assert "seapost_worker_healthy" in {one.name for one in _scrape([f"http://127.0.0.1:{port}"])}

@@ -27,12 +27,21 @@ import psycopg
 
 from oceanway.billing import store_finalization as store
 from oceanway.billing.finalization.claimed import ClaimedWork
-from oceanway.billing.finalization.deciding import Closing, Decider, Ending, Finishing, Later, Requiring
+from oceanway.billing.finalization.deciding import (
+    CONFLICT_GATE_CLOSED,
+    Closing,
+    Decider,
+    Ending,
+    Finishing,
+    Later,
+    Requiring,
+)
 from oceanway.billing.finalization.gate import CommandChain, starting_gate
 from oceanway.billing.store_finalization import PriceKey
 from oceanway.contracts.errors import OceanWayError, OwnerConflict, Stale
 from oceanway.works.isolation import is_connection_lost
 from seapost.contracts import write_timestamp
+from seapost.telemetry import Kind, Metric, metrics
 from seapost.telemetry.logging import get_logger
 
 if TYPE_CHECKING:
@@ -42,6 +51,10 @@ if TYPE_CHECKING:
     from seapost.database import SyncPool
 
 _log = get_logger("oceanway.billing.finalization.worker")
+_POSTPONED: Final = metrics.PROCESS.counter(
+    Metric("oceanway_finalizations_postponed_total", Kind.COUNTER, "Finalizations scheduled for a retry.", ("reason",))
+)
+_REASONS: Final = (CONFLICT_GATE_CLOSED, "owner_unreadable", "other")
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,6 +111,8 @@ class FinalizationRunner:
         self._prices: dict[PriceKey, Decimal] = {}
         self._decider = Decider(reader, self._price, gate=gate)
         self.waiting: Counter[str] = Counter()
+        for reason in _REASONS:
+            _POSTPONED.labels(reason)
 
     def step(self, limit: int) -> int:
         """Lease and end at most so many works; how many were leased."""
@@ -156,6 +171,7 @@ class FinalizationRunner:
         self.waiting.update(one.reason for one in endings)
         for reason, count in Counter(one.reason for one in endings).items():
             _log.warning("finalization_waits", reason=reason, works=count)
+            _POSTPONED.labels(reason if reason in _REASONS else "other").inc(count)
         with self._pool.connection() as connection:
             _ = store.retry_works(
                 connection,

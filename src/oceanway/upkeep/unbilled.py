@@ -1,0 +1,38 @@
+"""Exports the number of runs that are still unbilled after `policy.stuck_after_seconds`."""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from contextlib import contextmanager
+from datetime import timedelta
+from typing import Final
+
+from oceanway.billing.store_metrics import count_overdue
+from oceanway.installation.settings import Settings
+from oceanway.works.loop import Pace, WorkLoop
+from seapost.database import SyncPool
+from seapost.telemetry import Gauges, Kind, Metric, metrics
+
+UNBILLED: Final = Metric("oceanway_runs_overdue", Kind.GAUGE, "Runs still unbilled after policy.stuck_after_seconds.")
+RUNS_MAX: Final = 10_000
+QUERY_SECONDS_MAX: Final = 10.0
+
+
+@contextmanager
+def counting_unbilled(settings: Settings, billing: SyncPool) -> Generator[WorkLoop]:
+    """A loop that refreshes the gauge, which is NaN while the query fails or hangs."""
+    age, interval = timedelta(seconds=settings.policy.stuck_after_seconds), settings.monitor.interval_seconds
+    with metrics.PROCESS.reading() as reading:
+
+        def step(limit: int) -> int:
+            gauges = Gauges()
+            try:
+                with billing.connection() as connection:
+                    gauges.set(UNBILLED, count_overdue(connection, age, limit))
+            except Exception:
+                reading.expire()
+                raise
+            reading.publish(gauges, 2 * interval + QUERY_SECONDS_MAX)
+            return 0
+
+        yield WorkLoop("unbilled", step, Pace(RUNS_MAX, idle_seconds_min=interval, idle_seconds_max=interval))
