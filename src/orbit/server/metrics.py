@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from time import monotonic
 from typing import Final
 
@@ -44,8 +45,7 @@ class Metrics:
     def __init__(self, database: Database, *, names: bool = False) -> None:
         self._names = names
         self._database = database
-        self._lock = asyncio.Lock()
-        self._cached = b""
+        self._query: asyncio.Task[bytes] | None = None
         self._cached_until = 0.0
         self._registry = CollectorRegistry()
         self.retention_failures = Counter(
@@ -54,22 +54,27 @@ class Metrics:
 
     async def exposition(self) -> bytes:
         """All samples in the text format. Without the database, `orbit_database_up` is 0 and the gauges are absent."""
-        async with self._lock:
-            if monotonic() >= self._cached_until:
-                self._cached = await self._read()
-                self._cached_until = monotonic() + CACHE_SECONDS
-        return self._cached + generate_latest(self._registry)
+        if self._query is None or (self._query.done() and monotonic() >= self._cached_until):
+            self._query = asyncio.create_task(self._read())
+        query = self._query
+        # The query's own timeout is not enough: psycopg waits for a silent server to confirm the cancellation.
+        await asyncio.wait([query], timeout=QUERY_SECONDS_MAX)
+        return (query.result() if query.done() else _gauges(None)) + generate_latest(self._registry)
 
     async def _read(self) -> bytes:
-        registry = CollectorRegistry()
-        up = Gauge("orbit_database_up", "1 if the metrics query succeeded", registry=registry)
-        try:
+        samples = None
+        with suppress(OrbitError, psycopg.Error, TimeoutError):
             async with asyncio.timeout(QUERY_SECONDS_MAX):
                 samples = await self._database.run(lambda connection: status.samples(connection, names=self._names))
-        except (OrbitError, psycopg.Error, TimeoutError):
-            return generate_latest(registry)
-        up.set(1)
+        self._cached_until = monotonic() + CACHE_SECONDS
+        return _gauges(samples)
+
+
+def _gauges(samples: list[tuple[str, list[str], float]] | None) -> bytes:
+    registry = CollectorRegistry()
+    Gauge("orbit_database_up", "1 if the metrics query succeeded", registry=registry).set(samples is not None)
+    if samples is not None:
         gauges = {name: Gauge(f"orbit_{name}", *rest, registry=registry) for name, rest in GAUGES.items()}
         for name, labels, value in samples:
             (gauges[name].labels(*labels) if labels else gauges[name]).set(value)
-        return generate_latest(registry)
+    return generate_latest(registry)
