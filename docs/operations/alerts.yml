@@ -1,0 +1,103 @@
+# Prometheus alert rules. Set the limit of SeapostDeliveriesLate to your delivery target.
+groups:
+  - name: seapost
+    rules:
+      - alert: SeapostProcessDown
+        expr: up == 0 and on (job, instance) last_over_time(seapost_worker_info[1d])
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus cannot scrape {{ $labels.instance }}.
+      - alert: SeapostNoDispatcher
+        expr: absent(seapost_worker_healthy{part="dispatcher"})
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No dispatcher is exporting metrics.
+      - alert: SeapostDestinationUnserved
+        expr: |
+          max by (job, destination) (seapost_deliveries_pending) > 0
+          unless on (destination) seapost_breaker_state
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Deliveries to {{ $labels.destination }} are pending, but no dispatcher serves it.
+      - alert: SeapostWorkerUnhealthy
+        expr: seapost_worker_healthy == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Component {{ $labels.part }} on {{ $labels.instance }} is stuck or cannot use its database.
+      - alert: SeapostMetricsStale
+        expr: seapost_metrics_refresh_success == 0 or changes(seapost_metrics_refresh_success[10m]) >= 6
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The {{ $labels.collector }} gauges of {{ $labels.instance }} are unknown, so their alerts cannot fire.
+      - alert: SeapostDeliveriesLate
+        expr: |
+          # A delivery is not pending while it is being attempted, so look back over several scrapes.
+          max by (job, destination) (max_over_time(seapost_delivery_oldest_pending_seconds[5m])) > 300
+        labels: {severity: critical}
+        annotations:
+          summary: A delivery to {{ $labels.destination }} has waited for over 5 minutes. Run seapost status.
+      - alert: SeapostDeliveriesFailing
+        expr: |
+          sum by (job, destination) (rate(seapost_deliveries_settled_total{code!~"|deferred|worker_stopped|revision_gap"}[5m]))
+          / sum by (job, destination) (rate(seapost_deliveries_settled_total[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Over 10% of the attempts for {{ $labels.destination }} fail.
+      - alert: SeapostBreakerOpen
+        expr: max by (job, destination) (seapost_breaker_state{state!="closed"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The circuit breaker of {{ $labels.destination }} is not closing. Check the consumer.
+      - alert: SeapostQuarantined
+        expr: max by (job, destination) (seapost_deliveries_quarantined_unacknowledged) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Deliveries to {{ $labels.destination }} are quarantined. Run seapost quarantine list.
+      - alert: SeapostInvalidReceipts
+        expr: sum by (job, destination) (increase(seapost_settles_invalid_total[15m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A receipt from {{ $labels.destination }} did not match its delivery.
+      - alert: SeapostLeasesExpiring
+        expr: sum by (job, destination) (increase(seapost_deliveries_recovered_total[10m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Dispatchers for {{ $labels.destination }} keep crashing or stalling.
+      - alert: SeapostSchemaRejects
+        expr: |
+          sum by (job, consumer) (
+            increase(seapost_consumer_received_total{code=~"schema_.*|version_unsupported"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Consumer {{ $labels.consumer }} received events that it cannot read.
+      - alert: SeapostRevisionGaps
+        expr: max by (job, consumer) (seapost_consumer_revision_gaps) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Projection {{ $labels.consumer }} is waiting for a missing revision.
+      - alert: SeapostBackpressure
+        expr: max by (job, destination) (max_over_time(seapost_backpressure_closed[5m])) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The backlog limit of {{ $labels.destination }} is rejecting or delaying appends.
+      - alert: SeapostListenerDown
+        expr: seapost_listener_connected == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The dispatcher on {{ $labels.instance }} lost its LISTEN connection and is polling.
+      - alert: SeapostRetentionBehind
+        expr: max by (job, source) (seapost_retention_behind_seconds) > 3 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Purging is over 3 days late. Run seapost retention plan.
