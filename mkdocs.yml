@@ -80,6 +80,8 @@ nav:
       - guides/consumers.md
       - guides/ordering.md
       - guides/webhooks.md
+      - guides/nats.md
+      - guides/transports.md
       - guides/runtime.md
       - guides/projections.md
       - guides/testing.md

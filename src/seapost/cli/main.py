@@ -26,6 +26,7 @@ COMMANDS: Final = (
     "routes",
     "dispatch",
     "serve",
+    "consume",
     "status",
     "console",
     "event",

@@ -1,6 +1,7 @@
 from .chaos import KILL, ChaosLoop, Deadline, Fault, Incident, Steps, schedule, until
 from .flights import FLIGHTS_MAX, DataMissing, open_flights
 from .forking import ForkedProcess
+from .nats_cluster import NatsCluster, find_nats_server
 from .percentiles import percentile
 from .progress import LiveProgress
 from .scratch import free_port, free_ports, scratch_database, scratch_folder, scratch_server
@@ -18,8 +19,10 @@ __all__ = [
     "Incident",
     "LiveProgress",
     "Member",
+    "NatsCluster",
     "Steps",
     "Supervisor",
+    "find_nats_server",
     "free_port",
     "free_ports",
     "inherited_environment",

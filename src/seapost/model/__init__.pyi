@@ -1,3 +1,4 @@
-from .outcome import ErrorCode
+from .delivery import Claim
+from .outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 
-__all__ = ["ErrorCode"]
+__all__ = ["Acknowledged", "Claim", "ErrorCode", "NonRetryable", "Outcome", "Retryable"]

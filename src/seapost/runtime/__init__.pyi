@@ -1,4 +1,5 @@
 from .audit import audit_findings
+from .consuming import Consumer
 from .databases import connect, database_url
 from .deploy import apply_routes, apply_routes_async, migrate
 from .logs import configure_logging
@@ -31,13 +32,16 @@ from .operator import Operator
 from .redelivery import Redelivery, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
 from .serving import Receiver
 from .settings import Settings, load_settings
+from .transports import Endpoint, register_transport
 from .worker import Worker
 
 __all__ = [
     "ActivityPoint",
     "AuditRecord",
+    "Consumer",
     "DeliveryDetails",
     "Diagnosis",
+    "Endpoint",
     "EventDetails",
     "EventFilter",
     "EventHistory",
@@ -75,4 +79,5 @@ __all__ = [
     "load_settings",
     "maintain",
     "migrate",
+    "register_transport",
 ]

@@ -22,6 +22,7 @@ from seapost.model.errors import InvalidSetting
 from seapost.runtime.layers import MANY, Given, Layer, Place, SettingField, fields_of
 from seapost.runtime.loader import find_file, read_layers, validate_section
 from seapost.runtime.maintenance_settings import MaintenanceSettings
+from seapost.transport.nats.settings import NatsSettings
 
 DEFAULT_FILE: Final = Path("seapost.toml")
 FILE_VARIABLE: Final = "SEAPOST_CONFIG"
@@ -95,10 +96,13 @@ class DatabaseSettings(_Section):
         return RoleTimeouts(self.read_timeout_seconds, self.lock_timeout_seconds, self.read_timeout_seconds)
 
 
-class AddressSettings(_Section):
+class AddressSettings(_Section, NatsSettings):
     """A destination's URL and network access rules."""
 
-    url: str | None = Field(default=None, description="URL of the consumer's endpoint; omit for in-process delivery.")
+    url: str | None = Field(default=None, repr=False, description="HTTP or broker URL; omit for in-process delivery.")
+    consumer_key_files: tuple[Path, ...] = Field(
+        default=(), description="Public keys (PEM) of consumers behind a broker; if empty, that of the workload's key."
+    )
     allow_networks: tuple[str, ...] = Field(
         default=(),
         description="Private host names, addresses or networks to allow, such as `10.0.0.0/8`.",

@@ -32,6 +32,7 @@ from seapost.model.errors import AddressRefused, InvalidSetting
 from seapost.runtime.cli.output import write_stderr
 from seapost.runtime.databases import connected, dsn_of
 from seapost.runtime.settings import AddressSettings, DatabaseSettings, DestinationEntry, Settings
+from seapost.runtime.transports import Endpoint, factories_of
 from seapost.transport.address import AddressPolicy
 from seapost.transport.http import HttpLimits, HttpTransport
 from seapost.transport.inprocess import InProcessTransport
@@ -147,18 +148,18 @@ def chosen_destinations(
 async def opened_destinations(
     settings: Settings, entries: Mapping[str, DestinationEntry], receivings: Sequence[Receiving]
 ) -> AsyncGenerator[list[Destination]]:
-    """The destinations with their transports: in-process where an inbox serves one, HTTP elsewhere."""
+    """The destinations with their transports: in-process where an inbox serves one, else by URL scheme."""
     local = {destination: versions for (destination, _), versions in by_place(receivings).items()}
-    needs_key = any(name not in local and not entry.address.is_webhook for name, entry in entries.items())
-    signer = _signer(settings) if needs_key else None
     async with AsyncExitStack() as stack:
         destinations: list[Destination] = []
         for name, entry in entries.items():
             if name in local:
                 transport = InProcessTransport(local[name].receive)
+            elif factories := factories_of(endpoint := Endpoint(name, entry.address, settings)):
+                transport = factories.transport(endpoint)
             else:
-                transport = _http_transport(name, entry, signer)
-                stack.push_async_callback(transport.aclose)
+                transport = _http_transport(name, entry, None if entry.address.is_webhook else _signer(settings))
+            stack.push_async_callback(transport.aclose)
             destinations.append(Destination(entry.worker, transport))
         yield destinations
 

@@ -1,6 +1,9 @@
 from .address import AddressPolicy
 from .causes import network_cause
+from .deadline import Deadline
 from .http import HttpLimits, HttpTransport
+from .protocol import DeliveryRequest, IncomingDelivery, Listener, Receiver, Transport, pack
+from .publish_receipt import published
 from .token import (
     ALGORITHM,
     LEEWAY_SECONDS,
@@ -13,6 +16,7 @@ from .token import (
     load_private_key,
     load_public_key,
 )
+from .wire import decode_request, decode_response, encode_request, encode_response
 
 __all__ = [
     "ALGORITHM",
@@ -20,13 +24,25 @@ __all__ = [
     "TOKEN_LENGTH_MAX",
     "AddressPolicy",
     "Bindings",
+    "Deadline",
+    "DeliveryRequest",
     "HttpLimits",
     "HttpTransport",
+    "IncomingDelivery",
+    "Listener",
+    "Receiver",
     "TokenClaims",
     "TokenSigner",
     "TokenVerifier",
+    "Transport",
+    "decode_request",
+    "decode_response",
+    "encode_request",
+    "encode_response",
     "key_id",
     "load_private_key",
     "load_public_key",
     "network_cause",
+    "pack",
+    "published",
 ]
