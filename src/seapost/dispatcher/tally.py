@@ -32,7 +32,7 @@ class Tally:
             self._stride *= 2
 
     def add_retried(self, done: Sequence[Postponement]) -> None:
-        """Count the retries that follow a failure."""
-        if failed := [one for one in done if one.code not in _NOT_FAILURES]:
+        """Count the retries that follow a failure. A deferral does if it has an error reference."""
+        if failed := [one for one in done if one.reference or one.code not in _NOT_FAILURES]:
             self.failed += len(failed)
             self.failed_event_id = failed[-1].fence.event_id

@@ -5,59 +5,20 @@ from __future__ import annotations
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 
-from seapost.database import installer
-from seapost.database.installer import GuardLevel, MigrationReport, OnDirty
-from seapost.database.installer.install import LOCK_TIMEOUT_SECONDS
 from seapost.outbox import routes
 from seapost.outbox.application import Application
 from seapost.outbox.routes import RoutePlan
-from seapost.runtime.databases import acting, direct_dsn_of, dsn_of
+from seapost.runtime.databases import acting
 from seapost.runtime.identity import actor_name
+from seapost.runtime.migration import migrate
 from seapost.runtime.settings import Settings, resolve_settings
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.telemetry.metrics import release
 
+__all__ = ["apply_routes", "apply_routes_async", "migrate"]
+
 _log = get_logger(__name__)
-
-
-def migrate(
-    dsn: str | None = None,
-    *,
-    settings: Settings | None = None,
-    consumer: bool = False,
-    dry_run: bool = False,
-    post: bool = False,
-    guards: GuardLevel | str | None = None,
-    roles: str | None = None,
-    on_dirty: OnDirty | str = OnDirty.REFUSE,
-    lock_timeout_seconds: float = LOCK_TIMEOUT_SECONDS,
-) -> MigrationReport:
-    """Create or upgrade Seapost's schema. Idempotent, and safe to call from several processes at once.
-
-    Args:
-        dsn, settings: the database, as for `Worker`. `dsn` overrides a configured `direct_dsn`.
-        consumer: migrate the `consumer` database instead of the outbox database.
-        dry_run: report the SQL without running it.
-        post: also drop objects that only the previous release needs.
-        guards: `lean` or `strict`. By default the database keeps its level.
-        roles: `separate` or `single`. By default a new schema gets separate roles if the login can create them.
-        on_dirty: how to treat a partially applied migration, as for `seapost migrate --on-dirty`.
-        lock_timeout_seconds: how long to wait for each lock.
-    """
-    section = "consumer" if consumer else "database"
-    settings = resolve_settings(dsn, settings, section)
-    database = settings.consumer if consumer else settings.database
-    address = direct_dsn_of(database, section) if dsn is None else dsn_of(database, section)
-    return installer.migrate(
-        address,
-        dry_run=dry_run,
-        post=post,
-        guards=guards,
-        roles=roles,
-        on_dirty=on_dirty,
-        lock_timeout_seconds=lock_timeout_seconds,
-    )
 
 
 async def apply_routes_async(

@@ -8,6 +8,7 @@ from datetime import datetime
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
+import orjson
 from psycopg import AsyncConnection
 
 from seapost.model.health import WorkerRecord
@@ -107,7 +108,8 @@ async def routed(connection: Connection) -> dict[str, bool]:
 async def minutes(connection: Connection, destinations: list[str], *, since: datetime) -> list[Minute]:
     """The reported activity of the minutes that began at or after `since`."""
     query = (
-        "select destination, minute_at, acknowledged, failed, latency from seapost.destination_activity"
+        "select destination, minute_at, acknowledged, failed, latency::text from seapost.destination_activity"
         " where minute_at >= %s and destination = any (%s::text[])"
     )
-    return [Minute(*row) for row in await call_async(connection, query, (since, destinations))]
+    rows = await call_async(connection, query, (since, destinations))
+    return [Minute(name, at, done, failed, orjson.loads(latency)) for name, at, done, failed, latency in rows]

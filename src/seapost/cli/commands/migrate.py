@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from seapost.database.installer import GuardLevel, OnDirty, RoleMode
-from seapost.runtime import deploy
+from seapost.runtime import migration
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, ConsumerOption, DsnOption, JsonOption
 from seapost.runtime.cli.output import Output
@@ -59,7 +59,7 @@ def migrate(
     settings = load_settings(file=config, flags={(section, "dsn"): dsn, (section, "direct_dsn"): dsn})
     address = direct_dsn_of(settings.consumer if consumer else settings.database, section)
     with output.progress("comparing the schema" if dry_run else "migrating"):
-        report = deploy.migrate(
+        report = migration.migrate(
             settings=settings,
             consumer=consumer,
             dry_run=dry_run,

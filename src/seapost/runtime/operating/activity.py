@@ -34,10 +34,10 @@ async def read_activity(connection: Session, wanted: Collection[str], minutes: i
 
 
 def _point(at: datetime, length: timedelta, rows: Sequence[health.Minute]) -> ActivityPoint:
-    histogram: defaultdict[int, float] = defaultdict(float)
+    histogram: defaultdict[str, float] = defaultdict(float)
     for row in rows:
         for bucket, number in row.latency.items():
-            histogram[int(bucket)] += number
+            histogram[bucket] += number
     return ActivityPoint(
         at=at,
         seconds=max(length.total_seconds(), _REPORT_SECONDS),
@@ -48,7 +48,7 @@ def _point(at: datetime, length: timedelta, rows: Sequence[health.Minute]) -> Ac
     )
 
 
-def _quantile(histogram: Mapping[int, float], share: float) -> float | None:
-    buckets = sorted(histogram)
+def _quantile(histogram: Mapping[str, float], share: float) -> float | None:
+    buckets = sorted(histogram, key=int)
     totals = list(accumulate(histogram[bucket] for bucket in buckets))
-    return 2 ** (buckets[bisect_left(totals, share * totals[-1])] / 4) / 1_000 if buckets else None
+    return 2 ** (int(buckets[bisect_left(totals, share * totals[-1])]) / 4) / 1_000 if buckets else None

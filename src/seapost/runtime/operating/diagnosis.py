@@ -113,5 +113,8 @@ def _progress(seen: Evidence) -> Diagnosis:
 
 
 def _diagnosis(code: DiagnosisCode, severity: Severity, text: str, sample: Failure | None = None) -> Diagnosis:
-    error = f" (last error: {sample.error_code})" if sample and sample.error_code else ""
+    cause = sample and sample.error_code
+    if sample and cause == ErrorCode.DEFERRED:  # only the reference says why, as in broker_unavailable
+        cause = sample.error_ref or cause
+    error = f" (last error: {cause})" if cause else ""
     return Diagnosis(code, severity, f"{text}{error}.", *(sample or ()))

@@ -9,7 +9,14 @@ from uuid import UUID
 
 from seapost.contracts.canonical import encode, parse
 from seapost.contracts.digest import ALGORITHM
-from seapost.contracts.receipts import ConsumerReceipt, ProjectionAppliedReceipt, Receipt, WebhookReceipt
+from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
+from seapost.contracts.receipts import (
+    ConsumerReceipt,
+    ProjectionAppliedReceipt,
+    PublishReceipt,
+    Receipt,
+    WebhookReceipt,
+)
 from seapost.model.errors import ContractError, UnknownEvent
 from seapost.model.inspection import ReceiptCheck
 from seapost.runtime.databases import Session
@@ -24,6 +31,7 @@ from seapost.upkeep.archive.lookup import find_archived
 _BUILT_IN: Final[Mapping[str, tuple[type[Receipt], Mapping[str, str]]]] = {
     "ConsumerReceipt": (ConsumerReceipt, {"outcome": "applied"}),
     "WebhookReceipt": (WebhookReceipt, {"outcome": "endpoint_answered_2xx"}),
+    "PublishReceipt": (PublishReceipt, {"outcome": "broker_acknowledged"}),
     "ProjectionAppliedReceipt": (ProjectionAppliedReceipt, {}),
 }
 
@@ -54,8 +62,8 @@ async def read_history(readers: Readers, event_id: UUID, attempts_max: int) -> E
 
 async def _stored_receipts(readers: Readers, deliveries: list[DeliveryRecord]) -> dict[str, StoredReceipt | str]:
     """By destination, what the consumer database holds, or why it was not read."""
-    found: dict[str, StoredReceipt | str] = {one.destination: "a webhook stores no receipt" for one in deliveries}
-    if wanted := [one for one in deliveries if one.expected_receipt_type != "WebhookReceipt"]:
+    found: dict[str, StoredReceipt | str] = {one.destination: "this route stores no receipt" for one in deliveries}
+    if wanted := [one for one in deliveries if one.expected_receipt_type not in DISPATCHER_RECEIPTS]:
         try:
             async with readers.connection("consumer") as consumer:
                 found |= {one.destination: await inspection.stored_receipt(consumer, one) for one in wanted}
