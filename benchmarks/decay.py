@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import asyncio
 import statistics
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, ExitStack
 from dataclasses import dataclass
 from time import perf_counter
@@ -23,21 +25,23 @@ BATCH: Final = 100
 SLICES: Final = 5
 SLICE: Final = 3_000
 FILL_BATCH: Final = 1_000
-EMPTY_BACKLOG: Final = SLICES * SLICE + SLICE
 
 
 @dataclass(frozen=True, slots=True)
 class Decay:
-    """One case beside its plain twin, as ratios of medians: 1 is no change.
+    """One case beside its plain twin, as ratios: 1 is no change.
 
     Attributes:
-        rate: deliveries per second, with an inbox, batch 100.
-        claim, settle: milliseconds of one call.
+        rate: deliveries per second, with an inbox, batch 100. Over all slices, so that periodic stalls count.
+        claim, settle: median time of one call.
+        rates, control_rates: deliveries per second in each slice, of the case and of its twin.
     """
 
     rate: float
     claim: float
     settle: float
+    rates: tuple[float, ...] = ()
+    control_rates: tuple[float, ...] = ()
 
 
 def old_snapshot(dsn: str, churn: int) -> Decay:
@@ -50,12 +54,15 @@ def big_tables(dsn: str, rows: int) -> tuple[Decay, Decay]:
     """Against a nearly empty database: one with `rows` finished events, and one with `rows` that wait."""
     with ExitStack() as stack:
         empty, finished, waiting = (stack.enter_context(kernel_database(dsn)) for _ in range(3))
-        with psycopg.connect(finished, autocommit=True) as connection:
-            fill.finished(connection, "one", rows)
-            _ = connection.execute("vacuum analyze")
-        with psycopg.connect(waiting, autocommit=True) as connection:
-            fill.waiting(connection, "one", rows)
-            _ = connection.execute("vacuum analyze")
+
+        def load(database: str, write: Callable[[psycopg.Connection[Any], str, int], None]) -> None:
+            with psycopg.connect(database, autocommit=True) as connection:
+                write(connection, "one", rows)
+                _ = connection.execute("vacuum analyze")
+                _ = connection.execute("checkpoint")
+
+        with ThreadPoolExecutor() as pool:
+            _ = list(pool.map(load, (finished, waiting), (fill.finished, fill.waiting)))
         return asyncio.run(_big_tables(empty, finished, waiting, rows))
 
 
@@ -88,6 +95,14 @@ class _Case:
             done += len(claims)
         self._rates.append(done / (perf_counter() - started))
 
+    async def churn(self, deliveries: int, size: int) -> None:
+        """Deliver so many unmeasured, then vacuum: only dead rows that a snapshot protects remain."""
+        for _ in range(0, deliveries, size):
+            await self.append(size)
+            await self.slice(size)
+        _ = await self._connection.execute("vacuum seapost.delivery_ready, seapost.delivery_lease")
+        self.forget()
+
     def forget(self) -> None:
         """What came so far was not the measurement."""
         self._rates.clear()
@@ -97,9 +112,11 @@ class _Case:
     def against(self, plain: _Case) -> Decay:
         """This case as ratios to its plain twin."""
         return Decay(
-            rate=statistics.median(self._rates) / statistics.median(plain._rates),
+            rate=statistics.harmonic_mean(self._rates) / statistics.harmonic_mean(plain._rates),
             claim=statistics.median(self.took.claim) / statistics.median(plain.took.claim),
             settle=statistics.median(self.took.settle) / statistics.median(plain.took.settle),
+            rates=tuple(self._rates),
+            control_rates=tuple(plain._rates),
         )
 
 
@@ -110,15 +127,12 @@ async def _old_snapshot(plain_dsn: str, pinned_dsn: str, churn: int) -> Decay:
         holder = await stack.enter_async_context(await psycopg.AsyncConnection.connect(pinned_dsn))
         await holder.set_isolation_level(psycopg.IsolationLevel.REPEATABLE_READ)
         _ = await holder.execute("select count(*) from seapost.delivery_ready")
-        for case in (plain, pinned):
-            for _ in range(0, churn, SLICE):
-                await case.append(SLICE)
-                await case.slice(SLICE)
-            case.forget()
+        size = min(SLICE, churn)
+        _ = await asyncio.gather(plain.churn(churn, size), pinned.churn(churn, size))
         for _ in range(SLICES):
             for case in (plain, pinned):
-                await case.append(SLICE)
-                await case.slice(SLICE)
+                await case.append(size)
+                await case.slice(size)
         return pinned.against(plain)
 
 
@@ -129,8 +143,8 @@ async def _big_tables(empty_dsn: str, finished_dsn: str, waiting_dsn: str, rows:
             for dsn in (empty_dsn, finished_dsn, waiting_dsn)
         ]
         size = min(SLICE, rows // (2 * SLICES + 2))
-        await empty.append(EMPTY_BACKLOG)
-        await finished.append(EMPTY_BACKLOG)
+        await empty.append(size * (SLICES + 1))
+        await finished.append(size * (SLICES + 1))
         for case in (empty, finished, waiting):
             await case.slice(size)
             case.forget()

@@ -21,17 +21,20 @@ STREAM_TEXT = (
 DELIVERY_TEXT = (
     "`orbit serve` in a process of its own, one consumer of the SDK per connection in one process, capacity 32, over "
     "real WebSockets; a handler that only counts. Two commits for every 32 deliveries: the lease and the "
-    "acknowledgement. `kept` is the rate of the last tenth against the first."
+    "acknowledgement. The rate kept under an old snapshot compares the last tenth with and without the snapshot."
 )
 
 
 def chapter(figures: OrbitFigures) -> str:
     """The tables, in Markdown."""
+    streams = [
+        STREAM_TEXT,
+        table(tables.STREAM_HEADS, tables.stream_rows(figures.streams)),
+        batch_goal(figures.streams),
+    ]
     return "\n\n".join(
         [
-            STREAM_TEXT,
-            table(tables.STREAM_HEADS, tables.stream_rows(figures.streams)),
-            batch_goal(figures.streams),
+            *(streams if figures.streams else ()),
             DELIVERY_TEXT,
             table(tables.DELIVERY_HEADS, tables.delivery_rows(figures.deliveries)),
             table(tables.LATENCY_HEADS, tables.latency_rows(figures.latencies)),

@@ -6,7 +6,10 @@ import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
+from itertools import groupby
 from typing import Final
+
+import psycopg
 
 from orbit.bench import deliveries, result_stream
 from orbit.bench.deliveries import DeliverySettings
@@ -17,6 +20,7 @@ from orbit.tasks.fence import CommitMode
 
 LATENCY_PER_SECOND: Final = 100.0
 COMMIT_DELAY_MICROSECONDS: Final = 2000
+DRAIN_SECONDS_MAX: Final = 120.0
 BATCHES: Final = (16, 64)
 LARGE_RESULTS: Final = (102_400, 1_048_576)
 
@@ -27,23 +31,28 @@ class OrbitSizes:
 
     Attributes:
         seconds: of each measurement of the stream, and of latency.
-        writers: numbers of writers.
+        writers: numbers of writers; none leaves out the result stream.
         deliveries: of each subscription.
         churn: deliveries made and acknowledged behind an old snapshot.
+        pairs: repetitions of that, each with a control that holds no snapshot.
     """
 
     seconds: float
     writers: tuple[int, ...]
     deliveries: int
     churn: int
+    pairs: int = 1
 
 
-FULL: Final = OrbitSizes(seconds=5.0, writers=(1, 2, 4, 8, 16, 32), deliveries=20_000, churn=100_000)
-QUICK: Final = OrbitSizes(seconds=0.5, writers=(1, 8), deliveries=1_000, churn=2_000)
+FULL: Final = OrbitSizes(seconds=5.0, writers=(1, 2, 4, 8, 16, 32), deliveries=8_000, churn=50_000, pairs=2)
+QUICK: Final = OrbitSizes(seconds=0.5, writers=(1, 8), deliveries=1_000, churn=20_000)
+SMOKE: Final = OrbitSizes(seconds=0.2, writers=(1,), deliveries=200, churn=200)
 
 
 def streams(sizes: OrbitSizes) -> Iterator[StreamSettings]:
     """Every measurement of the result stream, in the order of the report."""
+    if not sizes.writers:
+        return
     plain = StreamSettings(seconds=sizes.seconds)
     for number in sizes.writers:
         yield replace(plain, writers=number)
@@ -67,12 +76,13 @@ def backlogs(sizes: OrbitSizes) -> Iterator[DeliverySettings]:
     yield DeliverySettings(1, sizes.deliveries)
     yield DeliverySettings(1, sizes.deliveries, connections=2)
     yield DeliverySettings(4, sizes.deliveries)
-    yield DeliverySettings(1, sizes.churn)
-    yield DeliverySettings(1, sizes.churn, hold_snapshot=True)
+    for pair in range(sizes.pairs):
+        for is_held in (True, False) if pair % 2 else (False, True):
+            yield DeliverySettings(1, sizes.churn, hold_snapshot=is_held)
 
 
 def measure(sizes: OrbitSizes, dsn: str | None, say: Callable[[str], None]) -> OrbitFigures:
-    """Carry a run out on a server of its own, or on the one of `dsn`; each measurement has a new database."""
+    """Carry a run out on a server of its own, or on the one of `dsn`."""
     with ExitStack() as stack:
         server = stack.enter_context(bench_server(dsn))
         found_streams: list[result_stream.StreamFigures] = []
@@ -81,13 +91,24 @@ def measure(sizes: OrbitSizes, dsn: str | None, say: Callable[[str], None]) -> O
             with bench_database(server) as database:
                 found_streams.append(asyncio.run(result_stream.measure(database, stream)))
         found_deliveries: list[deliveries.DeliveryFigures] = []
-        for backlog in backlogs(sizes):
-            say(f"orbit: {backlog.subscriptions} subscriptions, {backlog.deliveries} deliveries each")
+        for _, group in groupby(backlogs(sizes), lambda backlog: backlog.deliveries):
             with bench_database(server) as database:
-                found_deliveries.append(asyncio.run(deliveries.measure(database, backlog)))
+                found_deliveries += _drains(database, list(group), say)
         say("orbit: latency from commit to handler")
         with bench_database(server) as database:
             latency = asyncio.run(
                 deliveries.measure_latency(database, per_second=LATENCY_PER_SECOND, seconds=max(2.0, sizes.seconds))
             )
     return OrbitFigures(found_streams, found_deliveries, [latency])
+
+
+def _drains(
+    dsn: str, planned: list[DeliverySettings], say: Callable[[str], None]
+) -> Iterator[deliveries.DeliveryFigures]:
+    """Backlogs of one size share a journal, which takes longer to fill than to drain."""
+    tenant = asyncio.run(deliveries.produce(dsn, planned[0]))
+    for backlog in planned:
+        say(f"orbit: {backlog.subscriptions} subscriptions, {backlog.deliveries:,} deliveries each")
+        yield asyncio.run(asyncio.wait_for(deliveries.consume(dsn, tenant, backlog), DRAIN_SECONDS_MAX))
+        with psycopg.connect(dsn, autocommit=True) as connection:
+            _ = connection.execute("vacuum analyze")

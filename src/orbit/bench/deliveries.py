@@ -58,7 +58,7 @@ class DeliverySettings:
 
 @dataclass(frozen=True, slots=True)
 class DeliveryFigures:
-    """What one measurement came to; the rates of its first and last tenth show whether it slows down."""
+    """What one measurement came to; the first tenth includes warm-up, so compare last tenths between runs."""
 
     settings: DeliverySettings
     per_second: float
@@ -93,26 +93,35 @@ class _Counter:
 
 async def measure(dsn: str, settings: DeliverySettings) -> DeliveryFigures:
     """Let the consumers work off a backlog on an Orbit database."""
+    return await consume(dsn, await produce(dsn, settings), settings)
+
+
+async def produce(dsn: str, settings: DeliverySettings) -> Tenant:
+    """Create a tenant whose journal holds the backlog."""
     tenant = await new_tenant(dsn, f"bench-{uuid4().hex[:8]}", 1)
     produce_results(dsn, tenant, settings.deliveries, result_text(settings.result_bytes))
+    return tenant
+
+
+async def consume(dsn: str, tenant: Tenant, settings: DeliverySettings) -> DeliveryFigures:
+    """Drain the tenant's journal through new subscriptions. Time starts at the first delivery, after connecting."""
     counter = _Counter(settings.deliveries * settings.subscriptions)
     with serving(dsn, settings.commit) as base_url:
         async with AsyncExitStack() as stack:
             if settings.hold_snapshot:
                 await stack.enter_async_context(old_snapshot(dsn))
-            started = time.monotonic()
-            for number in range(settings.subscriptions):
+            for _ in range(settings.subscriptions):
                 consumers = _consumers(
                     base_url,
                     tenant,
-                    f"results-{number}",
+                    f"results-{uuid4().hex[:8]}",
                     counter.handle,
                     from_sequence=0,
                     connections=settings.connections,
                 )
                 await stack.enter_async_context(consumers)
             _ = await counter.complete.wait()
-    moments = [started, *counter.moments]
+    moments = counter.moments
     part = len(counter.moments) // PARTS
     return DeliveryFigures(
         settings,

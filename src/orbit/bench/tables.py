@@ -26,7 +26,6 @@ DELIVERY_HEADS: Final = (
     "deliveries per second",
     "first tenth",
     "last tenth",
-    "last / first",
 )
 LATENCY_HEADS: Final = ("results per second", "reached", "commit to handler p50 / p95 / p99 ms", "worst ms")
 
@@ -78,7 +77,6 @@ def delivery_rows(figures: Sequence[DeliveryFigures]) -> list[Row]:
             f"{one.per_second:,.0f}",
             f"{one.first_per_second:,.0f}",
             f"{one.last_per_second:,.0f}",
-            f"{one.last_per_second / one.first_per_second:.0%}" if one.first_per_second else "-",
         )
         for one in figures
     ]

@@ -42,7 +42,7 @@ def test_a_measurement_says_what_it_did() -> None:
     assert text == (
         "confirmations, plain commit, commit_delay 2000, 4 namespaces, 8 queues each, 1,024 B, old snapshot held"
     )
-    assert "| writers |" in chapter(OrbitFigures())
+    assert "| subscriptions |" in chapter(OrbitFigures())
 
 
 @pytest.mark.parametrize(
