@@ -8,6 +8,7 @@ from html import escape
 from typing import Final
 
 from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, LATENCY
+from benchmarks.handlers.measure import PGQUEUER, SEAPOST
 from benchmarks.results import Results, median
 
 WIDTH: Final = 920
@@ -24,8 +25,14 @@ LEGEND_PLACES: Final = (0, 350, 530)
 PANELS: Final = (
     (APPEND_ONE, "Append, 1 per transaction: events per second", False),
     (APPEND_MANY, "Append, 100 per transaction: events per second", False),
-    (DRAIN, "Drain, one process: deliveries per second", False),
+    (DRAIN, "Drain, empty handler, one process: deliveries per second", False),
     (LATENCY, "Append to handler at 50 per second: p50 in milliseconds (shorter is better)", True),
+)
+WRITES: Final = (
+    ("seapost", "insert", SEAPOST),
+    ("seapost, batch handler", "batch", SEAPOST),
+    ("seapost, separate database", "insert-separate", SEAPOST),
+    ("pgqueuer", "insert", PGQUEUER),
 )
 OURS: Final = "#3f51b5"
 RIVAL: Final = "#90a4ae"
@@ -44,6 +51,8 @@ class Bar:
 def chart(results: Results) -> str:
     """The SVG document."""
     panels = [(title, found) for workload, title, slow in PANELS if (found := _bars(results, workload, slow=slow))]
+    if writes := _write_bars(results):
+        panels.insert(0, ("Drain, handler inserts a row: deliveries per second", writes))
     body: list[str] = []
     top = MARGIN
     for title, bars in panels:
@@ -62,6 +71,16 @@ def chart(results: Results) -> str:
             "",
         ]
     )
+
+
+def _write_bars(results: Results) -> list[Bar]:
+    bars = [
+        Bar(name, rate, OURS if system == SEAPOST else RIVAL)
+        for one in results.handlers
+        for name, workload, system in WRITES
+        if one.workload.name == workload and (rate := one.rate(system))
+    ]
+    return sorted(bars, key=lambda bar: -bar.value)
 
 
 def _bars(results: Results, workload: str, *, slow: bool) -> list[Bar]:

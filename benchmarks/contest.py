@@ -21,6 +21,10 @@ from benchmarks.settings import Settings
 
 FILL_BATCH: Final = 1_000
 TRIAL: Final = {APPEND_ONE: (200, 1), APPEND_MANY: (2_000, 100)}
+ANSWER_SECONDS_MAX: Final = 45.0
+DRAIN_LENGTH: Final = 1.5
+"""Drains run longer than appends, so that their first and last batch matter less."""
+WARM_UP_EVENTS: Final = 10
 JOBS_MIN: Final = 200
 LATENCY_PER_SECOND: Final = 50.0
 WORKER_CPU: Final = "worker CPU"
@@ -89,7 +93,7 @@ class _Turn:
         self._settings = settings
         self._database = stack.enter_context(fresh_database(dsn))
         self._stack = stack
-        self._host = stack.enter_context(Hosted(measured.entrant))
+        self._host = stack.enter_context(Hosted(measured.entrant, ANSWER_SECONDS_MAX))
         about = self._host.call("setup", dsn=self._database, install=True)
         measured.versions, measured.settings = about["versions"], about["settings"]
         self._second: Hosted | None = None
@@ -98,7 +102,7 @@ class _Turn:
             self._jobs[name] = self._enough(self._append(min(count, settings.jobs_max), batch))
         if DRAIN in measured.entrant.workloads:
             rate, _ = self._drain(min(measured.entrant.trial, settings.jobs_max), [self._host])
-            self._jobs[DRAIN] = self._enough(rate)
+            self._jobs[DRAIN] = self._enough(rate * DRAIN_LENGTH)
 
     def measure(self, workload: str) -> None:
         """One repetition of one workload."""
@@ -107,15 +111,16 @@ class _Turn:
         elif workload == DRAIN:
             figure, cpu = self._drain(self._jobs[DRAIN], [self._host])
             self.measured.note(WORKER_CPU, cpu)
-            self._jobs[DRAIN] = max(self._jobs[DRAIN], self._enough(figure))  # it may be much faster when warm
+            self._jobs[DRAIN] = max(self._jobs[DRAIN], self._enough(figure * DRAIN_LENGTH))  # faster when warm
         elif workload == DRAIN_TWO:
             if self._second is None:
-                self._second = self._stack.enter_context(Hosted(self.measured.entrant))
+                self._second = self._stack.enter_context(Hosted(self.measured.entrant, ANSWER_SECONDS_MAX))
                 self._second.call("setup", dsn=self._database, install=False)
             figure, _ = self._drain(self._jobs[DRAIN], [self._host, self._second])
         else:
-            events = max(1, self._settings.latency_events // self._settings.repetitions)
+            events = WARM_UP_EVENTS + max(1, self._settings.latency_events // self._settings.repetitions)
             found: list[float] = self._host.call("latency", count=events, per_second=LATENCY_PER_SECOND)
+            del found[:WARM_UP_EVENTS]
             self.measured.latencies += found
             figure = statistics.median(found)
         self.measured.note(workload, figure)

@@ -54,7 +54,7 @@ class Entrant:
     package: str = ""
     python: tuple[int, int] = (3, 11)
     workloads: tuple[str, ...] = (*APPENDS, DRAIN, DRAIN_TWO, LATENCY)
-    trial: int = 4_000
+    trial: int = 3_000
 
     @property
     def is_rival(self) -> bool:
@@ -95,22 +95,28 @@ class Entrant:
     def _missing_on_python(self) -> str | None:
         if not RIVAL_PYTHON.exists():
             return "not run: the rivals' environment does not exist"
-        code = "import importlib.util as u, sys; print(u.find_spec(sys.argv[1]) is not None, sys.version)"
-        done = subprocess.run(
-            [str(RIVAL_PYTHON), "-c", code, self.package.replace("-", "_")],
-            capture_output=True,
-            text=True,
-            check=False,
-            timeout=PROBE_SECONDS_MAX,
-        )
-        if done.returncode != 0:
-            return "not run: the rivals' environment is broken"
-        found, _, interpreter = done.stdout.strip().partition(" ")
-        if interpreter != sys.version.strip():
-            return f"not run: installed for Python {interpreter}, not Seapost's {sys.version}; run `make -B rivals`"
+        if mismatch := interpreter_mismatch():
+            return f"not run: {mismatch}"
         if sys.version_info < self.python:
             return f"not run: needs Python ≥ {self.python[0]}.{self.python[1]}"
+        found = _ask_rivals(f"import importlib.util as u; print(bool(u.find_spec({self.package.replace('-', '_')!r})))")
         return None if found == "True" else f"not run: the package {self.package} is not installed"
+
+
+def interpreter_mismatch() -> str | None:
+    """An error message if the rivals' environment has another version or build of Python than this process."""
+    if not RIVAL_PYTHON.exists() or (theirs := _ask_rivals("import sys; print(sys.version)")) == sys.version.strip():
+        return None
+    return (
+        f"the rivals must run on Python {sys.version}, not {theirs or 'a broken one'}; run benchmarks/systems/install"
+    )
+
+
+def _ask_rivals(code: str) -> str:
+    command = [str(RIVAL_PYTHON), "-c", code]
+    return subprocess.run(
+        command, capture_output=True, text=True, check=False, timeout=PROBE_SECONDS_MAX
+    ).stdout.strip()
 
 
 RAW: Final = Entrant(name="raw SQL", kind=Kind.OWN, target="raw:Raw", arguments=("500",), workloads=(*APPENDS, DRAIN))

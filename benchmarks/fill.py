@@ -27,7 +27,7 @@ _ROWS: Final = """
     from generate_series(%(first)s::bigint, %(last)s::bigint) as n
     cross join lateral (select (extract(epoch from now()) * 1000)::bigint - (%(until)s::bigint + %(age)s) * 1000
         + n * %(age)s * 1000 / (%(total)s + 1)) as m (milliseconds)
-    cross join lateral (select convert_to(rpad(n::text, %(size)s, 'x'), 'UTF8')) as e (envelope)"""
+    cross join lateral (select overlay(%(filler)s::bytea placing convert_to(n::text, 'UTF8') from 1)) as e (envelope)"""
 
 _EVENTS: Final = """
     insert into seapost.event (event_id, definition_id, mandatory_count, created_at, occurred_at, aggregate_revision,
@@ -99,7 +99,7 @@ def _fill(
     if row is None:
         message = f"no event of the active delivery set goes to {destination} alone"
         raise ValueError(message)
-    arguments = {"destination": destination, "member": row[0], "size": envelope_bytes, "total": count}
+    arguments = {"destination": destination, "member": row[0], "filler": b"x" * envelope_bytes, "total": count}
     arguments |= {"age": AGE_SECONDS, "until": until_seconds}
     for first in range(1, count + 1, CHUNK):
         with connection.transaction():

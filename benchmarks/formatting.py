@@ -20,8 +20,12 @@ def quantity(value: float | None, unit: str = "") -> str:
 
 def spread(values: Sequence[float], unit: str = "") -> str:
     """The median and, of several values, the range: `1,200/s (1,100–1,250)`."""
-    text = quantity(statistics.median(values) if values else None, unit)
-    return f"{text} ({quantity(min(values))}–{quantity(max(values))})" if len(values) > 1 else text
+    return quantity(statistics.median(values) if values else None, unit) + extremes(values)
+
+
+def extremes(values: Sequence[float]) -> str:
+    """The range of several values, to follow a figure; nothing for a single value."""
+    return f" ({quantity(min(values))}–{quantity(max(values))})" if len(values) > 1 else ""
 
 
 def table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

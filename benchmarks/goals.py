@@ -3,17 +3,39 @@
 from __future__ import annotations
 
 import statistics
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 from typing import Final
 
-from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, FASTSTREAM, RAW, SEAPOST, TWICE, Entrant
+from benchmarks.entrants import (
+    APPEND_MANY,
+    APPEND_ONE,
+    ASYNCPG,
+    DRAIN,
+    FASTSTREAM,
+    LATENCY,
+    PGQUEUER,
+    RAW,
+    SEAPOST,
+    TWICE,
+    Entrant,
+)
 from benchmarks.events import ENVELOPE_BYTES
-from benchmarks.formatting import quantity
+from benchmarks.formatting import extremes, quantity
 from benchmarks.results import Results
 from orbit.bench.tables import OrbitFigures
 from seapost.harness.percentiles import percentile
 
 KILOBYTE: Final = 1_000
+PRODUCER_GOALS: Final = tuple(
+    (f"{text}, {driver}", entrant, workload, limit)
+    for text, workload, limit in (
+        ("Append, 1 per transaction", APPEND_ONE, 0.9),
+        ("Append, 100 per transaction", APPEND_MANY, 0.7),
+        ("Append to handler, p50", LATENCY, 1.0),
+    )
+    for driver, entrant in (("asyncpg", ASYNCPG), ("psycopg", SEAPOST))
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +48,7 @@ class Goal:
         unit: printed after both figures.
         at_least: whether more is better; otherwise the limit is a ceiling.
         failed: the work was not completed, so the goal is missed whatever was measured.
+        samples: the figure of each repetition.
     """
 
     text: str
@@ -34,6 +57,7 @@ class Goal:
     unit: str
     at_least: bool
     failed: bool = False
+    samples: Sequence[float] = ()
 
     @property
     def met(self) -> bool | None:
@@ -58,7 +82,7 @@ class Goal:
     def cells(self) -> tuple[str, str, str]:
         """Target, measurement and verdict, for a table."""
         target = f"{'≥' if self.at_least else '≤'} {quantity(self.limit, self.unit)}"
-        return target, quantity(self.measured, self.unit), self.verdict
+        return target, quantity(self.measured, self.unit) + extremes(self.samples), self.verdict
 
 
 def _at_least(text: str, limit: float, measured: float | None, unit: str = "×") -> Goal:
@@ -69,11 +93,30 @@ def _at_most(text: str, limit: float, measured: float | None, unit: str = "×") 
     return Goal(text, limit, measured, unit, at_least=False)
 
 
-def goals(results: Results) -> list[Goal]:
-    """Every goal, in the order of the design."""
+def compared(text: str, limit: float, ours: Sequence[float], theirs: Sequence[float]) -> Goal:
+    """A lower limit on the ratio of two medians."""
+    measured = _ratio(statistics.median(ours), statistics.median(theirs)) if ours and theirs else None
+    samples = [one / other for one, other in zip(ours, theirs, strict=False) if other]
+    return Goal(text, limit, measured, "×", at_least=True, samples=samples)
+
+
+def against_pgqueuer(results: Results) -> list[Goal]:
+    """The rows of `PRODUCER_GOALS`."""
     return [
-        *_drains(results),
-        *_appends(results),
+        replace(
+            compared(text, limit, results.figures(entrant, workload), results.figures(PGQUEUER, workload)),
+            unit="× PgQueuer",
+            at_least=workload != LATENCY,
+        )
+        for text, entrant, workload, limit in PRODUCER_GOALS
+    ]
+
+
+def goals(results: Results) -> list[Goal]:
+    """Every goal except those of the handler workloads."""
+    return [
+        *against_pgqueuer(results),
+        *_throughput(results),
         *_waking(results),
         *_decay(results),
         *_counters(results),
@@ -81,39 +124,28 @@ def goals(results: Results) -> list[Goal]:
     ]
 
 
-def _drains(results: Results) -> list[Goal]:
-    def ratio(one: Entrant, other: Entrant) -> float | None:
-        return _ratio(results.median(one, DRAIN), results.median(other, DRAIN))
+def _throughput(results: Results) -> list[Goal]:
+    def against(other: Entrant, workload: str, limit: float, ours: Entrant = SEAPOST) -> Goal:
+        text = f"{workload}: {ours.name}, against {other.name}"
+        return compared(text, limit, results.figures(ours, workload), results.figures(other, workload))
 
     cost = results.cost
     return [
-        _at_least("drain, against raw SQL", 0.6, ratio(SEAPOST, RAW)),
-        _at_least("drain, against faststream-outbox", 3.0, ratio(SEAPOST, FASTSTREAM)),
-        _at_most(
-            "server CPU of claim and settle at batch 100, against the raw loop",
-            2.0,
-            None if cost is None else _ratio(cost.claim_settle, cost.raw),
-        ),
-    ]
-
-
-def _appends(results: Results) -> list[Goal]:
-    def against_raw(entrant: Entrant, workload: str) -> float | None:
-        return _ratio(results.median(entrant, workload), results.median(RAW, workload))
-
-    return [
-        _at_least("append 1 per transaction, 1 destination", 0.58, against_raw(SEAPOST, APPEND_ONE)),
-        _at_least("append 1 per transaction, 2 destinations", 0.58, against_raw(TWICE, APPEND_ONE)),
-        _at_least("append 100 per transaction, 1 destination", 0.22, against_raw(SEAPOST, APPEND_MANY)),
-        _at_least("append 100 per transaction, 2 destinations", 0.18, against_raw(TWICE, APPEND_MANY)),
+        against(RAW, DRAIN, 0.6),
+        against(FASTSTREAM, DRAIN, 3.0),
+        against(RAW, APPEND_ONE, 0.58),
+        against(RAW, APPEND_ONE, 0.58, TWICE),
+        against(RAW, APPEND_MANY, 0.22),
+        against(RAW, APPEND_MANY, 0.18, TWICE),
+        _at_most("server CPU of claim and settle, against raw SQL", 2.0, cost and _ratio(cost.claim_settle, cost.raw)),
     ]
 
 
 def _waking(results: Results) -> list[Goal]:
-    latency, producers = results.latency, results.producers
+    latency = next((one.latencies for one in results.systems if one.entrant.name == SEAPOST.name), None)
+    producers = results.producers
     return [
-        _at_most("commit to handler at 50/s, p50", 3.0, statistics.median(latency) if latency else None, "ms"),
-        _at_most("commit to handler at 50/s, p99", 10.0, percentile(latency, 99) if latency else None, "ms"),
+        _at_most("append to handler at 50/s, p99", 10.0, percentile(latency, 99) if latency else None, "ms"),
         _at_least(
             "32 producers, against NOTIFY disabled",
             0.85,
@@ -124,7 +156,7 @@ def _waking(results: Results) -> list[Goal]:
 
 def _decay(results: Results) -> list[Goal]:
     pinned, finished, waiting = results.old_snapshot, results.finished, results.waiting
-    churn, rows = results.settings["churn"], results.settings["rows"]
+    churn, rows = results.settings.churn, results.settings.rows
     return [
         _at_least(f"old snapshot, {churn:,} churned: rate kept", 0.9, pinned and pinned.rate),
         _at_most(f"old snapshot, {churn:,} churned: claim p50", 1.3, pinned and pinned.claim),
@@ -157,14 +189,17 @@ def _orbit(figures: OrbitFigures | None) -> list[Goal]:
         fresh = [one for one in found if one.settings.subscriptions == subscriptions and not one.settings.hold_snapshot]
         return fresh[0].per_second if fresh else None
 
-    def kept() -> float | None:
-        old = [one for one in found if one.settings.hold_snapshot]
-        return _ratio(old[0].last_per_second, old[0].first_per_second) if old else None
-
+    held = [one for one in found if one.settings.hold_snapshot]
+    twins = [one for one in found if held and one.settings == replace(held[0].settings, hold_snapshot=False)]
     return [
         _at_least("Orbit: leased and acknowledged, 1 subscription", 5_000, rate(1), "/s"),
         _at_least("Orbit: leased and acknowledged, 4 subscriptions", 10_000, rate(4), "/s"),
-        _at_least("Orbit: old snapshot held, rate kept", 0.9, kept()),
+        compared(
+            "Orbit: old snapshot held, rate kept",
+            0.9,
+            [one.last_per_second for one in held],
+            [one.last_per_second for one in twins],
+        ),
         _at_most("Orbit: commit to handler at 100/s, p99", 50.0, None if latency is None else latency.p99, "ms"),
     ]
 

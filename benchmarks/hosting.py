@@ -27,7 +27,8 @@ class SystemFailed(Exception):
 class Hosted:
     """One process of one system, on a database that exists."""
 
-    def __init__(self, entrant: Entrant) -> None:
+    def __init__(self, entrant: Entrant, answer_seconds_max: float = ANSWER_SECONDS_MAX) -> None:
+        self._answer_seconds_max = answer_seconds_max
         self.entrant = entrant
         self._log: IO[bytes] = tempfile.TemporaryFile()  # noqa: SIM115 - closed with the process
         self._process = subprocess.Popen(
@@ -38,6 +39,7 @@ class Hosted:
             stdout=subprocess.PIPE,
             stderr=self._log,
         )
+        self.process_id = self._process.pid
         self._received = bytearray()
 
     def __enter__(self) -> Self:
@@ -62,9 +64,9 @@ class Hosted:
         except OSError:
             raise self._failed(f"{name}: the process has ended") from None
 
-    def answer(self, name: str, seconds_max: float = ANSWER_SECONDS_MAX) -> Any:  # noqa: ANN401 - as `call`
+    def answer(self, name: str) -> Any:  # noqa: ANN401 - as `call`
         """The answer to the oldest request that has none."""
-        deadline = time.monotonic() + seconds_max
+        deadline = time.monotonic() + self._answer_seconds_max
         while (end := self._received.find(b"\n")) < 0:
             self._receive(name, deadline)
         line = bytes(self._received[:end])
@@ -94,6 +96,7 @@ class Hosted:
         with selectors.DefaultSelector() as selector:
             _ = selector.register(stream, selectors.EVENT_READ)
             if not selector.select(max(0.0, deadline - time.monotonic())):
+                self._process.kill()  # it must not disturb the systems that are measured next
                 raise self._failed(f"{name}: no answer in time")
         data = os.read(stream.fileno(), READ_BYTES)
         if not data:

@@ -82,6 +82,31 @@ def ended_cpu_seconds(connection: Connection) -> float | None:
     return None if parent is None else (int(parent[13]) + int(parent[14])) / CLOCK_TICKS
 
 
+def children(process_id: int) -> set[int]:
+    """The running children of a process; empty without /proc."""
+    running = (int(path.name) for path in Path("/proc").glob("[0-9]*"))
+    return {one for one in running if (fields := _accounting(one)) and int(fields[1]) == process_id}
+
+
+def tree_cpu_seconds(process_id: int) -> float:
+    """CPU time of a process and its children, running or ended. Needs /proc."""
+    found = filter(None, map(_accounting, (process_id, *children(process_id))))
+    return sum(int(ticks) for fields in found for ticks in fields[11:15]) / CLOCK_TICKS
+
+
+def server_cpu_seconds(connection: Connection) -> float:
+    """CPU time of a local server, including its background processes. Needs /proc."""
+    if (backend := _accounting(connection.info.backend_pid)) is None:
+        raise ProcessLookupError("the server's processes are not visible")
+    return tree_cpu_seconds(int(backend[1]))
+
+
+def written_bytes(process_id: int) -> int:
+    """Bytes that a process passed to write(2) and its variants, which Go also uses for sockets. Needs /proc."""
+    words = Path(f"/proc/{process_id}/io").read_text(encoding="ascii").split()
+    return int(words[words.index("wchar:") + 1])
+
+
 def _accounting(process_id: int) -> list[str] | None:
     """The fields of a process after its name, which may hold spaces."""
     try:

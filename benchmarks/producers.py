@@ -23,7 +23,7 @@ from seapost.store import dispatcher as sleep_store
 
 CLIENTS: Final = 32
 TRIAL_SECONDS: Final = 0.5
-TRIAL_EVENTS: Final = 20_000
+TRIAL_EVENTS: Final = 2_000
 RATE_MARGIN: Final = 2
 
 NEVER: Final = (

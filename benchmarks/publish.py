@@ -1,60 +1,90 @@
-"""`make bench-publish`: put the reports of the last full runs into the documentation.
-
-A quick or partial run is not published: its figures are too rough.
-"""
+"""`make bench-publish`: generate the benchmark pages, the chart and the README's table from the last full run."""
 
 from __future__ import annotations
 
-import json
-import shutil
+import argparse
 import sys
 from pathlib import Path
 from typing import Final
 
+from benchmarks import capacity, headline, report
+from benchmarks.chart import chart
 from benchmarks.entrants import ROOT
+from benchmarks.handlers import report as handler_report
 from benchmarks.report import CHART
+from benchmarks.results import Results
 
 BUILT: Final = ROOT / "build" / "bench"
-DOCUMENTATION: Final = ROOT / "docs"
-PAGES: Final = {"report": "comparison.md", "handlers": "handlers.md"}
+BEGIN: Final = "<!-- begin: make bench-publish -->"
+END: Final = "<!-- end: make bench-publish -->"
 
 
 class NothingToPublish(Exception):
-    """There is no report, or not one of a full run."""
+    """There is no complete full run, or a page has no place for its figures."""
 
 
-def publish(built: Path, documentation: Path) -> list[Path]:
-    """Copy each report whose last run was a full one; returns the files written.
+def write(results: Results, folder: Path) -> None:
+    """Save the raw figures, then the pages made from them."""
+    results.save(folder)
+    for name, text in _pages(results).items():
+        _ = (folder / name).write_text(text, encoding="utf-8")
+
+
+def publish(built: Path, root: Path, *, force: bool = False) -> list[Path]:
+    """Update the documentation under `root`; returns the files written.
 
     Raises:
-        NothingToPublish: there is no such report.
+        NothingToPublish: nothing was written.
     """
-    written: list[Path] = []
-    reason = "there is no report"
-    for stem, target in PAGES.items():
-        figures, page = built / f"{stem}.json", documentation / "benchmarks" / target
-        if not figures.exists():
-            continue
-        if (name := json.loads(figures.read_text(encoding="utf-8"))["settings"]["name"]) != "full":
-            reason = f"the last run was a {name} one"
-            continue
-        text = (built / f"{stem}.md").read_text(encoding="utf-8")
-        page.parent.mkdir(parents=True, exist_ok=True)
-        _ = page.write_text(text.replace(f"]({CHART})", f"](../assets/{CHART})"), encoding="utf-8")
-        written.append(page)
-        if CHART in text:
-            written.append(shutil.copyfile(built / CHART, documentation / "assets" / CHART))
-    if not written:
-        message = f"{reason}; run `make bench` or `make bench-handlers` first"
-        raise NothingToPublish(message)
-    return written
+    results = Results.load(built)
+    if results is None:
+        raise NothingToPublish("there is no report; run `make bench` first")
+    if results.settings.name != "full" and not force:
+        raise NothingToPublish(f"the last run was a {results.settings.name} one; run `make bench` first")
+    if results.pending and not force:
+        raise NothingToPublish(f"the run is incomplete; run `python -m benchmarks {' '.join(results.pending)}` first")
+    pages, folder = _pages(results), root / "docs" / "benchmarks"
+    files = {
+        folder / "handlers.md": pages["handlers.md"],
+        folder / "comparison.md": pages["comparison.md"].replace(f"]({CHART})", f"](../assets/{CHART})"),
+        folder / "scaling.md": _filled(folder / "scaling.md", pages["scaling.md"]),
+        root / "docs" / "assets" / CHART: pages[CHART],
+        root / "README.md": _filled(root / "README.md", headline.summary(results)),
+    }
+    for path, text in files.items():
+        _ = path.write_text(text, encoding="utf-8")
+    return list(files)
 
 
-def main() -> int:
+def _pages(results: Results) -> dict[str, str]:
+    scaling = f"No figures ({results.failures.get('scaling', 'not run')})."
+    if results.components:
+        scaling = f"{results.provenance}\n\n{capacity.figures(results.components)}"
+    return {
+        "handlers.md": handler_report.page(results),
+        "comparison.md": report.page(results),
+        "scaling.md": scaling,
+        CHART: chart(results),
+    }
+
+
+def _filled(page: Path, figures: str) -> str:
+    before, _, rest = page.read_text(encoding="utf-8").partition(BEGIN)
+    _, end, after = rest.partition(END)
+    if not end:
+        raise NothingToPublish(f"{page.name} must contain the lines {BEGIN} and {END}")
+    return f"{before}{BEGIN}\n\n{figures}\n\n{END}{after}"
+
+
+def main(arguments: list[str] | None = None) -> int:
     """Publish the last run; returns the exit code."""
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.publish")
+    _ = parser.add_argument("folder", nargs="?", type=Path, default=BUILT, help="of the run (default build/bench)")
+    _ = parser.add_argument("--force", action="store_true", help="accept a short or incomplete run; the pages say so")
+    options = parser.parse_args(arguments)
     try:
-        written = publish(BUILT, DOCUMENTATION)
-    except NothingToPublish as error:
+        written = publish(options.folder, ROOT, force=options.force)
+    except (NothingToPublish, ValueError) as error:
         print(error, file=sys.stderr)
         return 1
     for path in written:

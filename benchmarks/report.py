@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from benchmarks.contest import LESS_IS_BETTER, WORKER_CPU, Measured
-from benchmarks.entrants import APPENDS, DRAIN, DRAIN_TWO, LATENCY
+from benchmarks.entrants import APPENDS, ASYNCPG, DRAIN, DRAIN_TWO, LATENCY, SEAPOST
 from benchmarks.formatting import quantity, spread, table
 from benchmarks.goals import Goal, goals
 from benchmarks.orbit.chapter import chapter
@@ -14,8 +14,8 @@ from seapost.harness.percentiles import percentile
 
 CHART = "bench.svg"
 LEGEND = (
-    "Medians; in parentheses, the ratio to raw SQL at batch 100. Worker CPU is the CPU time of the worker process per "
-    "delivery. Latency runs from the call of append to the handler."
+    "Ranges are in parentheses. Handlers are empty and run in the worker; Seapost's consumer shares the outbox "
+    "database. Appends run from building the object to COMMIT, and latency from building the object to the handler."
 )
 COLUMNS = (*APPENDS, DRAIN, DRAIN_TWO, WORKER_CPU, LATENCY)
 HEADS = {LATENCY: "latency, p50", WORKER_CPU: "worker CPU per delivery"}
@@ -35,6 +35,8 @@ def page(results: Results) -> str:
         systems_table(results.systems),
         "## Where other systems are faster",
         _losses(results),
+        "## Large tables and old snapshots",
+        _decay(results),
         "## Concurrent producers",
         _producers(results),
         "## Counters",
@@ -51,13 +53,12 @@ def page(results: Results) -> str:
 
 
 def _opening(results: Results) -> str:
-    settings = results.settings
     return (
-        f"`make {'bench' if settings['name'] == 'full' else 'bench-quick'}`: medians of {settings['repetitions']}, "
-        "all systems interleaved on one server. Absolute rates can vary twofold between runs, so compare ratios within "
-        "one run, CPU time and counters. Seapost's figures include inbox receipts and per-destination delivery "
-        "records, which the other systems do not keep. [Benchmark method](method.md) describes the workloads. The "
-        "handlers here do nothing; [Handler benchmarks](handlers.md) measures handlers that write, wait and fail."
+        f"{results.provenance} All systems take turns on one server, and all Python systems use the same interpreter. "
+        "Absolute rates can vary twofold between runs, so compare within one table. Seapost's figures include inbox "
+        "receipts and per-destination delivery records, which the other systems do not keep. "
+        "[Handler benchmarks](handlers.md) has the figures for handlers that write, wait and fail, and "
+        "[Benchmark method](method.md) describes the workloads."
     )
 
 
@@ -86,7 +87,7 @@ def losses(results: Results) -> list[tuple[str, str, float, str, float]]:
         ours = [
             (value, one.entrant.name)
             for one in results.systems
-            if one.entrant.target.startswith("seapost") and one.entrant.drains
+            if one.entrant.name in {SEAPOST.name, ASYNCPG.name}
             if (value := median(one, workload)) is not None
         ]
         if not ours:
@@ -111,10 +112,20 @@ def _losses(results: Results) -> str:
         for workload, rival, theirs, form, ours in losses(results)
     ]
     if not rows:
-        return "No other system beat Seapost's best configuration in any workload of this run."
-    return "Every median that is better than that of Seapost's best configuration.\n\n" + table(
+        return "No other system beat Seapost in any workload of this run."
+    return "Every median that is better than Seapost's with either producer driver.\n\n" + table(
         ("workload", "system", "its result", "Seapost", "ratio"), rows
     )
+
+
+def _decay(results: Results) -> str:
+    cases = {
+        f"{results.settings.rows:,} finished events": results.finished,
+        f"{results.settings.rows:,} pending events": results.waiting,
+        f"snapshot held for {results.settings.churn:,} deliveries": results.old_snapshot,
+    }
+    rows = [(name, spread(one.rates, "/s"), spread(one.control_rates, "/s")) for name, one in cases.items() if one]
+    return table(("one session, batch 100, shared database", "deliveries", "control"), rows)
 
 
 def _producers(results: Results) -> str:
@@ -152,6 +163,6 @@ def _entrants(systems: Iterable[Measured]) -> str:
 
 
 def _failures(results: Results) -> str:
-    if not results.failures:
+    if not results.problems():
         return ""
-    return "## Not measured\n\n" + table(("workload", "reason"), results.failures.items())
+    return "## Not measured\n\n" + table(("workload", "reason"), results.problems())

@@ -12,13 +12,12 @@ class Settings:
     """Sizes of one run.
 
     Attributes:
-        name: `full` or `quick`.
+        name: `full`, `quick` or `smoke`.
         repetitions: interleaved repetitions; the report shows medians.
-        seconds: how long one append or drain measurement should take; the number of jobs follows from it.
+        seconds: how long one append measurement should take; the number of jobs follows from it.
         jobs_max: most jobs of one measurement, however fast a system is.
-        processes: numbers of worker processes beyond one; `rival_processes` is measured for the rivals too.
+        scale: multiplies the backlogs of the handler and scaling workloads.
         latency_events: events appended at 50 per second, one by one.
-        producer_seconds: how long the concurrent producers run.
         churn: deliveries made and finished behind an old snapshot.
         rows: events finished, and events waiting, for the workloads on big tables (`BENCH_ROWS`).
         dsn: a server to measure on (`BENCH_DSN`); absent, an embedded one with fsync on.
@@ -28,10 +27,8 @@ class Settings:
     repetitions: int
     seconds: float
     jobs_max: int
-    processes: tuple[int, ...]
-    rival_processes: tuple[int, ...]
+    scale: float
     latency_events: int
-    producer_seconds: float
     churn: int
     rows: int
     dsn: str | None = None
@@ -59,24 +56,16 @@ def _bounded(name: str, default: int, low: int, high: int) -> int:
 FULL: Final = Settings(
     name="full",
     repetitions=3,
-    seconds=3.0,
-    jobs_max=200_000,
-    processes=(2, 4),
-    rival_processes=(4,),
-    latency_events=1_000,
-    producer_seconds=5.0,
+    seconds=1.0,
+    jobs_max=30_000,
+    scale=1.0,
+    latency_events=300,
     churn=200_000,
-    rows=1_000_000,
+    rows=2_000_000,
 )
 QUICK: Final = Settings(
-    name="quick",
-    repetitions=3,
-    seconds=0.4,
-    jobs_max=12_000,
-    processes=(2,),
-    rival_processes=(),
-    latency_events=60,
-    producer_seconds=1.0,
-    churn=12_000,
-    rows=50_000,
+    name="quick", repetitions=1, seconds=0.4, jobs_max=12_000, scale=0.3, latency_events=60, churn=30_000, rows=50_000
+)
+SMOKE: Final = Settings(
+    name="smoke", repetitions=1, seconds=0.05, jobs_max=200, scale=0.01, latency_events=3, churn=200, rows=2_400
 )

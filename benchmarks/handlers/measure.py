@@ -6,6 +6,7 @@ the last row is committed.
 
 from __future__ import annotations
 
+import statistics
 import time
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
@@ -16,7 +17,7 @@ import psycopg
 from typing_extensions import override
 
 from benchmarks import entrants, meters
-from benchmarks.handlers.workers import Workers
+from benchmarks.handlers.workers import Workers, missing_broker
 from benchmarks.handlers.workloads import INCREMENT, SCHEMA, WORKLOADS, Workload
 from benchmarks.hosting import SystemFailed
 from benchmarks.server import fresh_database
@@ -74,6 +75,10 @@ class Comparison:
         else:
             self.drains.setdefault(system, []).append(result)
 
+    def rate(self, system: str) -> float | None:
+        """The median of the rates."""
+        return statistics.median(rates) if (rates := self.rates(system)) else None
+
     def rates(self, system: str) -> list[float]:
         """Events per second of each repetition."""
         return [one.done / one.seconds for one in self.drains.get(system, [])]
@@ -110,7 +115,9 @@ def compare(
 
 def missing(workload: Workload, system: str) -> str | None:
     """Why this machine cannot run the measurement; None when it can."""
-    return entrants.PGQUEUER.missing() if system == PGQUEUER else None
+    if system == PGQUEUER:
+        return entrants.PGQUEUER.missing()
+    return missing_broker() if workload.transport == "NATS" else None
 
 
 def drain(dsn: str, workload: Workload, system: str) -> Drain:

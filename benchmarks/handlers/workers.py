@@ -10,25 +10,36 @@ import tempfile
 import time
 from collections.abc import Callable
 from contextlib import ExitStack
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
 
 import psycopg
 
 import seapost
+from benchmarks import meters
 from benchmarks.drain import DESTINATION
 from benchmarks.entrants import RIVAL_PYTHON, ROOT, SEAPOST
 from benchmarks.events import Measured, install
 from benchmarks.handlers.workloads import Progress, Workload
 from benchmarks.hosting import LOG_BYTES_MAX, SystemFailed
+from seapost.harness.nats_cluster import NatsCluster, find_nats_server
 from seapost.harness.scratch import free_port
 from seapost.runtime.keys import ensure_pair
+from seapost.telemetry.catalog import LogEvent
 
 APP: Final = "benchmarks.handlers.seapost_app:inbox"
 PROGRAM: Final = Path(sys.executable).with_name("seapost")
 APPEND_BYTES: Final = 250_000
 START_SECONDS_MAX: Final = 60.0
 POLL_SECONDS: Final = 0.01
+
+
+def missing_broker() -> str | None:
+    """Why NATS cannot be measured here; None when it can."""
+    if find_nats_server() is None:
+        return "not run: nats-server is not installed"
+    return None if find_spec("nats") else "not run: the nats extra is not installed"
 
 
 class Workers:
@@ -49,11 +60,13 @@ class Workers:
             "SEAPOST_DATABASE_DSN": dsn,
         }
         self.progress = Progress(self._folder / "progress")
+        self.consumer_id = 0
+        self.broker_ids: set[int] = set()
         if consumer_dsn != dsn:
             install(consumer_dsn)
             self._environment["SEAPOST_CONSUMER_DSN"] = consumer_dsn
 
-    def start_seapost(self) -> int:
+    def start_seapost(self, *, broker_nodes: int = 1) -> int:
         """Append the backlog and start the dispatcher; returns its process id."""
         install(self._dsn)
         numbers, filler = range(self._workload.events), "x" * self._workload.filler_bytes
@@ -68,9 +81,9 @@ class Workers:
         if self._workload.transport == "in process":
             return self._start(PROGRAM, "dispatch", "--app", APP)
         if self._workload.transport == "NATS":
-            message = "no broker"
-            raise SystemFailed(message)
-        self._start_receiver()
+            self._start_consumer(broker_nodes)
+        else:
+            self._start_receiver()
         return self._start(PROGRAM, "dispatch")
 
     def start_pgqueuer(self) -> int:
@@ -83,7 +96,7 @@ class Workers:
         while not condition():
             for process in self._processes:
                 if process.poll() is not None:
-                    raise self._failure(f"exited with {process.returncode}")
+                    raise self.failure(f"exited with {process.returncode}")
             if time.monotonic() > deadline:
                 return False
             time.sleep(POLL_SECONDS)
@@ -92,24 +105,35 @@ class Workers:
     def wait_for_start(self, condition: Callable[[], object]) -> None:
         """As `wait`, but a timeout is a failure."""
         if not self.wait(condition, START_SECONDS_MAX):
-            raise self._failure(f"did not start within {START_SECONDS_MAX:g} s")
+            raise self.failure(f"did not start within {START_SECONDS_MAX:g} s")
 
     def _start_receiver(self) -> None:
         host, port = "127.0.0.1", free_port()
-        _ = ensure_pair(self._folder / "private.pem", self._folder / "public.pem")
-        _ = (self._folder / "seapost.toml").write_text(
-            '[workload]\nprivate_key_file = "private.pem"\n'
-            f'[receiver]\nport = {port}\npublic_key_files = ["public.pem"]\n'
-            f'[destinations.{DESTINATION}]\nurl = "http://{host}:{port}"\nallow_networks = ["{host}/32"]\n',
-            encoding="utf-8",
-        )
+        self._configure(f'url = "http://{host}:{port}"\nallow_networks = ["{host}/32"]', receiver=f"port = {port}")
 
         def is_listening() -> bool:
             with socket.socket() as client:
                 return client.connect_ex((host, port)) == 0
 
-        _ = self._start(PROGRAM, "serve", APP)
+        self.consumer_id = self._start(PROGRAM, "serve", APP)
         self.wait_for_start(is_listening)
+
+    def _start_consumer(self, broker_nodes: int) -> None:
+        others = meters.children(os.getpid())
+        cluster = self._stack.enter_context(NatsCluster(self._folder / "nats", broker_nodes))
+        self.broker_ids = meters.children(os.getpid()) - others
+        self._configure(f'url = "{cluster.url}"')
+        self.consumer_id = self._start(PROGRAM, "consume", APP)
+        self.wait_for_start(lambda: LogEvent.SERVER_STARTED.encode() in (self._folder / "log").read_bytes())
+
+    def _configure(self, destination: str, receiver: str = "") -> None:
+        _ = ensure_pair(self._folder / "private.pem", self._folder / "public.pem")
+        _ = (self._folder / "seapost.toml").write_text(
+            '[workload]\nprivate_key_file = "private.pem"\n'
+            f'[receiver]\npublic_key_files = ["public.pem"]\n{receiver}\n'
+            f"[destinations.{DESTINATION}]\n{destination}\n",
+            encoding="utf-8",
+        )
 
     def _start(self, *command: str | Path) -> int:
         with (self._folder / "log").open("ab") as log:
@@ -118,6 +142,7 @@ class Workers:
         _ = self._stack.callback(process.kill)
         return process.pid
 
-    def _failure(self, what: str) -> SystemFailed:
+    def failure(self, what: str) -> SystemFailed:
+        """An error that ends with the processes' log."""
         log = (self._folder / "log").read_bytes()[-LOG_BYTES_MAX:].decode(errors="replace")
         return SystemFailed(f"the worker {what}\n{log}")

@@ -57,6 +57,16 @@ class Workload:
     ratio_min: float = 1.0
     pgqueuer_batch: int = 100
 
+    @property
+    def section(self) -> str:
+        """The section of `make bench` that measures it."""
+        return "waits" if self.wait_seconds else "writes" if self.statement else "transports"
+
+    @property
+    def database(self) -> str:
+        """Whether the consumer shares the outbox's database, for a table."""
+        return "separate" if self.is_separate else "shared"
+
     def fails(self, number: int) -> bool:
         """Whether the handler raises for this event."""
         return bool(self.fails_every) and number % self.fails_every == 0

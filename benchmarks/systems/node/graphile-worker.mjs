@@ -2,7 +2,7 @@
 
 import { createRequire } from "node:module";
 
-import { Handler, now, payload, sleep } from "./measuring.mjs";
+import { Handler, committing, timed } from "./measuring.mjs";
 
 const require = createRequire(`${process.env.BENCH_NODE_MODULES}/`);
 const { Logger, makeWorkerUtils, run } = require("graphile-worker");
@@ -12,10 +12,14 @@ const CONCURRENCY = 24;
 const LOCAL_QUEUE = 500;
 const COMPLETE_MILLISECONDS = 0;
 const TASK = "bench";
+// Its SQL API, because the JavaScript one cannot join the caller's transaction.
+const ADD_JOBS = `select id from graphile_worker.add_jobs(
+  array(select json_populate_recordset(null::graphile_worker.job_spec, $1::json)))`;
 
 const handler = new Handler();
 const logger = new Logger(() => () => {});
 let pool;
+let commit;
 let utils;
 let connection;
 
@@ -54,17 +58,13 @@ export const system = {
     utils = await makeWorkerUtils({ pgPool: pool, logger });
     if (install) await utils.migrate();
     connection = await pool.connect();
+    commit = committing(connection, (payloads) => {
+      const jobs = JSON.stringify(payloads.map((payload) => ({ identifier: TASK, payload })));
+      return connection.query({ name: "add", text: ADD_JOBS, values: [jobs] });
+    });
   },
 
-  async append(count, batch) {
-    const jobs = Array.from({ length: count }, (_, number) => ({ identifier: TASK, payload: payload(number) }));
-    const started = now();
-    for (let start = 0; start < count; start += batch) {
-      if (batch === 1) await utils.addJob(TASK, jobs[start].payload);
-      else await utils.addJobs(jobs.slice(start, start + batch));
-    }
-    return now() - started;
-  },
+  append: (count, batch) => timed(count, batch, commit),
 
   async drain(count, shared) {
     const runner = await start();
@@ -76,8 +76,7 @@ export const system = {
 
   async latency(count, perSecond) {
     const runner = await start();
-    await sleep(1000);
-    const found = await handler.paced(count, perSecond, (number) => utils.addJob(TASK, payload(number)));
+    const found = await handler.paced(count, perSecond, commit);
     await runner.stop();
     return found;
   },

@@ -1,6 +1,7 @@
 // What every system on Node measures with: the payload, the handler and the clock, as in ../system.py.
 
-export const PAYLOAD_BYTES = 1024;
+const FILLER = "x".repeat(500);
+const START_SECONDS = 0.5;
 const IDLE_SECONDS = 1.5;
 const QUIET_SECONDS = 0.05;
 const SHARED_LOOK_MILLISECONDS = 20;
@@ -11,10 +12,24 @@ const SETTLE_SECONDS_MAX = 30;
 export const now = () => Number(process.hrtime.bigint()) / 1e9;
 export const sleep = (milliseconds) => new Promise((resolve) => setTimeout(resolve, milliseconds));
 
-/** A payload whose JSON has about PAYLOAD_BYTES. */
-export function payload(number) {
-  const empty = JSON.stringify({ number, filler: "" }).length;
-  return { number, filler: "x".repeat(PAYLOAD_BYTES - empty) };
+/** The application's data, the same for every system. */
+const payload = (number) => ({ number, filler: FILLER });
+
+/** A function that builds a payload for each number and passes them to `write` between BEGIN and COMMIT. */
+export const committing = (connection, write) => async (numbers) => {
+  const payloads = numbers.map(payload);
+  await connection.query("begin");
+  await write(payloads);
+  await connection.query("commit");
+};
+
+/** Seconds to commit `count` jobs. */
+export async function timed(count, batch, commit) {
+  const started = now();
+  for (let first = 0; first < count; first += batch) {
+    await commit(Array.from({ length: Math.min(batch, count - first) }, (_, place) => first + place));
+  }
+  return now() - started;
 }
 
 /** What every system's handler does: count, and note when the job came. */
@@ -61,17 +76,16 @@ export class Handler {
     return { handled: this.handled, first: this.first, last: now() };
   }
 
-  /** Call `append` with -1, -2, … at a steady rate; milliseconds from each call to its handler. */
-  async paced(count, perSecond, append) {
+  /** Once the worker is idle, commit -1, -2, … at a steady rate; milliseconds from each call to its handler. */
+  async paced(count, perSecond, commit) {
     const called = new Map();
-    const start = now();
+    const start = now() + START_SECONDS;
     for (let place = 1; place <= count; place += 1) {
       await sleep(Math.max(0, (start + place / perSecond - now()) * 1000));
       called.set(-place, now());
-      await append(-place);
+      await commit([-place]);
     }
-    const deadline = now() + SETTLE_SECONDS_MAX;
-    while (this.arrived.size < count && now() < deadline) await sleep(LOOK_MILLISECONDS);
+    await this.until(count, false);
     return [...this.arrived].map(([number, moment]) => (moment - called.get(number)) * 1000);
   }
 }

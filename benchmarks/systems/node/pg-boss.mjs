@@ -2,7 +2,7 @@
 
 import { createRequire } from "node:module";
 
-import { Handler, now, payload, sleep } from "./measuring.mjs";
+import { Handler, committing, sleep, timed } from "./measuring.mjs";
 
 const require = createRequire(`${process.env.BENCH_NODE_MODULES}/`);
 const PgBoss = require("pg-boss");
@@ -15,6 +15,8 @@ const QUEUE = "bench";
 const handler = new Handler();
 let boss;
 let pool;
+let connection;
+let commit;
 
 async function left() {
   const { rows } = await pool.query("select count(*)::int as n from pgboss.job where name = $1 and state < 'completed'", [
@@ -34,17 +36,16 @@ export const system = {
     boss.on("error", (error) => console.error(error));
     await boss.start();
     if (install) await boss.createQueue(QUEUE);
+    connection = await pool.connect();
+    const db = { executeSql: (text, values) => connection.query(text, values) };
+    commit = committing(connection, (payloads) => {
+      if (payloads.length === 1) return boss.send(QUEUE, payloads[0], { db });
+      const jobs = payloads.map((data) => ({ name: QUEUE, data }));
+      return boss.insert(jobs, { db });
+    });
   },
 
-  async append(count, batch) {
-    const jobs = Array.from({ length: count }, (_, number) => ({ name: QUEUE, data: payload(number) }));
-    const started = now();
-    for (let start = 0; start < count; start += batch) {
-      if (batch === 1) await boss.send(QUEUE, jobs[start].data);
-      else await boss.insert(jobs.slice(start, start + batch));
-    }
-    return now() - started;
-  },
+  append: (count, batch) => timed(count, batch, commit),
 
   async drain(count, shared) {
     handler.reset();
@@ -69,8 +70,7 @@ export const system = {
     await boss.work(QUEUE, { batchSize: BATCH, pollingIntervalSeconds: POLL_SECONDS }, async (jobs) => {
       for (const job of jobs) handler.value(job.data);
     });
-    await sleep(1000);
-    const found = await handler.paced(count, perSecond, (number) => boss.send(QUEUE, payload(number)));
+    const found = await handler.paced(count, perSecond, commit);
     await boss.offWork(QUEUE);
     return found;
   },
@@ -81,6 +81,7 @@ export const system = {
 
   async close() {
     await boss.stop({ graceful: false });
+    connection.release();
     await pool.end();
   },
 };

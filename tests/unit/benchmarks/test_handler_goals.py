@@ -2,10 +2,9 @@
 
 import pytest
 
-from benchmarks.handlers import report
+from benchmarks.handlers import measure, report, workers
 from benchmarks.handlers.measure import PGQUEUER, SEAPOST, Comparison, Drain
 from benchmarks.handlers.workloads import WORKLOADS
-from benchmarks.publish import NothingToPublish, publish
 
 
 def _comparison(name, done=600):
@@ -17,7 +16,7 @@ def _comparison(name, done=600):
 @pytest.mark.parametrize(
     ("name", "cells"),
     [
-        ("insert", "≥ 1.6 × PgQueuer | 1.2 × PgQueuer | **missed**, by 25%"),
+        ("insert", "≥ 2 × PgQueuer | 1.2 × PgQueuer | **missed**, by 40%"),
         ("effect-200ms", "≥ 1 × PgQueuer | 1.2 × PgQueuer | met, by 20%"),
         ("wait-20ms", "≥ 0.75 × pool limit | 0.075 × pool limit | **missed**, by 90%"),
         ("memory", "≤ 300 MiB | 150 MiB | met, by 50%"),
@@ -28,16 +27,15 @@ def test_a_row_states_target_measurement_and_result(name, cells):
     assert report.results_table([_comparison(name)]).endswith(f"| 60/s | 50/s | 1 | {cells} |")
 
 
-@pytest.mark.parametrize("name", ["memory", "no-op"])
+@pytest.mark.parametrize("name", ["memory", "http"])
 def test_an_unfinished_backlog_misses_its_goal(name):
     """The figure alone would meet it."""
     assert report.goal(_comparison(name, done=599)).met is False
 
 
-def test_only_a_run_of_every_workload_is_published(tmp_path):
-    """It needs no run of the other benchmarks."""
-    report.write([_comparison("insert")], {}, tmp_path)
-    with pytest.raises(NothingToPublish, match="partial"):
-        publish(tmp_path, tmp_path / "docs")
-    report.write([_comparison(name) for name in WORKLOADS], {}, tmp_path)
-    assert publish(tmp_path, tmp_path / "docs") == [tmp_path / "docs/benchmarks/handlers.md"]
+def test_a_missing_broker_is_skipped_and_a_failure_stops_no_other_row(monkeypatch):
+    """The malformed connection string fails the row that does start."""
+    monkeypatch.setattr(workers, "find_nats_server", lambda: None)
+    http, nats = measure.compare("malformed", [WORKLOADS["http"], WORKLOADS["nats"]], print, scale=1, repetitions=2)
+    assert (report.goal(http).met, report.goal(nats).met) == (False, None)
+    assert "| NATS | separate | 24,000 | not run: nats-server is not installed |" in report.results_table([nats])

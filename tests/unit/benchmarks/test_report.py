@@ -2,23 +2,26 @@
 
 from __future__ import annotations
 
-import json
 import re
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from benchmarks import contest, report
-from benchmarks.__main__ import write
+from benchmarks import capacity, contest, entrants, report
+from benchmarks.__main__ import measure, starting_point
 from benchmarks.chart import chart
-from benchmarks.contest import APPEND_MANY, APPEND_ONE, DRAIN, LATENCY, Measured
+from benchmarks.components import BROKER, DISPATCHER, INBOX, OUTBOX, Usage
+from benchmarks.contest import Measured
 from benchmarks.decay import Decay
-from benchmarks.entrants import OVERLAPPED, PGQUEUER, RAW, RIVALS, SYNCHRONOUS, Entrant
+from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, LATENCY, PGQUEUER, RAW, RIVALS, SEAPOST, Entrant
 from benchmarks.formatting import quantity
 from benchmarks.goals import goals
-from benchmarks.publish import NothingToPublish, publish
+from benchmarks.publish import BEGIN, END, NothingToPublish, publish, write
 from benchmarks.results import Results
-from benchmarks.settings import QUICK
+from benchmarks.settings import FULL, QUICK
+from orbit.bench.deliveries import DeliveryFigures, DeliverySettings
+from orbit.bench.tables import OrbitFigures
 from seapost.harness.percentiles import percentile
 
 
@@ -26,13 +29,14 @@ def _results(name: str = "full") -> Results:
     """A run in which pgqueuer appends faster and drains slower than Seapost, and one rival is not there."""
     absent = next(one for one in RIVALS if one.name == "oban")
     return Results(
-        machine={"cores": "2"},
+        machine={"cores": "2", "python": "3.11.2"},
         server={"postgresql": "18"},
-        settings={"name": name, "repetitions": 3, "churn": 200_000, "rows": 1_000_000},
+        settings=replace(FULL, name=name),
         systems=[
             Measured(RAW, figures={APPEND_ONE: [1_000.0], APPEND_MANY: [10_000.0], DRAIN: [40_000.0]}),
-            Measured(SYNCHRONOUS, figures={DRAIN: [20_000.0, 16_000.0, 4_000.0]}),
-            Measured(OVERLAPPED, figures={APPEND_ONE: [600.0], APPEND_MANY: [3_000.0], DRAIN: [28_000.0]}),
+            Measured(
+                SEAPOST, figures={APPEND_ONE: [600.0], APPEND_MANY: [3_000.0], DRAIN: [20_000.0, 16_000.0, 4_000.0]}
+            ),
             Measured(PGQUEUER, figures={APPEND_ONE: [700.0], DRAIN: [12_000.0], LATENCY: [4.0, 5.0, 6.0]}),
             Measured(absent, absent="not run: needs Python ≥ 3.12"),
         ],
@@ -43,8 +47,8 @@ def _results(name: str = "full") -> Results:
 def test_a_goal_says_what_was_measured_and_by_how_much() -> None:
     """Medians against medians; a missed goal is marked, an unmeasured one is not passed off as met."""
     rows = {row.text: row for row in goals(_results())}
-    synchronous = rows["synchronous with inbox, batch 100, against the raw loop"]
-    assert (synchronous.measured, synchronous.verdict) == (0.4, "**missed**, by 11%")
+    drain = rows["drain: seapost, against raw SQL"]
+    assert (drain.measured, drain.verdict) == (0.4, "**missed**, by 33%")
     assert rows["old snapshot, 200,000 churned: rate kept"].verdict == "met, by 6%"
     assert rows["old snapshot, 200,000 churned: claim p50"].met is False
     assert rows["WAL, inbox receipt"].verdict == "not measured"
@@ -52,7 +56,7 @@ def test_a_goal_says_what_was_measured_and_by_how_much() -> None:
 
 def test_every_row_where_a_rival_leads_is_listed() -> None:
     """Only the append is lost, to our best form of that workload."""
-    assert report.losses(_results()) == [(APPEND_ONE, "pgqueuer", 700.0, OVERLAPPED.name, 600.0)]
+    assert report.losses(_results()) == [(APPEND_ONE, "pgqueuer", 700.0, SEAPOST.name, 600.0)]
     assert "| append 1/tx | pgqueuer | 700/s | 600/s (" in report.page(_results())
 
 
@@ -62,26 +66,96 @@ def test_the_page_names_who_did_not_run() -> None:
 
 
 def test_the_chart_has_a_bar_for_each_figure() -> None:
-    """Ten medians make ten bars; the three in the legend and the background are not bars."""
-    assert len(re.findall(r'<rect [^>]*height="16"', chart(_results()))) == 10
+    """Nine medians make nine bars; the three in the legend and the background are not bars."""
+    assert len(re.findall(r'<rect [^>]*height="16"', chart(_results()))) == 9
 
 
-def test_a_full_run_is_published_and_a_quick_one_is_not(tmp_path: Path) -> None:
-    """The page in the documentation shows the chart from the assets; figures of a quick run are refused."""
-    documentation = tmp_path / "docs"
-    for folder in ("benchmarks", "assets"):
-        (documentation / folder).mkdir(parents=True)
-    with pytest.raises(NothingToPublish, match="there is no report"):
-        publish(tmp_path / "built", documentation)
-    write(_results("quick"), tmp_path / "built")
-    with pytest.raises(NothingToPublish, match="a quick one"):
-        publish(tmp_path / "built", documentation)
-    write(_results(), tmp_path / "built")
-    page, picture = publish(tmp_path / "built", documentation)
-    assert "](../assets/bench.svg)" in page.read_text(encoding="utf-8")
-    assert picture.read_text(encoding="utf-8").startswith("<svg")
-    raw = json.loads((tmp_path / "built" / "report.json").read_text(encoding="utf-8"))
-    assert raw["systems"][1]["figures"][DRAIN] == [20_000.0, 16_000.0, 4_000.0]
+def test_only_a_complete_full_run_is_published(tmp_path: Path) -> None:
+    """The text around generated figures is kept, and a refusal writes nothing."""
+    built, pages, readme = tmp_path / "built", tmp_path / "docs/benchmarks", tmp_path / "README.md"
+    pages.mkdir(parents=True)
+    (tmp_path / "docs/assets").mkdir()
+    (pages / "scaling.md").write_text(BEGIN + END)
+    readme.write_text("no markers")
+    for results, reason in (
+        (None, "there is no report"),
+        (_results("quick"), "a quick one"),
+        (replace(_results(), pending=["large"]), "benchmarks large"),
+        (_results(), "README.md must contain"),
+    ):
+        if results:
+            write(results, built)
+        with pytest.raises(NothingToPublish, match=reason):
+            publish(built, tmp_path)
+    assert not (pages / "comparison.md").exists()
+    readme.write_text(f"above{BEGIN}stale{END}below")
+    files = {path.name: path.read_text(encoding="utf-8") for path in publish(built, tmp_path)}
+    assert "](../assets/bench.svg)" in files["comparison.md"]
+    assert "| 16,000/s (4,000–20,000) |" in files["comparison.md"]
+    assert files["bench.svg"].startswith("<svg")
+    assert "| 600/s | 700/s | 0.857 × | ≥ 0.9 ×, **missed** |" in files["README.md"]
+    assert re.findall("above|stale|below", files["README.md"]) == ["above", "below"]
+
+
+def test_sections_survive_a_failure_and_an_interruption(tmp_path):
+    """The failed one can be repeated alone, but only at the same sizes. The DSN is never saved."""
+
+    def fail(*_):
+        raise OSError("disk full")
+
+    def succeed(_settings, results, _say):
+        results.old_snapshot = Decay(0.5, 1, 1)
+
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    settings = replace(FULL, dsn="password=secret")
+    sections = {"large": fail, "snapshot": succeed, "orbit": interrupt}
+    with pytest.raises(KeyboardInterrupt):
+        measure(sections, settings, starting_point(settings, None), tmp_path)
+    saved = Results.load(tmp_path)
+    assert (saved.failures, saved.pending.count("orbit")) == ({"large": "failed: OSError: disk full"}, 1)
+    with pytest.raises(ValueError, match="other sizes"):
+        starting_point(replace(settings, rows=1_000), saved)
+    measure({"large": lambda *_: None}, settings, starting_point(settings, saved), tmp_path)
+    saved = Results.load(tmp_path)
+    assert (saved.failures, saved.old_snapshot.rate, saved.settings.dsn) == ({}, 0.5, "given")
+
+
+def test_a_rival_on_another_interpreter_is_refused(tmp_path, monkeypatch):
+    """The reason names the other version."""
+    python = tmp_path / "python"
+    python.write_text("#!/bin/sh\necho 3.99.0\n")
+    python.chmod(0o755)
+    monkeypatch.setattr(entrants, "RIVAL_PYTHON", python)
+    assert "not 3.99.0" in PGQUEUER.missing()
+
+
+@pytest.mark.req("orbit:P6-05")
+def test_warm_up_cannot_meet_the_old_snapshot_goal():
+    """The run ends three times as fast as it began, yet at 60% of its control."""
+    runs = [
+        DeliveryFigures(DeliverySettings(deliveries=10), 100, 100, 100),
+        DeliveryFigures(DeliverySettings(), 4_000, 1_000, 5_000),
+        DeliveryFigures(DeliverySettings(hold_snapshot=True), 3_000, 1_000, 3_000),
+    ]
+    rows = {row.text: row for row in goals(replace(_results(), orbit=OrbitFigures(deliveries=runs)))}
+    kept = rows["Orbit: old snapshot held, rate kept"]
+    assert (kept.measured, kept.met) == (0.6, False)
+
+
+@pytest.mark.parametrize(
+    ("component", "usage", "cells"),
+    [
+        (DISPATCHER, Usage(50e-6), "8.33 | – | – | 9 processes"),
+        (OUTBOX, Usage(1_200e-6, 3_000, 2_000), "200 | 300 MB/s | 17.3 TB | 13 shards"),
+        (INBOX, Usage(30e-6, 1_000, 500), "5 | 100 MB/s | 4.32 TB | 10 shards"),
+        (BROKER, Usage(30e-6, written_bytes=6_500), "5 | 650 MB/s | – | 7 nodes"),
+    ],
+)
+def test_the_tightest_limit_sizes_a_component(component, usage, cells):
+    """One core per process, cores per server, rate per shard, and write bandwidth."""
+    assert capacity.figures({"case": {component: [usage]}}).endswith(f"| {component} | {cells} |")
 
 
 @pytest.mark.parametrize(
