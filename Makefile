@@ -198,14 +198,14 @@ build/.rivals: requirements/bench.txt benchmarks/systems/node/package.json bench
 
 rivals: build/.rivals
 
-bench: venv rivals ## Benchmark Seapost and other PostgreSQL queues; about 30 min (BENCH_ROWS=10000000, BENCH_DSN=...)
-	@$(BIN)/python -m benchmarks
+bench: venv rivals ## Benchmark Seapost and other PostgreSQL queues; about 20 min (SECTIONS="writes large", BENCH_DSN=...)
+	@$(BIN)/python -m benchmarks $(SECTIONS)
 
 bench-quick: venv rivals ## Run shorter, less precise benchmarks
 	@$(BIN)/python -m benchmarks --quick
 
-bench-handlers: venv rivals ## Benchmark realistic handlers against PgQueuer into build/bench/handlers.md (WORKLOADS="insert no-op")
-	@$(BIN)/python -m benchmarks.handlers $(WORKLOADS)
+bench-handlers: venv rivals ## Benchmark realistic handlers against PgQueuer (WORKLOADS="insert no-op")
+	@$(BIN)/python -m $(if $(WORKLOADS),benchmarks.pair --scale 1 $(WORKLOADS),benchmarks writes transports waits)
 
 bench-orbit: venv rivals ## Benchmark Orbit into build/bench/orbit.md; about 9 min (BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.orbit
@@ -225,7 +225,7 @@ bench-rebuild: venv rivals ## Benchmark projection rebuilds against the eventsou
 bench-retention: venv ## Measure append latency while a partition is purged; 5 min (EVENTS=n, BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.retention --rows $(EVENTS)
 
-bench-publish: venv ## Copy the last full benchmark report and chart into docs/
+bench-publish: venv ## Generate the benchmark pages, chart and README table from the last full run
 	@$(BIN)/python -m benchmarks.publish
 
 bench-counters: venv ## Compare per-delivery WAL and round trips with benchmarks/baseline.json; fail if 10 % worse

@@ -118,6 +118,7 @@ nav:
       - benchmarks/results.md
       - benchmarks/handlers.md
       - benchmarks/comparison.md
+      - benchmarks/scaling.md
       - benchmarks/method.md
   - Verification:
       - verification/testing.md
