@@ -10,6 +10,7 @@ import typer
 
 from orbit.cli.commands import (
     bench,
+    console,
     credentials,
     demo,
     dev,
@@ -61,6 +62,7 @@ app.command("bootstrap")(credentials.bootstrap)
 app.add_typer(migrate.app, name="migrate")
 app.command("doctor")(doctor.doctor)
 app.command("serve")(serve.serve)
+app.command("console")(console.console)
 app.add_typer(tasks.app, name="tasks")
 app.add_typer(credentials.app, name="credentials")
 app.add_typer(limits.queues, name="queues")

@@ -60,7 +60,8 @@ RETENTION: Final = {
     "retention_tasks_v1",
 }
 RECOVERY: Final = {"attempt_expired_v1", "attempt_recover_v1"}
-AUDITED: Final = HISTORY | {"stream_head"}
+STATUS: Final = {f"status_{name}_v1" for name in ("deliveries", "queues", "subscriptions", "task", "tasks")}
+AUDITED: Final = HISTORY | STATUS | {"stream_head"}
 """A view calls `stream_head` as its reader."""
 EXECUTE: Final[dict[str, set[str]]] = {
     "orbit_operator": AUDITED | ADMINISTRATION | RECOVERY | RETENTION | {"readiness_v1"},
@@ -121,7 +122,7 @@ def test_the_server_runs_every_versioned_function_that_is_not_the_operators(scen
     """What it may run is the interface, and each of those functions checks a token; none of them makes a credential."""
     rows = scene.rows("select proname::text from pg_proc where pronamespace = 'orbit'::regnamespace")
     interface = {name for (name,) in rows if PUBLIC_FUNCTION.fullmatch(name)}
-    assert _functions(scene, "orbit_server") == interface - ADMINISTRATION - HISTORY
+    assert _functions(scene, "orbit_server") == interface - ADMINISTRATION - HISTORY - STATUS
 
 
 @pytest.mark.req("orbit:AUT-08")

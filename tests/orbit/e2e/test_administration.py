@@ -246,13 +246,14 @@ def test_dev_serves_with_one_command_and_keeps_its_data():
     with tempfile.TemporaryDirectory() as folder:
         Path(folder).chmod(0o755)
         for count, queue in enumerate(("billing", "mail"), 1):
-            command = [ORBIT, "dev", "--port", "0", "--queue", queue, "--json"]
+            command = [ORBIT, "dev", "--port", "0", "--console-port", "0", "--queue", queue, "--json"]
             with subprocess.Popen(command, cwd=folder, env=environment(), stdout=subprocess.PIPE) as process:
                 try:
                     printed = json.loads(process.stdout.readline())
                     with sdk.ManagementClient(printed["url"], printed["token"]) as client:
                         client.create_subscription(name=queue, queue=queue)
                         assert len(client.list_subscriptions().items) == count
+                    assert f">{queue}</a>" in httpx.get(printed["console_url"], follow_redirects=True, timeout=60).text
                 finally:
                     process.terminate()
             assert process.returncode == 0

@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import shlex
 import tempfile
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from orbit.access.development import prepare
+from orbit.cli.commands.console import PORT
 from orbit.cli.databases import changed
 from orbit.cli.exit_codes import ExitCode
 from orbit.cli.extras import require
@@ -18,7 +20,9 @@ from orbit.cli.options import (
     JsonOption,
 )
 from orbit.store import migrations
+from seapost import console as shell
 from seapost.database import EmbeddedServer, is_reachable
+from seapost.errors import InvalidSetting
 from seapost.runtime.cli import Output
 from seapost.runtime.signals import interruptible, stop_orders
 from seapost.telemetry import adopt_library_logs, logging
@@ -35,8 +39,13 @@ def dev(
         Path, typer.Option("--directory", file_okay=False, help="Where the database and token are kept.")
     ] = Path(".orbit"),
     as_json: JsonOption = False,
+    console_port: Annotated[
+        int, typer.Option("--console-port", min=0, max=65_535, help="Port of the web console; if taken, a free one.")
+    ] = PORT,
+    allow_actions: shell.ActionsOption = False,
+    allow_payloads: shell.PayloadsOption = False,
 ) -> ExitCode:
-    """Run a development server on an embedded PostgreSQL and print a token.
+    """Run a development server and the web console on an embedded PostgreSQL, and print a token.
 
     Creates the namespace and application `dev` and the queues. The token allows every action on every queue. Data and
     token survive a restart. Listens on 127.0.0.1 and ignores ORBIT_DATABASE_URL. Stop it with Ctrl-C.
@@ -59,11 +68,28 @@ def dev(
         saved = file.read_text(encoding="utf-8").strip()
         token = asyncio.run(changed(dsn, lambda database: prepare(database, queue or ["default"], saved)))
         file.write_text(token, encoding="utf-8")
-        asyncio.run(_serve(dsn, port, token, Output(as_json=as_json)))
+        output = Output(as_json=as_json)
+        with _console(dsn, console_port, output, actions=allow_actions, payloads=allow_payloads) as link:
+            asyncio.run(_serve(dsn, port, token, link, output))
     return ExitCode.DONE
 
 
-async def _serve(dsn: str, port: int, token: str, output: Output) -> None:
+def _console(
+    dsn: str, port: int, output: Output, *, actions: bool, payloads: bool
+) -> AbstractContextManager[str | None]:
+    try:
+        shell.require_extra()
+    except InvalidSetting as missing:
+        output.note(str(missing))
+        return nullcontext()
+    from orbit.console import create_console  # noqa: PLC0415 - needs the extra `console`
+
+    role = "orbit_operator" if actions or payloads else "orbit_auditor"
+    app = create_console(dsn, access=shell.Access(actions=actions, payloads=payloads), role=role)
+    return shell.serving_in_background(app, port=port)
+
+
+async def _serve(dsn: str, port: int, token: str, link: str | None, output: Output) -> None:
     from orbit.server.run import OrbitServer, ServerSettings  # noqa: PLC0415 - needs the extra `server`
 
     server = OrbitServer(ServerSettings(dsn=dsn, port=port, role="orbit_server"))
@@ -73,5 +99,6 @@ async def _serve(dsn: str, port: int, token: str, output: Output) -> None:
             group.create_task(server.run())
             await server.started.wait()
             values = {"url": server.address, "token": token, "database_url": dsn}
-            output.emit(values, *(f"export ORBIT_{name.upper()}={shlex.quote(text)}" for name, text in values.items()))
+            exports = [f"export ORBIT_{name.upper()}={shlex.quote(text)}" for name, text in values.items()]
+            output.emit({**values, "console_url": link}, *exports, *([f"# Console: {link}"] if link else []))
             output.note("Orbit is ready. Press Ctrl-C to stop.")

@@ -18,6 +18,10 @@ grant execute on function
     to orbit_operator;
 grant execute on function orbit.readiness_v1 to orbit_server, orbit_operator;
 grant select on orbit.subscription_status, orbit.stream_status to orbit_operator, orbit_auditor;  -- `orbit events status`
+grant execute on function
+    orbit.status_deliveries_v1, orbit.status_queues_v1, orbit.status_subscriptions_v1, orbit.status_task_v1,
+    orbit.status_tasks_v1
+    to orbit_operator, orbit_auditor;  -- `orbit console`
 
 grant execute on function
     orbit.subscription_create_v1, orbit.subscription_get_v1, orbit.subscription_list_v1, orbit.subscription_pause_v1,

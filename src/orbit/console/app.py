@@ -1,0 +1,72 @@
+"""Adds Orbit's pages to the console shell. Each request opens its own connection, so a mount needs no lifespan."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
+
+from psycopg import errors
+from starlette.responses import Response
+
+from orbit.console import pages, tasks
+from orbit.model.errors import OrbitError
+from orbit.store.database import Database
+from seapost.console import Access, Console, Problem, Section, Visit
+from seapost.database import check_dsn
+
+Page = Callable[[Visit, Database], Awaitable[Response]]
+
+
+def create_console(dsn: str, *, access: Access, prefix: str = "", role: str | None = None) -> Console:
+    """Return the console as an ASGI application. It shows every namespace.
+
+    Args:
+        dsn: a login with the `orbit_auditor` role, or `orbit_operator` for payloads and actions.
+        prefix: the path under which a reverse proxy publishes it.
+        role: a database role to set on each session.
+    """
+    return Console(orbit_sections(dsn, role=role), access=access, title="Orbit", prefix=prefix)
+
+
+def orbit_sections(dsn: str, *, role: str | None = None, base: str = "") -> list[Section]:
+    """Return Orbit's pages under the path `base`, for a `Console` that also has other sections."""
+    run = partial(_run, check_dsn(dsn), role)
+
+    def section(title: str, icon: str, views: Mapping[str, Page], actions: Mapping[str, Page] | None = None) -> Section:
+        return Section(
+            title,
+            {path: partial(run, page) for path, page in views.items()},
+            actions={path: partial(run, page) for path, page in (actions or {}).items()},
+            icon=icon,
+            package="orbit.console",
+            base=base,
+            group="Orbit" if base else "",
+        )
+
+    return [
+        section("Overview", "activity", {"/": pages.overview}),
+        section("Queues", "layers", {"/queues": pages.queues, "/queues/{id}": pages.queue}),
+        section(
+            "Tasks",
+            "list",
+            {"/tasks": tasks.listing, "/task": tasks.details},
+            {"/task/resolve": tasks.resolve, "/task/cancel": tasks.cancel},
+        ),
+        section(
+            "Subscriptions", "route", {"/subscriptions": pages.subscriptions, "/subscriptions/{id}": pages.subscription}
+        ),
+    ]
+
+
+async def _run(dsn: str, role: str | None, page: Page, visit: Visit) -> Response:
+    try:
+        async with Database(dsn, part="console", size_max=1, role=role) as database:
+            return await page(visit, database)
+    except OrbitError as error:
+        detail = f"{error.detail[:1].upper()}{error.detail[1:]}."
+        raise Problem(error.facts.status or 409, error.facts.title, detail) from error
+    except errors.InsufficientPrivilege as error:
+        detail = "Orbit's pages need `orbit_auditor`. Payloads and actions need `orbit_operator`."
+        raise Problem(503, "The database login lacks a role", detail) from error
+    except (errors.InvalidSchemaName, errors.UndefinedFunction) as error:
+        raise Problem(503, "The database is not migrated", "Run `orbit migrate up`.") from error

@@ -1,0 +1,92 @@
+"""Explains why a subscription or queue is not moving (OPS-06)."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from orbit.store.inspection import Queue, Subscription
+
+UNCLAIMED_SECONDS: Final = 60
+
+
+class Diagnosis(NamedTuple):
+    """A state, its tone in the console, its cause, and what to do about it."""
+
+    label: str
+    tone: str
+    cause: str
+    remedy: str = ""
+
+    @property
+    def needs_attention(self) -> bool:
+        """Whether the overview lists it."""
+        return self.tone in ("warn", "bad")
+
+
+_REBIND: Final = "Give it a valid credential with `orbit subscriptions rebind`."
+_SUBSCRIPTIONS: Final[dict[str | None, Diagnosis]] = {
+    None: Diagnosis("moving", "good", "A consumer claimed deliveries in the last minute, and more remain."),
+    "IDLE": Diagnosis("idle", "good", "Every result is acknowledged."),
+    "AWAITING_ACK": Diagnosis("awaiting ack", "info", "Deliveries were sent and are not acknowledged yet."),
+    "WINDOW_FULL": Diagnosis(
+        "window full",
+        "warn",
+        "The window is full of unacknowledged deliveries.",
+        "If this lasts, look for a slow or failing handler.",
+    ),
+    "BACKOFF": Diagnosis(
+        "backing off", "warn", "Failed deliveries are waiting for a retry.", "Read the consumer's log."
+    ),
+    "NOT_PULLED": Diagnosis(
+        "not pulled", "bad", "Results are ready, but no consumer claimed any in the last minute.", "Start the consumer."
+    ),
+    "PAUSED": Diagnosis("paused", "warn", "Its owner paused it.", "Resume it with the owning credential."),
+    "HISTORY_EXPIRED": Diagnosis(
+        "history expired",
+        "bad",
+        "Its cursor is before the retained history.",
+        "Close it with `orbit subscriptions close`, reconcile the missed results, and create a new one.",
+    ),
+    "DISABLED": Diagnosis(
+        "disabled", "", "It predates the result journal.", "Free its slot with `orbit subscriptions close`."
+    ),
+    "credential_revoked": Diagnosis("access denied", "bad", "Its credential was revoked.", _REBIND),
+    "credential_expired": Diagnosis("access denied", "bad", "Its credential has expired.", _REBIND),
+    "namespace_disabled": Diagnosis(
+        "access denied", "bad", "Its namespace is disabled.", "Run `orbit namespaces enable`."
+    ),
+    "application_disabled": Diagnosis(
+        "access denied", "bad", "Its application is disabled.", "Run `orbit applications enable`."
+    ),
+}
+
+
+def of_subscription(one: Subscription) -> Diagnosis:
+    """The reason that `orbit events status` prints, or the underlying cause if there is one."""
+    if one.denied and one.reason not in ("DISABLED", "HISTORY_EXPIRED"):
+        return _SUBSCRIPTIONS[one.denied]
+    # Exhausted deliveries are never resent, even if the subscription is otherwise idle or moving.
+    if one.expired and one.reason not in ("DISABLED", "HISTORY_EXPIRED", "PAUSED", "NOT_PULLED"):
+        cause = f"{one.expired:,} {'delivery has' if one.expired == 1 else 'deliveries have'} no attempts left."
+        remedy = "Fix the consumer, then call `retry_delivery` with the owning credential."
+        if one.reason == "WINDOW_FULL":
+            return Diagnosis("window full", "bad", f"The window is full, and {cause}", remedy)
+        return Diagnosis("attempts exhausted", "bad", cause, remedy)
+    return _SUBSCRIPTIONS[one.reason]
+
+
+def of_queue(one: Queue) -> Diagnosis:
+    """Whether workers are claiming the queue's tasks."""
+    if not one.namespace_enabled:
+        return Diagnosis("disabled", "warn", "Its namespace is disabled.", "Run `orbit namespaces enable`.")
+    if not one.enabled:
+        return Diagnosis("disabled", "warn", "Tasks cannot be submitted or claimed.", "Run `orbit queues enable`.")
+    if one.queued and one.running >= one.max_running:
+        remedy = "Raise it with `orbit queues update`."
+        return Diagnosis("at limit", "info", "Tasks are waiting at the concurrency limit.", remedy)
+    if not one.running and (one.waiting_seconds or 0) > UNCLAIMED_SECONDS:
+        cause = "A task has been ready for over a minute, and none is running."
+        return Diagnosis("not claimed", "bad", cause, "Check that a worker serves this queue.")
+    if one.queued or one.running:
+        return Diagnosis("active", "good", "Tasks are queued or running.")
+    return Diagnosis("idle", "good", "No task is queued or running.")

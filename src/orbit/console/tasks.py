@@ -1,0 +1,95 @@
+"""The pages and actions of tasks (OPS-08)."""
+
+from __future__ import annotations
+
+import re
+from datetime import datetime
+from typing import Final
+
+from starlette.responses import Response
+
+from orbit.model.exact_json import raw_members
+from orbit.model.states import TaskState
+from orbit.store import inspection, operator
+from orbit.store.database import Database
+from seapost.console import Problem, Visit
+from seapost.errors import InvalidSetting
+
+PAGE_SIZE: Final = 25
+PAYLOAD_LENGTH_MAX: Final = 65_536
+REASON_LENGTH_MAX: Final = 750
+"""Leaves space for the user's name in the 1,000 characters that Orbit stores."""
+
+
+async def listing(visit: Visit, database: Database) -> Response:
+    """The tasks of all queues, by default those that need review."""
+    return visit.render("orbit/tasks.html", **await task_page(visit, database, "needs_review"))
+
+
+async def task_page(visit: Visit, database: Database, default: str, queue_id: str | None = None) -> dict[str, object]:
+    """The template values for the requested state and cursor."""
+    states = {str(state): state.replace("_", " ").capitalize() for state in (default, *TaskState)}
+    state = visit.get("state") or default
+    if state not in states:
+        raise InvalidSetting(f"state: must be one of {', '.join(states)}.")
+    after = None
+    if cursor := visit.get("cursor"):  # carries the time, because retention may delete the task
+        created_at, _, task_id = cursor.partition("/")
+        try:
+            after = datetime.fromisoformat(created_at), task_id
+        except ValueError:
+            raise InvalidSetting("cursor: must come from a link to the next page.") from None
+    found = await inspection.tasks(database, state, limit=PAGE_SIZE + 1, queue_id=queue_id, after=after)
+    shown = found[:PAGE_SIZE]
+    following = f"{shown[-1].created_at.isoformat()}/{shown[-1].task_id}" if found[PAGE_SIZE:] else None
+    order = "Newest first" if state in ("succeeded", "failed", "cancelled") else "Oldest first"
+    return {"tasks": shown, "order": order, "states": states, "next": following}
+
+
+async def details(visit: Visit, database: Database) -> Response:
+    """A task and its attempts. Input and result are read only for a user who may see them."""
+    task = await inspection.task(database, visit.text("id").strip())
+    if task is None:
+        raise Problem(404, "Task not found", "Enter the complete ID. Retention may have deleted a finished task.")
+    payloads = raw_members(await operator.task_text(database, task.task_id)) if visit.user.payloads else {}
+    return visit.render(
+        "orbit/task.html", task=task, payloads=payloads, payload_max=PAYLOAD_LENGTH_MAX, reason_max=REASON_LENGTH_MAX
+    )
+
+
+async def resolve(visit: Visit, database: Database) -> Response:
+    """Set the outcome of a task, unless it changed after the user saw it."""
+    task = await operator.resolve_task(
+        database,
+        visit.text("id"),
+        outcome=visit.text("outcome"),
+        reason=_reason(visit),
+        revision=whole_number(visit, "revision"),
+    )
+    return _changed(visit, task)
+
+
+async def cancel(visit: Visit, database: Database) -> Response:
+    """Cancel a task, unless it changed after the user saw it."""
+    revision = whole_number(visit, "revision")
+    return _changed(
+        visit, await operator.cancel_task(database, visit.text("id"), reason=_reason(visit), revision=revision)
+    )
+
+
+def whole_number(visit: Visit, name: str) -> int:
+    """A required value that fits a bigint."""
+    if not re.fullmatch(r"[0-9]{1,18}", text := visit.text(name)):
+        raise InvalidSetting(f"{name}: must be a whole number of at most 18 digits.")
+    return int(text)
+
+
+def _reason(visit: Visit) -> str:
+    """The audit log identifies credentials only, so the reason names the user."""
+    if not 1 <= len(reason := visit.text("reason").strip()) <= REASON_LENGTH_MAX:
+        raise InvalidSetting(f"reason: must be 1 to {REASON_LENGTH_MAX} characters and not blank.")
+    return f"{visit.user.name[:200]} (console): {reason}"
+
+
+def _changed(visit: Visit, task: operator.Members) -> Response:
+    return visit.redirect(visit.url("/task", id=task["task_id"]), f"New state: {task['state'].replace('_', ' ')}.")

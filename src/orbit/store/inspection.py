@@ -1,0 +1,146 @@
+"""Paged reads across namespaces (OPS-06, OPS-08). They need the `orbit_auditor` role and return no input or result."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from functools import cache
+from typing import Any, Final, LiteralString, TypeVar
+
+from pydantic import TypeAdapter
+
+from orbit.store.database import Database
+from orbit.store.status import SubscriptionRecord
+
+RecordT = TypeVar("RecordT")
+
+COUNT_MAX: Final = 10_000
+
+
+@dataclass(frozen=True, slots=True)
+class Queue:
+    """A queue. Counts stop at `COUNT_MAX`; `waiting_seconds` is the wait of the oldest task that is ready to run."""
+
+    queue_id: str
+    namespace: str
+    name: str
+    enabled: bool
+    namespace_enabled: bool
+    max_running: int
+    lease_seconds: int
+    queued: int
+    running: int
+    needs_review: int
+    waiting_seconds: float | None
+
+
+@dataclass(frozen=True, slots=True)
+class Task:
+    """A task in a list."""
+
+    task_id: str
+    namespace: str
+    application: str
+    queue: str
+    queue_id: str
+    state: str
+    attempt_count: int
+    max_attempts: int
+    created_at: datetime
+    updated_at: datetime
+
+
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """One execution of a task."""
+
+    number: int
+    state: str
+    worker_id: str
+    started_at: datetime
+    finished_at: datetime | None
+
+
+@dataclass(frozen=True, slots=True)
+class TaskDetails(Task):
+    """A task with its attempts, oldest first."""
+
+    revision: int
+    effect_policy: str
+    reason: str | None
+    attempts: list[Attempt]
+
+
+@dataclass(frozen=True, slots=True)
+class Subscription(SubscriptionRecord):
+    """A subscription and its owning credential; `denied` says why that credential cannot connect."""
+
+    queue_id: str | None
+    owner_credential_id: str | None
+    owner: str | None
+    denied: str | None
+    pause_reason: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class Delivery:
+    """An unacknowledged delivery."""
+
+    delivery_id: str
+    event_sequence: int
+    task_id: str | None
+    state: str
+    attempts: int
+    attempt_budget: int
+    updated_at: datetime
+
+
+async def queues(
+    database: Database, *, limit: int, after: tuple[str, str] = ("", ""), only: str | None = None
+) -> list[Queue]:
+    """List queues after a namespace and name, or `only` the one with this ID."""
+    query = "select orbit.status_queues_v1(%s, %s, %s, %s, %s)"
+    return await _read(database, Queue, query, only, *after, limit, COUNT_MAX)
+
+
+async def subscriptions(
+    database: Database, *, limit: int, after: tuple[str, str] = ("", ""), only: str | None = None
+) -> list[Subscription]:
+    """List open subscriptions after a namespace and name, or `only` the one with this ID."""
+    return await _read(
+        database, Subscription, "select orbit.status_subscriptions_v1(%s, %s, %s, %s)", only, *after, limit
+    )
+
+
+async def tasks(
+    database: Database,
+    state: str,
+    *,
+    limit: int,
+    queue_id: str | None = None,
+    after: tuple[datetime, str] | None = None,
+) -> list[Task]:
+    """List the tasks in a state after a creation time and ID: finished ones newest first, others oldest first."""
+    query = "select orbit.status_tasks_v1(%s, %s, %s, %s, %s)"
+    return await _read(database, Task, query, queue_id, state, *(after or (None, "")), limit)
+
+
+async def task(database: Database, task_id: str) -> TaskDetails | None:
+    """Return a task, or None if it does not exist."""
+    return next(iter(await _read(database, TaskDetails, "select orbit.status_task_v1(%s)", task_id)), None)
+
+
+async def deliveries(database: Database, subscription_id: str, *, limit: int, after: int = 0) -> list[Delivery]:
+    """List unacknowledged deliveries after a sequence."""
+    return await _read(
+        database, Delivery, "select orbit.status_deliveries_v1(%s, %s, %s)", subscription_id, after, limit
+    )
+
+
+async def _read(database: Database, record: type[RecordT], query: LiteralString, *arguments: object) -> list[RecordT]:
+    return [_adapter(record).validate_json(body) for (body,) in await database.call(query, *arguments)]
+
+
+@cache
+def _adapter(record: type) -> TypeAdapter[Any]:
+    return TypeAdapter(record)

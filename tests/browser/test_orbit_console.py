@@ -1,0 +1,51 @@
+"""An operator follows an Orbit incident in Chromium."""
+
+import asyncio
+
+import pytest
+
+from orbit.console import create_console
+from orbit.sdk import AsyncEventConsumer
+from seapost.console import Access, serving_in_background
+from tests.kit.eventually import eventually
+
+expect = pytest.importorskip("playwright.async_api").expect
+
+
+@pytest.mark.req("orbit:OPS-06", "orbit:OPS-08")
+async def test_a_stalled_subscription_leads_to_its_cause(page, orbit_database, orbit_scene, orbit_server):
+    """A handler fails on one result, which fills the window. Two clicks reach the task, which is then resolved."""
+    scene = orbit_scene
+    subscription = scene.subscribe("invoices", max_pending=1, max_attempts=1)
+    task = scene.result('{"error": "gateway timeout"}', outcome="failed", effect="unknown")["task_id"]
+    scene.results(4)
+    scene.subscribe("healthy", from_sequence=scene.head())
+
+    async def handle(_event):
+        raise KeyError("total")
+
+    consumer = AsyncEventConsumer(orbit_server.base_url, scene.owner.token, subscription, handle)
+    running = asyncio.create_task(consumer.run())
+    try:
+        exhausted = "select count(*) from orbit.event_deliveries where state = 'EXPIRED'"
+        await asyncio.to_thread(eventually, lambda: scene.value(exhausted), deadline_seconds=90)
+    finally:
+        await consumer.stop()
+        await running
+
+    console = create_console(orbit_database.dsn, access=Access(actions=True, payloads=True), role="orbit_operator")
+    with serving_in_background(console) as link:
+        await page.goto(link)
+        main = page.get_by_role("main")
+        await expect(main).to_contain_text("Stalled subscriptions 1 of 2")
+        await page.get_by_role("link", name="invoices").click()
+        await expect(main).to_contain_text("The window is full, and 1 delivery has no attempts left. Fix the consumer")
+        await expect(main).to_contain_text("Lag 4")
+        await page.get_by_role("link", name=task).click()
+        await expect(main).to_contain_text("gateway timeout")
+
+        await page.get_by_label("Outcome").select_option("failed")
+        await page.get_by_label("Reason").fill("no payment was made")
+        await page.keyboard.press("Enter")
+        await expect(page.get_by_role("status")).to_have_text("New state: failed.")
+    assert scene.value("select state from orbit.tasks where task_id = %s", task) == "failed"
