@@ -14,6 +14,7 @@ import typer
 from oceanway.cli.commands import (
     bench,
     cases,
+    console,
     demo,
     doctor,
     gate,
@@ -65,6 +66,7 @@ app.command("statement")(usage.statement)
 app.add_typer(keys.key_app, name="key")
 app.command("init")(init.init)
 app.command("api")(up.api)
+app.command("console")(console.console)
 app.command("serve")(processes.serve)
 app.command("dispatch")(processes.dispatch)
 app.command("work")(processes.work)

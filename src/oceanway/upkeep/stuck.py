@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from oceanway.contracts.money import text
 from oceanway.installation.layout import Database, Kind
 from oceanway.upkeep import store
 
 if TYPE_CHECKING:
+    from psycopg import Connection
+
     from oceanway.installation.settings import Settings
 
 
@@ -41,10 +43,22 @@ def stuck_runs(settings: Settings, limit: int = 100) -> StuckRuns:
         store.session(settings, Kind.AUDIT, Database.EXECUTION) as execution,
         store.session(settings, Kind.AUDIT, Database.METERING) as metering,
     ):
-        blocked = store.blocked(metering)
-        held = store.held(billing, timedelta(seconds=settings.policy.stuck_after_seconds), list(blocked), limit)
-        executed = store.executed(execution, [one.run_id for one in held])
-        waiting = store.without_usage(metering, [attempt for run in executed.values() for attempt in run.attempts])
+        return find_stuck(billing, execution, metering, timedelta(seconds=settings.policy.stuck_after_seconds), limit)
+
+
+def find_stuck(
+    billing: Connection[Any],
+    execution: Connection[Any],
+    metering: Connection[Any],
+    stuck_after: timedelta,
+    limit: int,
+    after: str | None = None,
+) -> StuckRuns:
+    """As `stuck_runs`, on open connections. With `after`, lists and counts only runs admitted after that run."""
+    blocked = store.blocked(metering)
+    held = store.held(billing, stuck_after, list(blocked), limit, after)
+    executed = store.executed(execution, [one.run_id for one in held])
+    waiting = store.without_usage(metering, [attempt for run in executed.values() for attempt in run.attempts])
     runs: list[StuckRun] = []
     for one in held:
         cause = blocked.get(one.run_id) or one.reason or _waits_for(executed.get(one.run_id), waiting)

@@ -2,9 +2,11 @@
 
 import json
 import random
+import re
 from argparse import Namespace
 from contextlib import ExitStack
 
+import httpx
 import pytest
 
 from benchmarks import usage_import
@@ -29,6 +31,8 @@ def test_an_import_is_exact_although_both_processes_are_killed(tmp_path, monkeyp
         assert usage_import.check(installation, options, "small"), f"seed {SEED}"
         assert installation.processes.members["up"].kills == 1
         assert installation.config.read_text().endswith("batch = 7\n")
+        link = re.findall(r"Console: (\S+)", installation.processes.members["up"].log.read_text())[-1]
+        assert " USD</strong>" in httpx.get(link, follow_redirects=True, timeout=60).text
         with (
             pytest.raises(InvalidSetting, match="already running"),
             local.open_installation(installation.config, None, ""),

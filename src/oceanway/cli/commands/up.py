@@ -5,11 +5,13 @@ from __future__ import annotations
 
 import asyncio
 import os
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from oceanway.cli.commands.console import PORT, in_background
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption, WaitOption, start_logging
 from oceanway.installation.settings import DEFAULT_FILE, FILE_VARIABLE, load_settings
@@ -33,8 +35,12 @@ def up(
     config: ConfigOption = None,
     as_json: JsonOption = False,
     log_level: LogLevelOption = None,
+    console: Annotated[bool, typer.Option(help="Serve the web console on 127.0.0.1.")] = True,
+    console_port: Annotated[
+        int, typer.Option(min=0, max=65_535, help="Port of the console; if taken, a free one.")
+    ] = PORT,
 ) -> ExitCode:
-    """Set up OceanWay, and run the API and the whole pipeline in one process.
+    """Set up OceanWay, and run the API, the web console and the whole pipeline in one process.
 
     Uses the databases in the settings file if it names any. Keys, the embedded server's data and the client's
     credentials are kept in `.oceanway` beside that file.
@@ -46,10 +52,12 @@ def up(
     start_logging(log_level or "warning")
     file = Path(config or os.environ.get(FILE_VARIABLE) or DEFAULT_FILE).absolute()
     credentials = file.parent / CREDENTIALS_FILE
+    output = Output(as_json=as_json)
     with (
         interruptible(),
         listen(host, port, setting="--port") as listener,
         local.open_installation(file, dsn, prefix) as (settings, services),
+        in_background(settings, console_port, output) if console else nullcontext() as link,
     ):
         url = url_of(listener)
         local.save_credentials(
@@ -57,8 +65,9 @@ def up(
         )
 
         def ready() -> None:
-            document = {"url": url, "credentials": credentials}
-            Output(as_json=as_json).emit(document, f"OceanWay is ready at {url}", f"API key: see {credentials}")
+            document = {"url": url, "credentials": credentials, "consoleUrl": link}
+            lines = [f"OceanWay is ready at {url}", f"API key: see {credentials}"]
+            output.emit(document, *lines, *([f"Console: {link}"] if link else []))
 
         asyncio.run(hosting.run(settings, listener, metrics_port=metrics_port, ready=ready, services=services))
     return ExitCode.DONE

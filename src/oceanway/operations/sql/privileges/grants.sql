@@ -31,5 +31,6 @@ grant execute on function operations.view_current_v1 to oceanway_operations_serv
 grant usage on schema operations to seapost_operator, seapost_verifier, seapost_auditor;  -- who proves, compares and switches
 grant execute on function operations.view_sense_v1 to seapost_operator, seapost_verifier, seapost_auditor;
 
+grant execute on function operations.query_find_v1, operations.query_operation_v1 to oceanway_auditor;  -- the console
 grant select on all tables in schema operations to oceanway_auditor;
 revoke all on operations.pseudonym_key from oceanway_auditor;

@@ -1,0 +1,72 @@
+"""Adds OceanWay's pages to the console shell.
+
+The console is an operator's tool, not a service: it reads each database with that database's own login, copies nothing
+between them, and calls no owner read (SEC-06, SEC-08). It has no actions (SEC-18).
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping
+from functools import partial
+from pathlib import Path
+
+from starlette.concurrency import run_in_threadpool
+from starlette.responses import Response
+
+from oceanway.console import pages, runs
+from oceanway.installation.layout import DISPATCHED, Database, Kind, process_of
+from oceanway.installation.settings import Settings, load_settings
+from oceanway.operations.queries import Audience
+from seapost import runtime
+from seapost.console import Access, Console, Section, Visit, outbox_sections
+from seapost.errors import InvalidSetting
+
+
+def create_console(
+    settings: Settings | None = None, *, access: Access, audience: str = "operator", prefix: str = ""
+) -> Console:
+    """Return the console as an ASGI application. It shows every tenant.
+
+    Args:
+        settings: by default those that the `oceanway` command reads.
+        audience: `support` and `auditor` get only redacted timelines, because all other pages name accounts.
+        prefix: the path under which a reverse proxy publishes it.
+    """
+    if audience not in tuple(Audience):
+        raise InvalidSetting(f"audience: must be one of {', '.join(Audience)}.")
+    loaded = settings or load_settings(None)
+
+    def section(title: str, icon: str, views: Mapping[str, Callable[[Settings, Visit], Response]]) -> Section:
+        threaded = {path: partial(run_in_threadpool, view, loaded) for path, view in views.items()}
+        return Section(title, threaded, icon=icon, package="oceanway.console")
+
+    sections = [section("Runs", "search", {"/runs": partial(runs.timeline, Audience(audience))})]
+    if audience == Audience.OPERATOR:
+        sections = [
+            section("Overview", "activity", {"/": pages.overview}),
+            section("Accounts", "wallet", {"/accounts": pages.accounts, "/account": pages.account}),
+            *sections,
+            section("Stuck runs", "clock", {"/stuck": pages.stuck}),
+            section("Cases", "alert", {"/cases": pages.cases}),
+        ]
+        for name in Database:
+            operator = _Outbox(loaded, name)
+            sections += outbox_sections(
+                operator, base=f"/outboxes/{name}", group=f"{name.title()} outbox", read_only=True
+            )
+    return Console(sections, access=access, title="OceanWay", prefix=prefix)
+
+
+class _Outbox(runtime.Operator):
+    """One database's outbox, read with its auditor's login."""
+
+    def __init__(self, settings: Settings, database: Database) -> None:
+        values = {"database": {"dsn": settings.process_dsn(process_of(Kind.AUDIT, database))}}
+        # `seapost.toml` and `SEAPOST_*` variables may name the role and databases of another application.
+        super().__init__(settings=runtime.load_settings(values, file=Path(os.devnull), environment={}))
+        self._dispatched = DISPATCHED[database]
+
+    async def status(self, *destinations: str, audit: bool = False) -> runtime.Status:
+        """Every database registers all destinations; those it never sends to would appear to lack a dispatcher."""
+        return await super().status(*(destinations or self._dispatched), audit=audit)

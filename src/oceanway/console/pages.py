@@ -1,0 +1,101 @@
+"""The operator's pages: overview, accounts, stuck runs and cases."""
+
+from __future__ import annotations
+
+import re
+from datetime import timedelta
+from typing import Any, Final
+
+from psycopg import Connection
+from starlette.responses import Response
+
+from oceanway.console import store
+from oceanway.console.sessions import reading
+from oceanway.console.spend import aligned, exact, read_spend
+from oceanway.installation.layout import Database
+from oceanway.installation.settings import Settings
+from oceanway.upkeep.stuck import StuckRuns, find_stuck
+from seapost.console import Problem, Visit
+from seapost.errors import InvalidSetting
+
+PAGE_SIZE: Final = 25
+PREVIEW_SIZE: Final = 5
+CASES_COUNTED_MAX: Final = 100
+
+
+def overview(settings: Settings, visit: Visit) -> Response:
+    """Spend, and what needs an operator. Billing's figures still appear if another database is down."""
+    with reading(settings, Database.BILLING) as billing:
+        spend = read_spend(billing, visit.get("period"))
+        opened = store.cases(billing, "", CASES_COUNTED_MAX + 1)
+        try:
+            found, problem = _stuck(settings, billing, PREVIEW_SIZE), None
+        except Problem as error:
+            found, problem = None, error
+    return visit.render(
+        "oceanway/overview.html",
+        spend=spend,
+        stuck=found,
+        problem=problem,
+        cases=opened[:PREVIEW_SIZE],
+        case_count=f"{CASES_COUNTED_MAX}+" if opened[CASES_COUNTED_MAX:] else len(opened),
+        money=exact,
+    )
+
+
+def accounts(settings: Settings, visit: Visit) -> Response:
+    """Balances by account ID, optionally of the IDs with a prefix."""
+    prefix = (visit.get("prefix") or "").strip()
+    with reading(settings, Database.BILLING) as billing:
+        found = store.balances(billing, visit.get("cursor") or prefix, PAGE_SIZE + 1)
+    found = [one for one in found if one.account.startswith(prefix)]
+    following = found.pop().account if found[PAGE_SIZE:] else None
+    names = ("available", "reserved", "charged", "debt", "deposited")
+    columns = {name: aligned(getattr(one, name) for one in found) for name in names}
+    return visit.render("oceanway/accounts.html", accounts=found, next=following, columns=columns)
+
+
+def account(settings: Settings, visit: Visit) -> Response:
+    """An account's balances, spend and charges."""
+    name, cursor = visit.text("id"), visit.get("cursor") or "0"
+    if not re.fullmatch(r"[0-9]{1,18}", cursor):
+        raise InvalidSetting("cursor: must come from a link to the next page.")
+    with reading(settings, Database.BILLING) as billing:
+        found = store.balances(billing, name, 1)
+        if not found or found[0].account != name:
+            raise Problem(404, "Account not found", "Accounts of other tenants than `default` are `ow.api/TENANT|ID`.")
+        spend = read_spend(billing, visit.get("period"), name)
+        charges = store.charges(billing, name, int(cursor), PAGE_SIZE + 1)
+    following = charges[PAGE_SIZE - 1].entry_id if charges[PAGE_SIZE:] else None
+    return visit.render(
+        "oceanway/account.html",
+        one=found[0],
+        spend=spend,
+        charges=charges[:PAGE_SIZE],
+        amounts=aligned(one.amount for one in charges),
+        next=following,
+        money=exact,
+    )
+
+
+def stuck(settings: Settings, visit: Visit) -> Response:
+    """The runs that `oceanway status` lists."""
+    with reading(settings, Database.BILLING) as billing:
+        found = _stuck(settings, billing, PAGE_SIZE, visit.get("cursor"))
+    following = found.runs[-1].run_id if found.total > PAGE_SIZE else None
+    seconds = settings.policy.stuck_after_seconds
+    return visit.render("oceanway/stuck.html", stuck=found, seconds=seconds, next=following, money=exact)
+
+
+def cases(settings: Settings, visit: Visit) -> Response:
+    """The open cases."""
+    with reading(settings, Database.BILLING) as billing:
+        found = store.cases(billing, visit.get("cursor") or "", PAGE_SIZE + 1)
+    following = found[PAGE_SIZE - 1].case_id if found[PAGE_SIZE:] else None
+    return visit.render("oceanway/cases.html", cases=found[:PAGE_SIZE], next=following, money=exact)
+
+
+def _stuck(settings: Settings, billing: Connection[Any], limit: int, after: str | None = None) -> StuckRuns:
+    age = timedelta(seconds=settings.policy.stuck_after_seconds)
+    with reading(settings, Database.EXECUTION) as execution, reading(settings, Database.METERING) as metering:
+        return find_stuck(billing, execution, metering, age, limit, after)

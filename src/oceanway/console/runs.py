@@ -1,0 +1,44 @@
+"""A run's timeline from the read model, by exact identifier and redacted for the audience (REF-58, OPS-17)."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Final
+
+from starlette.responses import Response
+
+from oceanway.console.sessions import reading
+from oceanway.console.spend import exact
+from oceanway.contracts.errors import InvalidArgument
+from oceanway.installation.layout import Database, Kind
+from oceanway.installation.settings import Settings
+from oceanway.operations.queries import Audience, IdentifierKind, find
+from seapost.console import Visit
+from seapost.errors import InvalidSetting
+
+KINDS: Final = tuple(kind.value for kind in IdentifierKind if kind is not IdentifierKind.ACCOUNT)
+"""An account's runs are reached through its charges, which are paged."""
+
+
+def timeline(audience: Audience, settings: Settings, visit: Visit) -> Response:
+    """The search form, and the runs that the identifier belongs to."""
+    kind, value = visit.get("kind") or "run", visit.get("id")
+    if kind not in KINDS:
+        raise InvalidSetting(f"kind: must be one of {', '.join(KINDS)}.")
+    found = None
+    if value is not None:
+        # The auditor's login must not read the key of the pseudonyms.
+        login = Kind.DRIVE if audience is Audience.SUPPORT else Kind.AUDIT
+        with reading(settings, Database.CORE, login) as core:
+            try:
+                found = find(core, IdentifierKind(kind), value.strip(), audience)
+            except InvalidArgument as error:
+                raise InvalidSetting(f"id: {error}") from None
+    return visit.render(
+        "oceanway/runs.html",
+        found=found,
+        kinds=KINDS,
+        audience=audience.value,
+        money=exact,
+        parse_time=datetime.fromisoformat,
+    )

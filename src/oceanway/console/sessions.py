@@ -1,0 +1,36 @@
+"""The console's connections: read-only, time-limited, and open for one request."""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from contextlib import contextmanager
+from typing import Any, Final
+
+import psycopg
+
+from oceanway.installation.layout import Database, Kind, process_of
+from oceanway.installation.settings import Settings
+from seapost.console import Problem
+from seapost.database import RoleTimeouts, SessionOptions, connect, part_dsn
+
+_OPTIONS: Final = SessionOptions(RoleTimeouts(5.0, 3.0, 30.0))
+
+
+@contextmanager
+def reading(settings: Settings, database: Database, kind: Kind = Kind.AUDIT) -> Generator[psycopg.Connection[Any]]:
+    """Connect to a database with its login of this kind."""
+    dsn = part_dsn(settings.process_dsn(process_of(kind, database)), "console", program="oceanway")
+    try:
+        connection = connect(dsn, _OPTIONS, autocommit=True)
+    except psycopg.OperationalError as error:
+        raise Problem(503, f"The {database} database is unavailable", "`oceanway doctor` shows the error.") from error
+    with connection:
+        connection.execute("set default_transaction_read_only = on; set jit = off")
+        try:
+            yield connection
+        except (
+            psycopg.errors.InsufficientPrivilege,
+            psycopg.errors.InvalidSchemaName,
+            psycopg.errors.UndefinedTable,
+        ) as error:
+            raise Problem(503, "A database is not set up for this release", "Run `oceanway init`.") from error

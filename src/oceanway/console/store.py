@@ -1,0 +1,124 @@
+"""The console's queries of billing's database. They run as the auditor, as those of `oceanway status` do."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from typing import Any, Final, NamedTuple
+
+from psycopg import Connection
+
+_BALANCES: Final = """
+with page as (select * from billing.account where billing_account_id >= %s order by billing_account_id limit %s)
+select a.billing_account_id, a.currency, a.available, coalesce(h.amount, 0),
+    a.deposited - a.available - coalesce(h.amount, 0), coalesce(d.amount, 0), a.deposited
+from page as a
+left join (
+    select billing_account_id, sum(reserved_amount) as amount from billing.reservation
+    where state = 'open' group by billing_account_id) as h using (billing_account_id)
+cross join lateral (
+    select sum(r.exposure_open) as amount from billing.reservation as r
+    where r.billing_account_id = a.billing_account_id and r.exposure_open > 0) as d
+order by a.billing_account_id"""
+_SPEND: Final = """
+select a.currency, date_bin(%(step)s, e.booked_at, %(start)s), sum(e.amount), count(*)
+from (select billing_account_id, booked_at, amount from billing.ledger_entry
+      where kind = 'settle' and booked_at >= %(start)s
+        and (%(account)s::text is null or billing_account_id = %(account)s)
+      order by booked_at desc limit %(limit)s) as e
+join billing.account as a using (billing_account_id)
+group by 1, 2"""
+_CHARGES: Final = """
+select e.entry_id, e.booked_at, e.amount,
+    (select r.run_id from billing.reservation as r where r.billing_reservation_id = e.billing_reservation_id),
+    (select d.charge_dimension_key from billing.dimension_state as d
+     where d.settlement_dimension_id = e.settlement_dimension_id)
+from billing.ledger_entry as e
+where e.kind = 'settle' and e.billing_account_id = %(account)s
+  and (e.booked_at, e.entry_id) < (
+    coalesce((select booked_at from billing.ledger_entry where entry_id = %(before)s), 'infinity'), %(before)s)
+order by e.booked_at desc, e.entry_id desc limit %(limit)s"""
+_CASES: Final = """
+select c.id, c.kind, r.billing_account_id, r.run_id, r.currency, coalesce(c.amount, r.reserved_amount), r.admitted_at
+from (
+    (select exposure_case_ref, 'uncovered_charge', billing_reservation_id, exposure_amount from billing.dimension_state
+     where exposure_state = 'open' and exposure_case_ref > %(after)s order by 1 limit %(limit)s)
+    union all
+    (select n.reconciliation_case_ref, 'conflict', f.billing_reservation_id, null from billing.reconciliation as n
+     join billing.finalization_fence as f using (billing_finalization_fence_id, reconciliation_generation)
+     where f.state = 'reconciliation_required' and n.reconciliation_case_ref > %(after)s order by 1 limit %(limit)s)
+) as c (id, kind, billing_reservation_id, amount)
+join billing.reservation as r using (billing_reservation_id)
+order by c.id limit %(limit)s"""
+
+
+class Balance(NamedTuple):
+    """An account's balances, as the API defines them."""
+
+    account: str
+    currency: str
+    available: Decimal
+    reserved: Decimal
+    charged: Decimal
+    debt: Decimal
+    deposited: Decimal
+
+
+class Bucket(NamedTuple):
+    """The charges posted in one currency and interval."""
+
+    currency: str
+    start: datetime
+    amount: Decimal
+    entries: int
+
+
+class Charge(NamedTuple):
+    """A ledger entry that charges an account; a refund is negative."""
+
+    entry_id: int
+    booked_at: datetime
+    amount: Decimal
+    run_id: str
+    dimension: str | None
+
+
+class Case(NamedTuple):
+    """An open case."""
+
+    case_id: str
+    kind: str
+    account: str
+    run_id: str
+    currency: str
+    amount: Decimal
+    admitted_at: datetime
+
+
+def balances(billing: Connection[Any], start: str, limit: int) -> list[Balance]:
+    """Accounts by ID, from `start` inclusive."""
+    return [Balance(*row) for row in billing.execute(_BALANCES, (start, limit))]
+
+
+def spend(billing: Connection[Any], account: str | None, start: datetime, step: timedelta, limit: int) -> list[Bucket]:
+    """Sums of the newest `limit` charges since `start`, of one account or of all."""
+    arguments = {"account": account, "start": start, "step": step, "limit": limit}
+    # A generic plan could not choose the index by whether there is an account.
+    rows = billing.execute(_SPEND, arguments, prepare=False)
+    return [Bucket(currency, at.astimezone(UTC), amount, entries) for currency, at, amount, entries in rows]
+
+
+def charges(billing: Connection[Any], account: str, before: int, limit: int) -> list[Charge]:
+    """An account's charges before an entry, newest first; 0 starts at the newest."""
+    return [Charge(*row) for row in billing.execute(_CHARGES, {"account": account, "before": before, "limit": limit})]
+
+
+def cases(billing: Connection[Any], after: str, limit: int) -> list[Case]:
+    """The open cases of all tenants, by ID."""
+    return [Case(*row) for row in billing.execute(_CASES, {"after": after, "limit": limit})]
+
+
+def now(billing: Connection[Any]) -> datetime:
+    """The time on the clock that dates ledger entries."""
+    [(timestamp,)] = billing.execute("select now()")
+    return timestamp
