@@ -127,6 +127,7 @@ nav:
       - orbit/overview.md
       - how-to/run-orbit.md
       - orbit/operations.md
+      - orbit/console.md
       - orbit/proxy.md
       - api/subscriptions.md
       - HTTP endpoints: reference/orbit-http.md
@@ -143,6 +144,7 @@ nav:
       - oceanway/metering.md
       - oceanway/billing.md
       - oceanway/operations.md
+      - oceanway/console.md
       - CLI: reference/oceanway-cli.md
   - Design:
       - decisions/index.md
