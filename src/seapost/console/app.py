@@ -10,7 +10,7 @@ from dataclasses import KW_ONLY, dataclass, field
 from functools import cache
 from hashlib import sha256
 from importlib.resources import files
-from typing import Final
+from typing import Final, cast
 from urllib.parse import parse_qsl, unquote
 
 from jinja2 import ChoiceLoader, Environment, PackageLoader, StrictUndefined
@@ -124,7 +124,7 @@ class Console:
         self._templates.filters.update(FILTERS)
         version = sha256(b"".join(map(_asset, _ASSETS))).hexdigest()[:12]
         shell = {"title": title, "sections": sections, "version": version, "has_login": access.authenticate is None}
-        self._templates.globals.update(shell=shell)
+        cast("dict[str, object]", self._templates.globals)["shell"] = shell
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer one request."""

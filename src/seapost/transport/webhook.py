@@ -149,7 +149,8 @@ class WebhookTransport:
             reached = not isinstance(error, _UNREACHABLE)
             self._interruptions += not reached
             reason = str(error) if isinstance(error, AddressRefused) else network_cause(error) or type(error).__name__
-            outcomes[position] = Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, _report(claim, reason), reached=reached)
+            reference = _report(claim, reason, "disconnected" if reached else "unreachable")
+            outcomes[position] = Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, reference, reached=reached)
             return
         try:
             status = response.status_code
@@ -176,8 +177,8 @@ class WebhookTransport:
         return outcome
 
 
-def _report(claim: Claim, reason: str) -> str:
-    reference = new_reference()
+def _report(claim: Claim, reason: str, label: str = "") -> str:
+    reference = new_reference(label)
     _log.warning(
         LogEvent.TRANSPORT_FAILED,
         destination=claim.destination,
