@@ -19,7 +19,7 @@ from uuid import UUID
 
 from examples.flights.databases import OBSERVER, SOURCE, Databases
 from examples.flights.events import MILEAGE, PUNCTUALITY
-from seapost.harness import ChaosLoop, Deadline, Fault, Steps, Supervisor, schedule, until
+from seapost.harness import ChaosLoop, Deadline, Fault, NatsCluster, Steps, Supervisor, schedule, until
 
 IN_FLIGHT_SECONDS_MAX: Final = 4.0
 IN_FLIGHT_MIN: Final = 20
@@ -30,6 +30,7 @@ WAKE_MARGIN_SECONDS: Final = 0.7
 OVERSLEEP_SECONDS_MAX: Final = 6.0
 SESSIONS_MAX: Final = 2
 READY_SECONDS_MAX: Final = 8.0
+WIPE: Final = "wipe"
 
 _HELD: Final = """
 select l.event_id from seapost.delivery_lease as l
@@ -40,6 +41,7 @@ select count(*) from seapost.delivery_attempt_finish as f
 join seapost.delivery_attempt_start as s on s.event_id = f.event_id and s.attempt_id = f.attempt_id
 where f.outcome <> 1 and f.finished_at > %(since)s and s.started_at <= %(since)s
   and %(name)s in (s.owner, s.destination)"""
+_ACKNOWLEDGED: Final = "select count(*) from seapost.delivery_attempt_finish where outcome = 1"
 _APPLIED: Final = "select count(*) from seapost.inbox_receipt where consumer = %(name)s and event_id = any(%(events)s)"
 _SESSIONS: Final = """
 select pid, application_name, datname from pg_stat_activity
@@ -126,6 +128,20 @@ class Chaos(ChaosLoop):
         """Give back the observing sessions."""
         self._running.clear()
         self._sessions.close()
+
+    def wipe_during(self, broker: NatsCluster, deliveries: int) -> None:
+        """Also kill all broker nodes and delete their storage, once a fifth of the deliveries is acknowledged."""
+
+        def steps() -> Steps:
+            while self._count(SOURCE, _ACKNOWLEDGED, {}) < deliveries // 5:
+                yield from until(lambda: False, 0.2)
+            yield from until(lambda: self._held(PUNCTUALITY), IN_FLIGHT_SECONDS_MAX)
+            broker.wipe()
+            held = len(self._held(PUNCTUALITY)) + len(self._held(MILEAGE))
+            self._note(WIPE, "NATS cluster", f"all nodes killed and storage deleted, with {held} deliveries in flight")
+            broker.start()
+
+        self._running.append(steps())
 
     def _inject(self, fault: Fault) -> Steps:
         if fault.what == Blow.TERMINATE:

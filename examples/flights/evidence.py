@@ -26,6 +26,7 @@ class Evidence:
         redeliveries: attempts beyond the first of each delivery.
         cells_differing: cells of the consumers' tables that are not what the file says.
         findings: a sentence for each thing that is wrong.
+        broker_wipes: how often the broker lost all of its storage; None without a broker.
     """
 
     events: int
@@ -39,6 +40,7 @@ class Evidence:
     redeliveries: int
     cells_differing: int
     findings: tuple[str, ...]
+    broker_wipes: int | None = None
 
     @property
     def holds(self) -> bool:
@@ -52,7 +54,7 @@ class Evidence:
             f" quarantined={self.quarantined} lost={self.lost} effects_doubled={self.effects_doubled}"
             f" stale_settles_accepted={self.stale_settles_accepted} kills={self.kills}"
             f" redeliveries={self.redeliveries}"
-        )
+        ) + ("" if self.broker_wipes is None else f" broker_wipes={self.broker_wipes}")
 
 
 def judge(facts: Facts, expected: Expected, *, kills: int) -> Evidence:

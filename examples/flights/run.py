@@ -7,14 +7,14 @@ import tempfile
 import time
 from collections.abc import Generator
 from contextlib import ExitStack, closing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
 from rich.console import Console
 
 from examples.flights import databases as databases_of_run
-from examples.flights.chaos import Chaos, Measure, make_plan
+from examples.flights.chaos import WIPE, Chaos, Measure, make_plan
 from examples.flights.databases import SOURCE, Databases
 from examples.flights.drill import Drilled, drill
 from examples.flights.events import MILEAGE, PUNCTUALITY
@@ -28,7 +28,7 @@ from examples.flights.report import ProcessRecord, Run, show
 from examples.flights.settings import LEASE_SECONDS, DemoSettings, measure_for
 from examples.flights.workers import CONSUMERS, DISPATCHERS, PAUSE_SECONDS, PRELOAD, PRODUCER, Workers
 from seapost.database import EmbeddedServer
-from seapost.harness import Deadline, DemoFailed, Supervisor
+from seapost.harness import Deadline, DemoFailed, NatsCluster, Supervisor
 
 SERVER_SETTINGS: Final = {"log_min_messages": "fatal", "max_connections": "60"}
 STANDSTILL_SECONDS_MAX: Final = 45.0
@@ -62,17 +62,20 @@ def run(settings: DemoSettings, console: Console) -> Outcome:
         with console.status("setting up: PostgreSQL, three databases, two consumers, two dispatchers"):
             folder = stack.enter_context(_folder())
             databases = stack.enter_context(_databases(settings, folder))
+            broker = stack.enter_context(NatsCluster(folder / "private/nats")) if settings.transport == "nats" else None
             supervisor = Supervisor(folder / "private", preload=PRELOAD)
             _ = stack.callback(supervisor.close)
-            workers = Workers(folder / "private", databases)
+            workers = Workers(folder / "private", databases, broker.url if broker else None)
             workers.start(supervisor)
         started = time.monotonic()
-        chaos = _deliver(settings, console, workers, supervisor, databases, expected, measure)
+        chaos = _deliver(settings, console, workers, supervisor, databases, expected, measure, broker)
         _ = supervisor.end(DISPATCHERS)
         _ = supervisor.end(CONSUMERS)
         seconds = time.monotonic() - started
         facts = gather_from(databases)
         evidence = judge(facts, expected, kills=supervisor.kills)
+        if broker is not None:
+            evidence = replace(evidence, broker_wipes=sum(one.what == WIPE for one in chaos.incidents))
         records = [
             ProcessRecord(worker.name, worker.starts, worker.kills, worker.crashes)
             for worker in supervisor.members.values()
@@ -104,6 +107,7 @@ def _deliver(
     databases: Databases,
     expected: Expected,
     measure: Measure,
+    broker: NatsCluster | None,
 ) -> Chaos:
     """Append, deliver and strike until every delivery has found its end."""
     pace = ProducerSettings(str(settings.selection), settings.seed, expected.events / measure.seconds)
@@ -117,6 +121,8 @@ def _deliver(
         name_of=workers.name_in_facts,
         lease_seconds=LEASE_SECONDS,
     )
+    if broker is not None:
+        chaos.wipe_during(broker, expected.deliveries)
     with (
         closing(chaos),
         closing(databases.observe(SOURCE)) as source,

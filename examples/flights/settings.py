@@ -9,6 +9,7 @@ from typing import Final
 
 from examples.flights.chaos import Measure
 from examples.flights.data import JANUARY, Selection
+from seapost.harness import find_nats_server
 
 FLIGHTS_PER_SECOND: Final = 850
 SECONDS_MIN: Final = 7.0
@@ -32,12 +33,14 @@ class DemoSettings:
         seed: SEED, decides every random choice of the chaos and of the producer.
         server_dsn: SEAPOST_DEMO_DSN, a server on which we may create roles and databases; absent, an embedded one.
         drills: DRILL, whether everything is archived and restored on a second server afterwards; 1 or absent.
+        transport: TRANSPORT, `http` or `nats`.
     """
 
     selection: Selection
     seed: int
     server_dsn: str | None = None
     drills: bool = False
+    transport: str = "http"
 
     @classmethod
     def from_environment(cls, environment: Mapping[str, str] = os.environ) -> DemoSettings:
@@ -56,7 +59,12 @@ class DemoSettings:
         drills = environment.get("DRILL") or "0"
         if drills not in {"0", "1"}:
             raise InvalidChoice(f"DRILL must be 1 or 0, not {drills!r}")
-        return cls(selection, int(seed), environment.get("SEAPOST_DEMO_DSN") or None, drills == "1")
+        transport = environment.get("TRANSPORT") or "http"
+        if transport not in {"http", "nats"}:
+            raise InvalidChoice(f"TRANSPORT must be http or nats, not {transport!r}")
+        if transport == "nats" and find_nats_server() is None:
+            raise InvalidChoice("TRANSPORT=nats needs nats-server; on Debian, run: apt-get install nats-server")
+        return cls(selection, int(seed), environment.get("SEAPOST_DEMO_DSN") or None, drills == "1", transport)
 
 
 def measure_for(flights: int) -> Measure:

@@ -1,4 +1,4 @@
-"""The processes: two `seapost dispatch`, two `seapost serve`, one producer; how each is started and when it is up.
+"""The processes: two `seapost dispatch`, two `seapost serve` or `consume`, and one producer.
 
 They are the commands of the command line with settings in files and variables, as anybody would run them; nothing of
 Seapost is called from inside the demo to make them work.
@@ -12,14 +12,12 @@ import time
 from pathlib import Path
 from typing import Final
 
-from cryptography.hazmat.primitives import serialization
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-
 from examples.flights.databases import SOURCE, Databases
 from examples.flights.events import MILEAGE, PUNCTUALITY
 from examples.flights.producer import ProducerSettings
 from examples.flights.settings import BATCH_SIZE, CALL_SECONDS_MAX, LEASE_SECONDS
 from seapost.harness import Deadline, DemoFailed, Supervisor, free_ports
+from seapost.runtime.keys import ensure_pair
 
 DISPATCHERS: Final = ("dispatcher-1", "dispatcher-2")
 CONSUMERS: Final = (PUNCTUALITY, MILEAGE)
@@ -44,7 +42,7 @@ private_key_file = "signing.pem"
 """
 _DESTINATION: Final = """
 [destinations.{name}]
-url = "http://{host}:{port}/seapost/v1/deliveries"
+url = "{url}"
 allow_networks = ["127.0.0.0/8"]
 batch_size = {batch_size}
 lanes = 1
@@ -62,6 +60,20 @@ port = {port}
 public_key_files = ["verifying.pem"]
 drain_seconds = 5
 """
+_CONSUME_FILE: Final = """\
+[receiver]
+public_key_files = ["verifying.pem"]
+drain_seconds = 5
+
+[workload]
+private_key_file = "{name}/signing.pem"
+
+[monitor]
+port = {port}
+
+[destinations.{name}]
+url = "{url}"
+"""
 
 
 class Workers:
@@ -69,9 +81,11 @@ class Workers:
 
     Args:
         folder: where settings and keys are written, for this user only.
+        broker_url: deliver through this broker instead of HTTP.
     """
 
-    def __init__(self, folder: Path, databases: Databases) -> None:
+    def __init__(self, folder: Path, databases: Databases, broker_url: str | None = None) -> None:
+        self._command = "consume" if broker_url else "serve"
         self._folder = folder
         self._databases = databases
         names: tuple[str, ...] = (*CONSUMERS, *DISPATCHERS)
@@ -80,17 +94,20 @@ class Workers:
         destinations = [
             _DESTINATION.format(
                 name=name,
-                host=HOST,
-                port=self.ports[name],
+                url=broker_url or f"http://{HOST}:{self.ports[name]}/seapost/v1/deliveries",
                 batch_size=BATCH_SIZE,
                 lease_seconds=LEASE_SECONDS,
                 call_seconds_max=CALL_SECONDS_MAX,
             )
+            + (f'consumer_key_files = ["{name}/verifying.pem"]\n' if broker_url else "")
             for name in CONSUMERS
         ]
         _ = (folder / "dispatch.toml").write_text(_DISPATCH_FILE + "".join(destinations), encoding="utf-8")
         for name in CONSUMERS:
             text = _SERVE_FILE.format(host=HOST, port=self.ports[name])
+            if broker_url:
+                _write_keys(folder / name)
+                text = _CONSUME_FILE.format(name=name, port=self.ports[name], url=broker_url)
             _ = (folder / f"{name}.toml").write_text(text, encoding="utf-8")
 
     def start(self, supervisor: Supervisor) -> None:
@@ -103,7 +120,7 @@ class Workers:
             supervisor.start(
                 name,
                 *SEAPOST,
-                "serve",
+                self._command,
                 f"examples.flights.consumers:{name}",
                 environment={
                     "SEAPOST_CONFIG": str(self._folder / f"{name}.toml"),
@@ -154,13 +171,4 @@ class Workers:
 
 
 def _write_keys(folder: Path) -> None:
-    """The key that signs the dispatchers' tokens, and the one that the consumers check them with."""
-    key = Ed25519PrivateKey.generate()
-    private = folder / "signing.pem"
-    private.touch(mode=0o600)
-    _ = private.write_bytes(
-        key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
-    )
-    _ = (folder / "verifying.pem").write_bytes(
-        key.public_key().public_bytes(serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo)
-    )
+    _ = ensure_pair(folder / "signing.pem", folder / "verifying.pem")
