@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import replace
 from hashlib import sha256
+from types import SimpleNamespace
 
 import httpx
 import pytest
@@ -15,6 +17,7 @@ from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
 from seapost.contracts.verification import verify_acknowledgement
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.server.receiver import create_app
+from seapost.testing import transport_checks
 from seapost.transport.address import AddressPolicy
 from seapost.transport.http import HttpTransport
 from seapost.transport.inprocess import InProcessTransport
@@ -198,3 +201,44 @@ async def test_nothing_to_deliver_is_no_call(carried: Carried) -> None:
     transport, behind = carried
     assert list(await transport.deliver([], timeout_seconds=5)) == []
     assert behind.script.calls == []
+
+
+@asynccontextmanager
+async def in_process(receive):
+    """The in-process transport, for the published suite."""
+    yield InProcessTransport(receive)
+
+
+@asynccontextmanager
+async def over_http(receive):
+    """The HTTP transport and receiver, for the published suite."""
+    inbox = SimpleNamespace(destination="conformance", name="conformance", projection=None)
+    app = create_app([SimpleNamespace(inbox=inbox, pool=None, receive=receive)], verifier=None)
+    async with serving(app) as url, HttpTransport(url, policy=AddressPolicy.allowing("127.0.0.1")) as transport:
+        yield transport
+
+
+@pytest.mark.req("BRK-08")
+@pytest.mark.parametrize("connect", [in_process, over_http])
+@pytest.mark.parametrize("check", transport_checks())
+async def test_conformance(check, connect):
+    """The built-in transports pass the published suite; tests/nats runs it on NATS."""
+    await check(connect)
+
+
+@pytest.mark.req("BRK-08")
+@pytest.mark.parametrize("check", transport_checks())
+async def test_suite_rejects_a_transport_that_acknowledges_on_publish(check):
+    """Every check fails if the transport answers without waiting for the consumer."""
+
+    def connect(receive):
+        async def publish(request):
+            with suppress(Exception):
+                async with asyncio.timeout(0):
+                    await receive(replace(request, timeout_seconds=None))
+            return [Acknowledged(b"{}", b"{}")] * len(request.deliveries)
+
+        return in_process(publish)
+
+    with pytest.raises(AssertionError, match="must"):
+        await check(connect)

@@ -6,21 +6,18 @@ import asyncio
 import socket
 import ssl
 from collections.abc import Callable
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
+from functools import partial
 from pathlib import Path
 
 import pytest
-from cryptography import x509
-from cryptography.hazmat.primitives import serialization
-from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, generate_private_key
-from cryptography.hazmat.primitives.hashes import SHA256
-from cryptography.x509.oid import NameOID
 
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
 from seapost.transport.address import AddressPolicy
 from seapost.transport.http import HttpTransport
 from tests.kit.consumer import claim
 from tests.kit.serving import always, response
+from tests.kit.tls import self_signed
 
 NAME = "receiver.example"
 
@@ -30,32 +27,7 @@ Certify = Callable[[str, timedelta], Path]
 @pytest.fixture
 def certify(tmp_path: Path) -> Certify:
     """Make a self-signed certificate with its key, valid for a name from yesterday until some time from now."""
-
-    def make(name: str, validity: timedelta) -> Path:
-        key = generate_private_key(SECP256R1())
-        subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
-        now = datetime.now(UTC)
-        certificate = (
-            x509.CertificateBuilder()
-            .subject_name(subject)
-            .issuer_name(subject)
-            .public_key(key.public_key())
-            .serial_number(x509.random_serial_number())
-            .not_valid_before(now - timedelta(days=1))
-            .not_valid_after(now + validity)
-            .add_extension(x509.SubjectAlternativeName([x509.DNSName(name)]), critical=False)
-            .add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
-            .sign(key, SHA256())
-        )
-        path = tmp_path / f"{name}.pem"
-        pem = serialization.Encoding.PEM
-        path.write_bytes(
-            key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
-            + certificate.public_bytes(pem)
-        )
-        return path
-
-    return make
+    return partial(self_signed, tmp_path)
 
 
 async def deliver(monkeypatch: pytest.MonkeyPatch, certificate: Path, *, trusted: bool) -> Outcome:

@@ -1,0 +1,66 @@
+"""`seapost consume`, set up as the guide describes."""
+
+import asyncio
+import signal
+from contextlib import aclosing
+
+import httpx
+import pytest
+
+from seapost.model import Acknowledged, ErrorCode
+from seapost.runtime import Endpoint, load_settings
+from seapost.runtime.transports import factories_of
+from seapost.transport.nats import channel
+from tests.kit.commands import Running, seapost
+from tests.kit.consumer import DEFINITION, claim
+
+APP = """
+import os
+import seapost
+
+class Ordered(seapost.Event, type="order.placed@1"):
+    do: str
+
+inbox = seapost.Inbox("billing")
+
+@inbox.consumer(Ordered)
+def ordered(transaction, event: Ordered):
+    if event.do == "crash":
+        os._exit(9)
+"""
+
+
+@pytest.mark.req("BRK-01", "BRK-04", "F20")
+async def test_consume(nats_server, prefix, database, tmp_path, monkeypatch):
+    """It works with the keys of `init`, reports health, stops on SIGTERM, and a crash makes its batch a suspect."""
+    monkeypatch.setattr(channel, "RECONNECT_SECONDS", 0)
+    (tmp_path / "app.py").write_text(APP)
+    assert seapost("init", "--dsn", database.dsn, folder=tmp_path).code == 0
+    with database.connect(autocommit=True) as connection:
+        connection.execute("select seapost.delivery_set_register_v1(%s, 'test', 'tester')", (DEFINITION,))
+    command = ("consume", "app:inbox", "--json", "--dsn", database.dsn)
+    assert "destinations.billing.url" in (failed := seapost(*command, folder=tmp_path)).stdout + failed.stderr
+    env = {"SEAPOST_DESTINATIONS_BILLING_URL": nats_server.url, "SEAPOST_DESTINATIONS_BILLING_NATS_PREFIX": prefix}
+    failed = seapost(
+        *command, "--wait=0", "--url", nats_server.url.replace("nats://", "tls://hunter2@"), folder=tmp_path
+    )
+    assert failed.code != 0
+    assert "broker is not available" in failed.stdout + failed.stderr
+    assert "hunter2" not in failed.stdout + failed.stderr
+
+    settings = load_settings(file=tmp_path / "seapost.toml", environment=env, destinations=("billing",))
+    endpoint = Endpoint("billing", settings.destinations["billing"].address, settings)
+    async with aclosing(factories_of(endpoint).transport(endpoint)) as transport:
+        with Running(*command, folder=tmp_path, env=env | {"SEAPOST_MONITOR_PORT": "0"}) as process:
+            address = process.logged("server.started")["address"]
+            async with httpx.AsyncClient(base_url=address, trust_env=False, timeout=20) as http:
+                assert [(await http.get(path)).status_code for path in ("/livez", "/readyz")] == [200, 200]
+            good, unknown = await transport.deliver([claim(), claim(consumer_name="other")], timeout_seconds=60)
+            assert (type(good), unknown.reference) == (Acknowledged, "unknown_consumer")
+            process.signal(signal.SIGTERM)
+            finished = await asyncio.to_thread(process.finish)
+            assert (finished.code, finished.document["consumers"]) == (0, ["billing"])
+        with Running(*command, folder=tmp_path, env=env) as process:
+            await asyncio.to_thread(process.logged, "server.started")
+            (crashed,) = await transport.deliver([claim(do="crash")], timeout_seconds=60)
+            assert (crashed.code, crashed.answered) == (ErrorCode.DEPENDENCY_UNAVAILABLE, False)
