@@ -63,7 +63,8 @@ class Answers:
     def failed(self, delivery: IncomingDelivery, error: BaseException, *, by_handler: bool = True) -> Outcome:
         """The event failed for a reason of its own."""
         cause = _cause(error)
-        reference = new_reference()
+        by_handler = by_handler or isinstance(error, HandlerFailed | TransactionLost)
+        reference = new_reference(f"{'handler' if by_handler else 'database'}-{type(cause).__name__}")
         fields = {**self._fields(delivery), "reference": reference, "exc_info": cause}
         match cause:
             case Retry():
@@ -72,7 +73,7 @@ class Answers:
                 _log.warning(LogEvent.HANDLER_REJECTED, code=cause.code, **fields)
             case HandlerTimedOut():
                 _log.error(LogEvent.HANDLER_TIMED_OUT, **fields)
-            case _ if by_handler or isinstance(error, HandlerFailed | TransactionLost):
+            case _ if by_handler:
                 _log.error(LogEvent.HANDLER_FAILED, **fields)
             case _:
                 _log.error(LogEvent.TRANSACTION_FAILED, **fields)
@@ -115,7 +116,7 @@ class Answers:
 
     def unavailable(self, error: BaseException) -> Outcome:
         """The database cannot be asked; that says nothing about any of the events."""
-        reference = new_reference()
+        reference = new_reference(f"database-{type(error).__name__}")
         _log.error(LogEvent.INBOX_UNAVAILABLE, consumer=self.inbox.name, reference=reference, exc_info=error)
         return outcome_of(error, reference)
 
