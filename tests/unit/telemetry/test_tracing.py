@@ -6,6 +6,7 @@ import pytest
 from opentelemetry import trace
 
 from seapost.telemetry import tracing
+from tests.kit.telemetry import recording
 
 PARENT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 
@@ -53,3 +54,15 @@ def test_context_does_not_leak_out_of_a_failed_handler() -> None:
     with pytest.raises(LookupError), tracing.handling("billing", PARENT, {}):
         raise LookupError
     assert tracing.current_traceparent() is None
+
+
+def test_a_batch_handler_links_to_a_bounded_number_of_producers() -> None:
+    """Only a batch of one event can be a child of its producer."""
+    with recording() as spans:
+        for events in ([(PARENT, "a")], [(None, "untraced"), *[(PARENT, "b")] * 200]):
+            with tracing.handling_batch("billing", events, {}):
+                pass
+    one, many = spans("process billing")
+    assert f"{one.context.trace_id:032x}-{one.parent.span_id:016x}" in PARENT
+    assert (many.parent, len(many.links), many.dropped_links) == (None, 128, 0)
+    assert many.attributes["messaging.batch.message_count"] == 201
