@@ -45,9 +45,14 @@ async def deliver(batch: Batch, delivering: Awaitable[Delivered]) -> Delivered:
         return await delivering
     with _span(Operation.DELIVER, batch.claims, batch.traceparent) as span:
         delivered = await delivering
-        codes = [outcome.code for _, outcome in delivered.outcomes if not isinstance(outcome, Acknowledged)]
-        codes += [ErrorCode.LEASE_EXPIRED] * (len(batch.claims) - len(delivered.outcomes))
-        if failures := [code for code in codes if code not in _NOT_FAILURES]:
+        failures = [
+            outcome.code
+            for _, outcome in delivered.outcomes
+            # A deferral has a reference only if something failed, such as a broker.
+            if not isinstance(outcome, Acknowledged) and (outcome.code not in _NOT_FAILURES or outcome.reference)
+        ]
+        failures += [ErrorCode.LEASE_EXPIRED] * (len(batch.claims) - len(delivered.outcomes))
+        if failures:
             span.set_attribute("seapost.deliveries.failed", len(failures))
             tracing.fail(span, str(failures[0]))
         return delivered
