@@ -87,15 +87,17 @@ async def test_a_failure_leads_to_its_delivery(database, lean_kernel, operator, 
 
 
 async def test_a_failure_in_the_middle_of_a_backlog_is_found(lean_kernel, operator):
-    """The dispatcher's report points to a retry that is at neither end of the queue."""
+    """The dispatcher's report points to a retry that is at neither end of the queue, here one that a broker refused."""
     clock = Clock(lean_kernel.connection)
     [failed] = lean_kernel.append_new()
-    lean_kernel.retry(lean_kernel.claim_one(), delay=timedelta(seconds=1))
+    lean_kernel.retry(lean_kernel.claim_one(), delay=timedelta(seconds=1), code="deferred", reference="stream_full-1")
     for _ in range(2):
         lean_kernel.append_new(count=30)
         clock.advance(2)
     _report(lean_kernel, failed=failed)
-    assert (await _diagnosis(operator)).event_id == failed
+    found = await _diagnosis(operator)
+    assert found.event_id == failed
+    assert "stream_full" in found.message
 
 
 async def test_an_old_snapshot_is_found_without_pg_monitor(database, lean_kernel, operator):

@@ -9,14 +9,15 @@ import pytest
 from psycopg.conninfo import make_conninfo
 
 from seapost import runtime
+from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
 from seapost.model.errors import InvalidSetting, UnknownDeliverySet, UnknownEvent
 from seapost.runtime import EventFilter
-from tests.kit import builders
+from tests.kit import builders, old_events
 from tests.kit.builders import BILLING, PLACED, SHIPPED
 from tests.kit.clock import Clock
 from tests.kit.redelivery import WITH_AUDIT, archive_all, claimed, purge, quarantined
 
-pytestmark = pytest.mark.req("REF-13")
+pytestmark = pytest.mark.req("F83")
 ODD = 'a/"correlationId":"é\\%_'
 
 
@@ -69,6 +70,7 @@ async def test_search_finds_each_match_once(lean_kernel, operator, monkeypatch):
     assert {one.correlation_id for one in oldest} == {ODD}
 
 
+@pytest.mark.req("DLV-19")
 async def test_receipts_are_verified_from_their_bytes(database, lean_kernel, operator, operator_with):
     """Only a stored receipt that fits both the acknowledgement and the event counts as verified."""
 
@@ -100,6 +102,36 @@ async def test_receipts_are_verified_from_their_bytes(database, lean_kernel, ope
     assert await state(good, cut_off) == "recomputed"
     with pytest.raises(UnknownEvent):
         await operator.event_history(builders.new_event_id())
+
+
+@pytest.mark.req("DLV-19")
+@pytest.mark.parametrize(
+    ("name", "fields"),
+    [
+        ("WebhookReceipt", {"webhook_receipt_ref": "r", "outcome": "endpoint_answered_2xx"}),
+        ("PublishReceipt", {"publish_receipt_ref": "r", "outcome": "broker_acknowledged"}),
+    ],
+)
+async def test_a_dispatchers_own_receipt_is_recomputed(lean_kernel, operator, name, fields):
+    """Webhooks and brokers store no receipt, which is not a fault."""
+    member = builders.member(PLACED, BILLING, expectedReceiptType=name)
+    definition = builders.canonical(builders.definition_document("2", [member]))
+    lean_kernel.register(definition)
+    lean_kernel.activate("2", definition)
+    [event_id] = lean_kernel.append_new()
+    claim = lean_kernel.claim_one()
+    receipt = DEFAULT_RECEIPTS.get(name, "1").model.assemble(
+        destination=BILLING,
+        consumer_name=claim.member.consumer_name,
+        event_id=str(event_id),
+        event_type=PLACED,
+        event_schema_version="1",
+        event_envelope_digest_algorithm_version="jcs-sha256-v1",
+        event_envelope_sha256=claim.event_digest.hex(),
+        **fields,
+    )
+    lean_kernel.acknowledge(claim, receipts=[receipt.candidate_bytes()], receipt_type=name)
+    assert (await operator.event_history(event_id)).deliveries[0].receipt.state == "recomputed"
 
 
 @pytest.mark.req("RTY-07")
@@ -157,8 +189,9 @@ async def test_projections_are_read_from_the_consumer_database(strict_database, 
 async def test_purged_history_stays_visible(database, lean_kernel, operator, tmp_path):
     """The archive, the purge and a later hold are listed, and the event is read from its archive."""
     clock = Clock(lean_kernel.connection)
-    clock.set(datetime.now(UTC))
-    [event_id] = lean_kernel.append_new()
+    [envelope] = old_events.envelopes(clock.now, 1)
+    event_id = builders.event_id_of(envelope)
+    lean_kernel.append(envelope)
     lean_kernel.acknowledge(lean_kernel.claim_one())
     archive_all(database, lean_kernel, clock, tmp_path)
     purge(database)
@@ -201,6 +234,7 @@ async def test_bad_input_names_its_field(operator):
             await call()
 
 
+@pytest.mark.req("REF-13")
 def test_an_explicit_dsn_overrides_a_lone_direct_dsn(database, monkeypatch):
     """Behind a pooler, workers keep `direct_dsn` for LISTEN, but a migration still uses the given database."""
     monkeypatch.delenv("DATABASE_URL", raising=False)

@@ -57,10 +57,9 @@ def _dispatchers(seen: Evidence) -> Diagnosis | None:
         ("stuck", "dispatcher_stuck", "Claiming or settling fails or hangs")
     ]
     if has_work:  # a breaker stays open until there is a delivery to try
-        causes += [
-            ("breaker_open", "breaker_open", "Calls to the consumer keep failing, so the circuit breaker is open"),
-            ("throttled", "backing_off", "The consumer asked for a pause, so delivery is backing off"),
-        ]
+        text = "Calls to the consumer keep failing, so the circuit breaker is open"
+        causes.append(("breaker_open", "breaker_open", text))
+        causes.append(("throttled", "backing_off", "The consumer asked for a pause, so delivery is backing off"))
     if seen.failure is not None and "running" not in states:  # retries of a single delivery never open the breaker
         text = "The consumer is unreachable or failed the whole call, so delivery is backing off"
         causes.append(("call_failed", "backing_off", text))
@@ -113,8 +112,10 @@ def _progress(seen: Evidence) -> Diagnosis:
 
 
 def _diagnosis(code: DiagnosisCode, severity: Severity, text: str, sample: Failure | None = None) -> Diagnosis:
-    cause = sample and sample.error_code
-    if sample and cause == ErrorCode.DEFERRED:  # only the reference says why, as in broker_unavailable
+    if sample is None:
+        return Diagnosis(code, severity, f"{text}.")
+    cause = sample.error_code
+    if cause == ErrorCode.DEFERRED:  # only the reference says why, as in broker_unavailable
         cause = sample.error_ref or cause
     error = f" (last error: {cause})" if cause else ""
-    return Diagnosis(code, severity, f"{text}{error}.", *(sample or ()))
+    return Diagnosis(code, severity, f"{text}{error}.", *sample)

@@ -111,7 +111,7 @@ def _expected_fields(event: EventRecord, delivery: DeliveryRecord) -> dict[str, 
 
 
 def _recompute(delivery: DeliveryRecord, expected: Mapping[str, str | None], why: str) -> ReceiptCheck:
-    model, fixed = _BUILT_IN.get(delivery.expected_receipt_type, (None, {}))
+    model, fixed = _BUILT_IN.get(delivery.expected_receipt_type, (None, dict[str, str]()))
     if model is None or model.schema_version != delivery.expected_receipt_schema_version:
         return ReceiptCheck("unverified", f"A custom receipt cannot be recomputed, and {why}.")
     addressing = model.addressing
