@@ -101,8 +101,9 @@ class _Turn:
         for name, (count, batch) in TRIAL.items():  # the trials warm up and size the measurements
             self._jobs[name] = self._enough(self._append(min(count, settings.jobs_max), batch))
         if DRAIN in measured.entrant.workloads:
-            rate, _ = self._drain(min(measured.entrant.trial, settings.jobs_max), [self._host])
-            self._jobs[DRAIN] = self._enough(rate * DRAIN_LENGTH)
+            trial = min(measured.entrant.trial, settings.jobs_max)
+            rate, _ = self._drain(trial, [self._host])
+            self._jobs[DRAIN] = max(trial, self._enough(rate * DRAIN_LENGTH))
 
     def measure(self, workload: str) -> None:
         """One repetition of one workload."""

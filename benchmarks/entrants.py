@@ -44,7 +44,7 @@ class Entrant:
         package: what must be installed for a rival.
         python: lowest Python version of a rival, `(major, minor)`.
         workloads: what is measured.
-        trial: jobs of its first drain, from which follows how many it can do.
+        trial: jobs of its first drain, and the minimum of later ones. High if it records completions with a delay.
     """
 
     name: str
@@ -143,7 +143,7 @@ RIVALS: Final = (
         trial=200,
     ),
     Entrant(name="oban", kind=Kind.PYTHON, target="rival_oban:Oban", package="oban", python=(3, 12), trial=1_000),
-    Entrant(name="chancy", kind=Kind.PYTHON, target="rival_chancy:Chancy", package="chancy", trial=1_000),
+    Entrant(name="chancy", kind=Kind.PYTHON, target="rival_chancy:Chancy", package="chancy", trial=6_000),
     Entrant(name="graphile-worker", kind=Kind.NODE, target="graphile-worker.mjs", package="graphile-worker"),
     Entrant(name="pg-boss", kind=Kind.NODE, target="pg-boss.mjs", package="pg-boss"),
 )

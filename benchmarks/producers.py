@@ -22,9 +22,9 @@ from seapost.outbox.append import append_many_async
 from seapost.store import dispatcher as sleep_store
 
 CLIENTS: Final = 32
-TRIAL_SECONDS: Final = 0.5
+TRIAL_SECONDS: Final = 1.0
 TRIAL_EVENTS: Final = 2_000
-RATE_MARGIN: Final = 2
+RATE_MARGIN: Final = 3
 
 NEVER: Final = (
     "create or replace function seapost.outbox_notify_sleepers(p_destinations text[]) returns void"
@@ -69,7 +69,7 @@ async def _measure(databases: tuple[str, str, str], seconds: float, repetitions:
         if not await sleep_store.sleep(sleeper, "one"):
             message = "sleep could not be declared"
             raise RuntimeError(message)
-        trial = await _rate(clients[0], TRIAL_SECONDS, TRIAL_EVENTS)
+        trial = max([await _rate(group, TRIAL_SECONDS, TRIAL_EVENTS) for group in clients])  # also warms up each group
         events = int(trial * seconds * RATE_MARGIN) + CLIENTS
         for _ in range(repetitions):
             for place, group in enumerate(clients):

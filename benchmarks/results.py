@@ -60,7 +60,8 @@ class Results:
 
     def figures(self, entrant: Entrant, workload: str) -> list[float]:
         """Each repetition of one workload of one system."""
-        return next((one.figures.get(workload, []) for one in self.systems if one.entrant.name == entrant.name), [])
+        found = (one for one in self.systems if one.entrant.name == entrant.name)
+        return [figure for one in found for figure in one.figures.get(workload, ())]
 
     def median(self, entrant: Entrant, workload: str) -> float | None:
         """The median of one workload of one system."""

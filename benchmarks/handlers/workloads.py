@@ -73,7 +73,7 @@ class Workload:
 
 
 _INSERT: Final = Workload("insert", "inserts a row", 12_000, INSERT, baseline="insert", ratio_min=2.0)
-_EMPTY: Final = Workload("no-op", "does nothing", 24_000, baseline="no-op", ratio_min=1.5, pgqueuer_batch=500)
+_EMPTY: Final = Workload("no-op", "does nothing", 30_000, baseline="no-op", ratio_min=1.5, pgqueuer_batch=500)
 _MEMORY: Final = Workload("memory", "does nothing; 900 kB events", 400, filler_bytes=900_000, is_memory=True)
 WORKLOADS: Final = {
     one.name: one

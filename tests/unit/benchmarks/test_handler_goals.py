@@ -38,4 +38,4 @@ def test_a_missing_broker_is_skipped_and_a_failure_stops_no_other_row(monkeypatc
     monkeypatch.setattr(workers, "find_nats_server", lambda: None)
     http, nats = measure.compare("malformed", [WORKLOADS["http"], WORKLOADS["nats"]], print, scale=1, repetitions=2)
     assert (report.goal(http).met, report.goal(nats).met) == (False, None)
-    assert "| NATS | separate | 24,000 | not run: nats-server is not installed |" in report.results_table([nats])
+    assert "| NATS | separate | 30,000 | not run: nats-server is not installed |" in report.results_table([nats])
