@@ -78,7 +78,7 @@ async def drain(context: Context, claimer: Claimer, receiving: Receiving) -> Set
 async def test_a_delivery_costs_what_is_written_down(
     database: TestDatabase, lean_kernel: Kernel, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A batch of 100 takes six round trips and no exact reader; a delivery four digests and one model."""
+    """A batch of 100 takes six round trips and no exact reader; a delivery two digests and one model."""
     lean_kernel.append_new(PLACED, 2 * EVENTS)
     async with (
         open_context(database) as context,
@@ -98,4 +98,4 @@ async def test_a_delivery_costs_what_is_written_down(
         counting.count(Placed, "_decode_value", "payloads read")
         assert await drain(context, claimer, receiving) == Settled(acknowledged=EVENTS)
     # claim, acknowledge; in the inbox: begin, receipts, the check that it is the same transaction, commit
-    assert counting.numbers == Counter({"round trips": 6, "digests": 4 * EVENTS, "payloads read": EVENTS})
+    assert counting.numbers == Counter({"round trips": 6, "digests": 2 * EVENTS, "payloads read": EVENTS})
