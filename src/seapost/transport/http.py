@@ -292,7 +292,7 @@ class HttpTransport:
         deliveries_max = positive_integer(response.headers.get(DELIVERIES_MAX))
         if deliveries_max is not None and deliveries_max < len(request.deliveries):
             raise _TooLarge(deliveries_max)
-        reference = new_reference()
+        reference = new_reference(f"http-{response.status_code}")
         wait = parse_retry_after(response.headers.get("retry-after"), datetime.now(UTC))
         if meaning.code is ErrorCode.EVENT_TOO_LARGE:
             first, *others = request.deliveries
@@ -320,7 +320,8 @@ class HttpTransport:
 
 def _failed(request: DeliveryRequest, event: LogEvent, meaning: Meaning, error: Exception) -> Retryable:
     """The outcome of a call without a believable answer, with the log record it refers to."""
-    reference = new_reference()
+    label = "unreachable" if meaning.answered else "disconnected"
+    reference = new_reference(label if meaning.code is ErrorCode.DEPENDENCY_UNAVAILABLE else "")
     reason = str(error) if isinstance(error, _Unacceptable | AddressRefused) else network_cause(error)
     _log.warning(
         event,
