@@ -75,7 +75,8 @@ class Visit:
     def require(self, permission: Literal["actions", "payloads"]) -> None:
         """Answer 403 unless the user has this permission."""
         if not getattr(self.user, permission):
-            detail = f"It is granted by `--allow-{permission}` or by the application's authentication hook."
+            flag = "--allow-actions" if permission == "actions" else "--allow-payloads"
+            detail = f"It is granted by `{flag}` or by the application's authentication hook."
             raise Problem(403, f"You need the {permission} permission", detail)
 
     def url(self, path: str, /, **query: object) -> str:
