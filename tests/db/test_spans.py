@@ -12,6 +12,7 @@ import seapost
 from seapost.contracts.envelope import Correlation
 from seapost.contracts.envelope_head import head_of
 from seapost.errors import EventNotRoutable, Reject
+from seapost.model.outcome import ErrorCode, Retryable
 from seapost.runtime.deploy import apply_routes
 from seapost.runtime.worker import Worker
 from seapost.telemetry import tracing
@@ -145,6 +146,18 @@ async def test_failed_claims_and_settlements_have_the_error_status(database, lea
         held.released.set()
         await eventually_async(lambda: set(map(failure, spans("settle"))) == {"ack_invalid", "settle_failed"})
         await eventually_async(lambda: any(map(failure, spans("claim"))))
+
+
+async def test_a_deferral_fails_its_span_only_with_a_cause(database, spans):
+    """A busy consumer is no error, but an unavailable broker is."""
+    answers = [Retryable(ErrorCode.DEFERRED), Retryable(ErrorCode.DEFERRED, "broker_unavailable", reached=False)]
+
+    async def answer(claims):
+        return [answers.pop(0) if answers else acknowledged(claims[0])]
+
+    append(database, Paid())
+    async with serving(database, (QUICK, ScriptedTransport(answer)), listening=False):
+        await eventually_async(lambda: list(map(failure, spans("deliver"))) == [None, "deferred", None])
 
 
 def test_a_payload_cannot_supply_the_trace_context():
