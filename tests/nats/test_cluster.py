@@ -73,8 +73,10 @@ class Scene:
 
 def delete_streams(cluster):
     """Delete the stream's storage on every node, but leave the cluster's record of it."""
-    for node in range(3):
-        shutil.rmtree(cluster.storage(node) / "jetstream/$G/streams")
+    folders = [folder for node in range(3) for folder in cluster.storage(node).glob("jetstream/*/streams")]
+    assert folders
+    for folder in folders:
+        shutil.rmtree(folder)
 
 
 async def leader(deployment):

@@ -1,18 +1,22 @@
-"""`seapost consume`, set up as the guide describes."""
+"""`seapost consume` and `Consumer`, with a real inbox."""
 
 import asyncio
 import signal
 from contextlib import aclosing
+from dataclasses import replace
 
 import httpx
 import pytest
+from psycopg import sql
 
+from seapost import Inbox
 from seapost.model import Acknowledged, ErrorCode
-from seapost.runtime import Endpoint, load_settings
+from seapost.runtime import Consumer, Endpoint, load_settings
 from seapost.runtime.transports import factories_of
 from seapost.transport.nats import channel
 from tests.kit.commands import Running, seapost
-from tests.kit.consumer import DEFINITION, claim
+from tests.kit.consumer import DEFINITION, Ordered, claim
+from tests.kit.eventually import eventually_async
 
 APP = """
 import os
@@ -64,3 +68,33 @@ async def test_consume(nats_server, prefix, database, tmp_path, monkeypatch):
             await asyncio.to_thread(process.logged, "server.started")
             (crashed,) = await transport.deliver([claim(do="crash")], timeout_seconds=60)
             assert (crashed.code, crashed.answered) == (ErrorCode.DEPENDENCY_UNAVAILABLE, False)
+
+
+@pytest.mark.req("BRK-04")
+async def test_database_outage_is_not_blamed_on_the_event(deployment, database, empty_database):
+    """A batch that fails because the consumer's database went away uses up no attempt, and succeeds afterwards."""
+    inbox, held = Inbox("billing"), claim()
+    with database.connect(autocommit=True) as connection:
+        connection.execute("select seapost.delivery_set_register_v1(%s, 'test', 'tester')", (DEFINITION,))
+        name = connection.info.dbname
+    allow, outages = sql.SQL("alter database {} allow_connections {}"), [name]
+
+    @inbox.consumer(Ordered)
+    async def ordered(_transaction, _event: Ordered):
+        if outages:
+            admin.execute(allow.format(sql.Identifier(name), sql.SQL("false")))
+            admin.execute("select pg_terminate_backend(pid, 20000) from pg_stat_activity where datname = %s", outages)
+            outages.clear()
+
+    settings = deployment.settings("consumer", database.dsn)
+    settings = replace(settings, receiver=settings.receiver.model_copy(update={"handle_seconds": 5}))
+    with empty_database.connect(autocommit=True) as admin:
+        async with Consumer(inbox, settings=settings), deployment.transport() as transport:
+            (outcome,) = await transport.deliver([held], timeout_seconds=60)
+            admin.execute(allow.format(sql.Identifier(name), sql.SQL("true")))
+            assert (outcome.code, outcome.reference) == (ErrorCode.DEFERRED, "inbox_unavailable")
+
+            async def is_applied():
+                return isinstance((await transport.deliver([held], timeout_seconds=60))[0], Acknowledged)
+
+            await eventually_async(is_applied, deadline_seconds=60)

@@ -10,6 +10,7 @@ from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
 from dataclasses import replace
 from typing import Final, Self
 
+from seapost.database.sqlstates import is_unavailable
 from seapost.dispatcher.pulse import Pulse
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving
@@ -107,6 +108,8 @@ class Consumer:
         served = [_Destination(name, self._url, settings) for name in self._names]
         dsn = await wait_for_database(settings.consumer, "consumer", wait_seconds=self._wait_seconds)
         receivings = await stack.enter_async_context(opened_inboxes(self._inboxes, settings.consumer, dsn))
+        if settings.monitor.port is not None:
+            await asyncio.gather(*(one.sampler.start() for one in receivings))
 
         @stack.push_async_callback
         async def close() -> None:
@@ -182,4 +185,10 @@ class _Destination:
             return [Retryable(ErrorCode.DEFERRED, "unknown_consumer", 1.0)] * len(request.deliveries)
         if (limit := self._seconds_max) is not None:
             request = replace(request, timeout_seconds=min(request.timeout_seconds or limit, limit))
-        return await inbox.receive(request)
+        outcomes = await inbox.receive(request)
+        if all(isinstance(outcome, Retryable) for outcome in outcomes):
+            error = await self._probe.failure()
+            if error is not None and (isinstance(error, TimeoutError) or is_unavailable(error)):
+                # Otherwise each process of a large group would use up an attempt before it stops pulling.
+                return [Retryable(ErrorCode.DEFERRED, "inbox_unavailable", 1.0)] * len(outcomes)
+        return outcomes
