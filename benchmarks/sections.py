@@ -64,7 +64,7 @@ def _snapshot(settings: Settings, results: Results, _: Say) -> None:
 
 def _orbit(settings: Settings, results: Results, say: Say) -> None:
     results.orbit = None
-    sizes = {"full": plan.FULL, "quick": plan.QUICK, "smoke": plan.SMOKE}[settings.name]
+    sizes = {"full": plan.SECTION, "quick": plan.QUICK, "smoke": plan.SMOKE}[settings.name]
     results.orbit = plan.measure(replace(sizes, writers=()), settings.dsn, say)
 
 

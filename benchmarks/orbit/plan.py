@@ -44,7 +44,9 @@ class OrbitSizes:
     pairs: int = 1
 
 
-FULL: Final = OrbitSizes(seconds=5.0, writers=(1, 2, 4, 8, 16, 32), deliveries=8_000, churn=50_000, pairs=2)
+FULL: Final = OrbitSizes(seconds=5.0, writers=(1, 2, 4, 8, 16, 32), deliveries=20_000, churn=100_000)
+SECTION: Final = replace(FULL, deliveries=6_000, churn=30_000, pairs=2)
+"""The sizes within `make bench`."""
 QUICK: Final = OrbitSizes(seconds=0.5, writers=(1, 8), deliveries=1_000, churn=20_000)
 SMOKE: Final = OrbitSizes(seconds=0.2, writers=(1,), deliveries=200, churn=200)
 
