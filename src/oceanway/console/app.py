@@ -38,7 +38,7 @@ def create_console(
     loaded = settings or load_settings(None)
 
     def section(title: str, icon: str, views: Mapping[str, Callable[[Settings, Visit], Response]]) -> Section:
-        threaded = {path: partial(run_in_threadpool, view, loaded) for path, view in views.items()}
+        threaded = {path: partial(_in_thread, view, loaded) for path, view in views.items()}
         return Section(title, threaded, icon=icon, package="oceanway.console")
 
     sections = [section("Runs", "search", {"/runs": partial(runs.timeline, Audience(audience))})]
@@ -56,6 +56,10 @@ def create_console(
                 operator, base=f"/outboxes/{name}", group=f"{name.title()} outbox", read_only=True
             )
     return Console(sections, access=access, title="OceanWay", prefix=prefix)
+
+
+async def _in_thread(view: Callable[[Settings, Visit], Response], settings: Settings, visit: Visit) -> Response:
+    return await run_in_threadpool(view, settings, visit)
 
 
 class _Outbox(runtime.Operator):
