@@ -175,8 +175,8 @@ fencing: venv ## Check that every operation and driver rejects stale fencing tok
 fencing-rivals: venv rivals ## Compare how Seapost and other queues handle a stale acknowledgement
 	@$(BIN)/python -m benchmarks.fencing
 
-faults: venv ## Run the fault-injection matrix with many seeds (WORKERS=n SEED=n ROUNDS=n FAULT=name)
-	@$(BIN)/python -m tests.fault.matrix --jobs $(WORKERS) --seed $(SEED) --rounds $(ROUNDS) $(addprefix --fault ,$(FAULT))
+faults: venv ## Run the fault-injection matrix with many seeds; about 20 min (SEED=n ROUNDS=n FAULT=name)
+	@$(BIN)/python -m tests.fault.matrix --seed $(SEED) --rounds $(ROUNDS) $(addprefix --fault ,$(FAULT))
 
 proof-faults: venv ## Check that projection verification detects corrupted rows; 5 min (FAULTS=n, SEED=n)
 	@FAULTS=$(FAULTS) SEAPOST_SEED=$(SEED) $(BIN)/python -m tests.proof

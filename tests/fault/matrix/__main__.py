@@ -12,9 +12,6 @@ import signal
 import sys
 import tempfile
 from collections.abc import Sequence
-from concurrent.futures import ProcessPoolExecutor
-from itertools import repeat
-from multiprocessing import get_context
 from pathlib import Path
 from types import FrameType
 
@@ -36,30 +33,18 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--seed", type=int, default=1, help="seed of the first round of each fault")
     parser.add_argument("--rounds", type=int, default=20, help="rounds of each fault")
     parser.add_argument("--fault", action="append", choices=sorted(BY_NAME), help="this one only; may be repeated")
-    parser.add_argument("--jobs", type=int, default=1, help="faults to run at the same time")
     parser.add_argument("--output", type=Path, default=OUTPUT, help="where the results go as JSON")
     options = parser.parse_args(arguments)
-    if min(options.rounds, options.jobs) < 1:
-        parser.error("--rounds and --jobs: at least 1")
+    if options.rounds < 1:
+        parser.error("--rounds: at least 1")
     kinds = [BY_NAME[name] for name in options.fault] if options.fault else list(FAULTS)
     seeds = range(options.seed, options.seed + options.rounds)
     signal.signal(signal.SIGTERM, _leave)
-    run = _play_all(kinds, seeds) if options.jobs == 1 else _play_in_parallel(kinds, seeds, options.jobs)
+    run = _play_all(kinds, seeds)
     options.output.parent.mkdir(parents=True, exist_ok=True)
     options.output.write_text(json.dumps(report.document(run), indent=1) + "\n", encoding="utf-8")
     _say(report.text(run))
     return 1 if run.failures() else 0
-
-
-def _play_in_parallel(kinds: Sequence[type[Fault]], seeds: Sequence[int], jobs: int) -> Run:
-    """Rounds mostly wait for leases to expire. Each fault gets its own servers."""
-    with ProcessPoolExecutor(jobs, get_context("fork")) as pool:
-        runs = list(pool.map(_play_all, [[kind] for kind in kinds], repeat(seeds)))
-    return Run(
-        [one for run in runs for one in run.rounds],
-        [one for run in runs for one in run.broken],
-        {name: reason for run in runs for name, reason in run.gaps.items()},
-    )
 
 
 def _play_all(kinds: Sequence[type[Fault]], seeds: Sequence[int]) -> Run:
