@@ -89,6 +89,8 @@ nav:
   - Operations:
       - operations/production.md
       - operations/pgbouncer.md
+      - operations/console.md
+      - operations/diagnosis.md
       - operations/monitoring.md
       - operations/quarantine.md
       - operations/redelivery.md

@@ -102,5 +102,5 @@ def _zstandard():  # noqa: ANN202 - the module itself
     try:
         import zstandard  # noqa: PLC0415 - an extra, needed only here
     except ImportError as error:
-        raise InvalidSetting("Archive support is not installed; run pip install 'seapost[archive]'.") from error
+        raise InvalidSetting("Archives need an extra; run pip install '.[archive]' in a checkout.") from error
     return zstandard

@@ -187,7 +187,7 @@ def open_place(address: str) -> Place:
     try:
         from obstore.store import from_url  # noqa: PLC0415 - an extra, needed only here
     except ImportError as error:
-        raise InvalidSetting("Object store support is not installed; run pip install 'seapost[archive]'.") from error
+        raise InvalidSetting("Object stores need an extra; run pip install '.[archive]' in a checkout.") from error
     bucket = f"{parts.scheme}://{parts.netloc}"
     with explained(bucket):
         return Bucket(from_url(bucket), bucket, parts.path.strip("/"))
