@@ -20,7 +20,7 @@ from orbit.tasks.fence import CommitMode
 
 LATENCY_PER_SECOND: Final = 100.0
 COMMIT_DELAY_MICROSECONDS: Final = 2000
-DRAIN_SECONDS_MAX: Final = 120.0
+DRAIN_SECONDS_MAX: Final = 300.0
 BATCHES: Final = (16, 64)
 LARGE_RESULTS: Final = (102_400, 1_048_576)
 
@@ -34,18 +34,16 @@ class OrbitSizes:
         writers: numbers of writers; none leaves out the result stream.
         deliveries: of each subscription.
         churn: deliveries made and acknowledged behind an old snapshot.
-        pairs: repetitions of that, each with a control that holds no snapshot.
     """
 
     seconds: float
     writers: tuple[int, ...]
     deliveries: int
     churn: int
-    pairs: int = 1
 
 
 FULL: Final = OrbitSizes(seconds=5.0, writers=(1, 2, 4, 8, 16, 32), deliveries=20_000, churn=100_000)
-SECTION: Final = replace(FULL, deliveries=6_000, churn=30_000, pairs=2)
+SECTION: Final = replace(FULL, deliveries=6_000)
 """The sizes within `make bench`."""
 QUICK: Final = OrbitSizes(seconds=0.5, writers=(1, 8), deliveries=1_000, churn=20_000)
 SMOKE: Final = OrbitSizes(seconds=0.2, writers=(1,), deliveries=200, churn=200)
@@ -78,9 +76,8 @@ def backlogs(sizes: OrbitSizes) -> Iterator[DeliverySettings]:
     yield DeliverySettings(1, sizes.deliveries)
     yield DeliverySettings(1, sizes.deliveries, connections=2)
     yield DeliverySettings(4, sizes.deliveries)
-    for pair in range(sizes.pairs):
-        for is_held in (True, False) if pair % 2 else (False, True):
-            yield DeliverySettings(1, sizes.churn, hold_snapshot=is_held)
+    for is_held in (False, True):
+        yield DeliverySettings(1, sizes.churn, hold_snapshot=is_held)
 
 
 def measure(sizes: OrbitSizes, dsn: str | None, say: Callable[[str], None]) -> OrbitFigures:
