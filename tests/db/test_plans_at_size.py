@@ -102,6 +102,7 @@ def _check(ran: Ran, *indexes: str, rows: int = BATCH, big: frozenset[str] = BIG
 @pytest.mark.parametrize("planned_when", WHEN)
 def test_a_claim_reads_what_it_takes(backlog: Backlog, planned_when: str) -> None:
     """A claim of 100 finds them in the claim index, reads at most three entries for each, and one event for each."""
+    backlog.watched(planned_when).kernel.claim(limit=1, lease=HOUR)  # marks the dead entries of earlier tests
     ran, claims = backlog.watched(planned_when).run(
         "delivery_ready", lambda kernel: kernel.claim(limit=BATCH, lease=HOUR)
     )
