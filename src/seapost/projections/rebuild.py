@@ -22,6 +22,7 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from threading import Event, Lock
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
+from uuid import UUID
 
 from seapost.database.pool import open_sync_pool
 from seapost.model.errors import InvalidSetting
@@ -37,8 +38,6 @@ from seapost.store import projection_feed as store
 from seapost.store.projection_feed import FIRST, Slot, SourceEvent
 
 if TYPE_CHECKING:
-    from uuid import UUID
-
     from seapost.database.pool import SyncPool
     from seapost.projections.projection import Projection
 
@@ -205,6 +204,16 @@ class Rebuild:
                     )
                 token = store.claim(connection, target=self._projection.target, actor=self._actor)
                 expected = store.expected(connection, target=self._projection.target)
+                # The console shows progress against this total. A cursor of None would count as a finished pass.
+                store.progress(
+                    connection,
+                    target=self._projection.target,
+                    token=token,
+                    cursor=UUID(int=0),
+                    applied=0,
+                    expected=expected,
+                    is_caught_up=False,
+                )
             return self._build(pool, token, expected, progress)
 
     def _build(
