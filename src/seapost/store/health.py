@@ -26,6 +26,7 @@ from (select concat('session ', a.pid, ' (' || nullif(a.application_name, '') ||
              a.xact_start as started_at, age(a.backend_xid) as write_age, age(a.backend_xmin) as read_age
       from pg_catalog.pg_stat_activity as a
       where a.pid <> pg_backend_pid() and a.usesysid is not null and coalesce(a.datname = current_database(), true)
+        and a.pid not in (select v.pid from pg_catalog.pg_stat_progress_vacuum as v)  -- its snapshot holds nothing back
       union all
       select 'prepared transaction ' || p.gid, p.prepared, age(p.transaction), null
       from pg_catalog.pg_prepared_xacts as p where p.database = current_database()) as h

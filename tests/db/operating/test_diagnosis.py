@@ -1,5 +1,6 @@
 """Heartbeats, activity series, and the sentence that says why a destination is not moving."""
 
+import asyncio
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
@@ -13,6 +14,7 @@ from tests.kit.clock import Clock
 from tests.kit.commands import seapost
 from tests.kit.dispatching import QUICK, ScriptedTransport, all_acknowledged, serving
 from tests.kit.eventually import eventually_async
+from tests.kit.plans import Watched
 
 pytestmark = pytest.mark.req("MET-01")
 HOUR = timedelta(hours=1)
@@ -116,6 +118,37 @@ async def test_an_old_snapshot_is_found_without_pg_monitor(database, lean_kernel
         assert found.code == "old_snapshot"
         assert f"session {holder.info.backend_pid}" in found.message
     assert await _verdict(operator) == ("delivering", "ok")
+
+
+async def test_a_long_vacuum_is_not_an_old_snapshot(database, lean_kernel, operator):
+    """Other sessions ignore its snapshot, so the operator must not be told to end it."""
+    clock = Clock(lean_kernel.connection)
+    clock.set(datetime.now(UTC))
+    lean_kernel.run("create table public.big with (autovacuum_enabled = off) as select generate_series(1, 100000)")
+    session = await database.connect_async(autocommit=True)
+    await session.execute("set vacuum_cost_delay = 100; set vacuum_cost_limit = 1")
+    vacuum = asyncio.create_task(session.execute("vacuum public.big"))
+    try:
+        query = "select 1 from pg_stat_progress_vacuum where pid = %s"
+        await eventually_async(lambda: lean_kernel.rows(query, session.info.backend_pid))
+        lean_kernel.append_new()
+        _report(lean_kernel)
+        clock.advance(400)
+        _report(lean_kernel, acknowledged=1)
+        assert await _verdict(operator) == ("delivering", "ok")
+    finally:
+        vacuum.cancel()
+        await asyncio.gather(vacuum, return_exceptions=True)
+
+
+def test_a_report_never_scans_the_deliveries(lean_kernel):
+    """A plan made while the tables were small is still in use during a burst."""
+    sample = lean_kernel.append_new(count=3)
+    lean_kernel.acknowledge(*lean_kernel.claim())
+    lean_kernel.run("analyze seapost.delivery, seapost.delivery_acknowledgement")
+    ran, _ = Watched(lean_kernel).run("delivery", lambda kernel: _report(kernel, acknowledged=3, sample=sample))
+    assert not [table for table in ran.sequential if table.startswith("delivery")]
+    assert any(index.startswith("delivery") for index in ran.indexes)
 
 
 async def test_a_dispatcher_reports_its_work_and_its_problems(database, lean_kernel, operator, monkeypatch):
