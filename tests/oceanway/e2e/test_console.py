@@ -153,6 +153,17 @@ async def test_outboxes_have_no_actions_or_payloads(client):
     assert (await client.post("/outboxes/core/pause", data=form)).status_code == 404
 
 
+@pytest.mark.req("DLV-19")
+async def test_no_receipt_is_reported_as_a_fault(client):
+    """Those in the outbox's own database verify; the others cannot be read with its login."""
+    states = set()
+    for name in Database:
+        by_type = dict(row[0].split() for row in await all_rows(client, f"/outboxes/{name}/events"))
+        for event_id in by_type.values():
+            states.update(re.findall(r" Receipt (\w+)", await read(client, f"/outboxes/{name}/events/{event_id}")))
+    assert states == {"verified", "unverified"}
+
+
 async def test_errors_name_their_cause(client, settings):
     """With a database down, the overview never reports that no run is stuck."""
     assert "period:" in await read(client, "/", 400, period="year")
