@@ -36,6 +36,7 @@ _SESSION: Final = re.compile(
     r"|\bwith\s+hold\b|advisory_lock|set_config\s*\((?!\s*'|[^)]*(?:\)s[^)]*)*,\s*true\s*\))",
     re.DOTALL,
 )
+_CATCHES: Final = re.compile(r"rollback|\bexception\b", re.IGNORECASE)  # a savepoint, or a DO block
 _SET: Final = re.compile(r'\s*(?:re)?set\s+(?:local\s+|session\s+)?([\w."]+)\s*(?:=|to\b|$)')
 _SET_IN_TEXT: Final = re.compile(r"set_config\s*\(\s*'([\w.]+)'|\bset\s+(?:local\s+)?(\w+(?:\.\w+)+)")
 
@@ -111,7 +112,7 @@ class StatementMonitor:
         self.widen(scope)
         if scope is not Scope.DATA:
             self.parameters |= names
-            self.may_hide_errors |= "rollback" in text.lower()
+            self.may_hide_errors |= _CATCHES.search(text) is not None
         self.announced += 1
 
     @contextmanager

@@ -165,7 +165,7 @@ class HandlerTransaction:
 
     def _may_have_caught_lock_timeout(self, position: int) -> bool:
         monitor = self._monitor
-        can_catch = monitor.may_hide_errors or (self._traits.has_subtransactions and monitor.scope is _DATA)
+        can_catch = monitor.may_hide_errors or (self._traits.has_subtransactions and monitor.scope is not _UNUSED)
         return can_catch and self.durations[position] * 1000 >= LOCK_TIMEOUT_MILLISECONDS
 
     async def _apply_unguarded(self) -> None:
