@@ -52,6 +52,8 @@ def _database_problem(error: psycopg.Error) -> Problem | None:
             return Problem(503, "The database is not migrated", "Run the `migrate` command of this release.")
         case psycopg.errors.QueryCanceled() | psycopg.errors.LockNotAvailable():
             return Problem(503, "The database timed out", "Narrow the search, or look for a session that holds a lock.")
+        case psycopg.errors.ReadOnlySqlTransaction():
+            return Problem(503, "The database is read-only", "Actions need a connection to a writable primary.")
         case _ if is_unavailable(error):
             detail = "Check that PostgreSQL is running and accepts this login. The `doctor` command shows the error."
             return Problem(503, "The database is unavailable", detail)
