@@ -16,6 +16,7 @@ from typing import Annotated, Final, get_origin
 MODULES: Final[dict[str, tuple[str, ...] | None]] = {
     "seapost": None,
     "seapost.runtime": None,
+    "seapost.console": None,
     "seapost.outbox": None,
     "seapost.adapters.sqlalchemy": (
         "append",
@@ -33,6 +34,7 @@ MODULES: Final[dict[str, tuple[str, ...] | None]] = {
     "seapost.contracts": ("Receipt", "ProjectionReceipt", "kernel_receipts"),
     "seapost.database": ("DurableConnection", "AsyncDurableConnection", "confirmed_commit", "EmbeddedServer"),
     "seapost.projections": ("Folded", "switching_view", "CheckResult", "apply_observations"),
+    "seapost.transport": ("Transport", "Listener", "DeliveryRequest", "IncomingDelivery"),
     "seapost.upkeep": ("LegacyOutbox", "LegacyFields"),
     "seapost.testing": None,
     "orbit.sdk": None,

@@ -6,6 +6,7 @@ create or replace function seapost.inbox_lookup_v1(
     p_consumer text, p_projection_name text, p_projection_version text, p_event_id uuid,
     out receipt_candidate bytea, out committed_at timestamptz, out is_expected boolean
 )
+returns record
 language sql
 stable
 security definer

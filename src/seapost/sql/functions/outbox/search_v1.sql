@@ -7,6 +7,7 @@ create or replace function seapost.outbox_search_v1(
     p_low uuid, p_before uuid, p_key text, p_type text, p_correlation_id text, p_scan int, p_limit int,
     out event_ids uuid[], out examined_to uuid
 )
+returns record
 language plpgsql
 stable
 security definer
