@@ -24,6 +24,8 @@ _log = get_logger("seapost.transport.nats")
 RETRY_SECONDS: Final = 0.5
 API_SECONDS: Final = 2.0
 PING_SECONDS: Final = 5
+STUCK_SECONDS: Final = 10.0
+"""Longer than one attempt to reconnect takes."""
 REPORT_SECONDS: Final = 10.0
 HEADER_BYTES_MAX: Final = 2_048
 """Reserved in each message: headers count towards `max_payload`, and the server drops a client that exceeds it."""
@@ -50,6 +52,7 @@ class Connection:
         self._is_subscribed = False
         self._task: asyncio.Task[None] | None = None
         self._reported: dict[str, float] = {}
+        self._idle_seconds = 0.0
 
     @property
     def is_open(self) -> bool:
@@ -108,36 +111,48 @@ class Connection:
 
     async def _keep_open(self) -> None:
         """The client reconnects by itself, except after an error from the server."""
-        options: dict[str, Any] = {
-            "name": f"seapost {self.address.destination}",
-            "error_cb": self._failed,
-            "disconnected_cb": self._interrupted,
-            "max_reconnect_attempts": -1,
-            "reconnect_time_wait": RETRY_SECONDS,
-            "ping_interval": PING_SECONDS,
-            "flush_timeout": PING_SECONDS,
-        }
         while True:
+            options: dict[str, Any] = {
+                "name": f"seapost {self.address.destination}",
+                "error_cb": self._failed,
+                "disconnected_cb": self._interrupted,
+                "max_reconnect_attempts": -1,
+                "reconnect_time_wait": RETRY_SECONDS,
+                "ping_interval": PING_SECONDS,
+                "flush_timeout": PING_SECONDS,
+            }
             self.client = Client()
             try:
                 await self.client.connect(**options, **self.address.options)
                 if self._on_open is not None:
                     await self._on_open(self.client)
                 self._is_subscribed = True
-                while not self.client.is_closed:  # noqa: ASYNC110 - as above
-                    await asyncio.sleep(RETRY_SECONDS)
+                await self._watch()
                 await self._failed(self.client.last_error or errors.ConnectionClosedError())
             except Exception as error:  # noqa: BLE001 - no failure may end the attempts to connect
                 await self._failed(error)
             await self._close_client()
             await asyncio.sleep(RETRY_SECONDS)
 
+    async def _watch(self) -> None:
+        """Return when the client is closed, or stuck: it reconnects only after its old socket has sent everything."""
+        while not self.client.is_closed:
+            if self.client.is_connected:
+                self._idle_seconds = 0.0
+            elif self._idle_seconds > STUCK_SECONDS:
+                self.interruptions += 1
+                return
+            await asyncio.sleep(RETRY_SECONDS)
+            self._idle_seconds += RETRY_SECONDS  # not the clock, which also runs while a handler blocks the loop
+
     async def _close_client(self) -> None:
         self._is_subscribed = False
-        with suppress(Exception):
-            await asyncio.wait_for(self.client.close(), API_SECONDS)
+        with suppress(TimeoutError):  # `gather` also absorbs the CancelledError that closing a stuck client raises
+            async with asyncio.timeout(API_SECONDS):
+                await asyncio.gather(self.client.close(), return_exceptions=True)
 
     async def _failed(self, error: Exception) -> None:
+        self._idle_seconds = 0.0
         self.report(describe(error))
 
     async def _interrupted(self) -> None:
