@@ -20,7 +20,7 @@ from urllib.parse import urlsplit
 import httpcore
 import httpx
 
-from seapost.contracts.receipt_registry import WEBHOOK_RECEIPT
+from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
 from seapost.model.delivery import Claim
 from seapost.model.errors import AddressRefused, ContractError, InvalidSetting
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
@@ -170,10 +170,10 @@ class HttpTransport:
 
     async def deliver(self, claims: Sequence[Claim], *, timeout_seconds: float) -> Sequence[Outcome]:
         """One outcome for each claim, in order, within `timeout_seconds`; never raises for a bad peer."""
-        hooks = [claim.member.receipt_type == WEBHOOK_RECEIPT.name for claim in claims]
+        hooks = [claim.member.receipt_type in DISPATCHER_RECEIPTS for claim in claims]
         if any(hooks):  # a third party must get neither a batch nor the workload's token
             unsent = Retryable(ErrorCode.ACK_INVALID, new_reference())
-            reason = "the route is a webhook; set webhook_secrets"
+            reason = "a webhook route needs webhook_secrets, and a publish_only route needs a broker's URL"
             _log.error(
                 LogEvent.TRANSPORT_FAILED, destination=claims[0].destination, reason=reason, reference=unsent.reference
             )

@@ -59,6 +59,8 @@ async def test_a_2xx_satisfies_only_a_webhook_route():
     async with endpoint(status(200)) as (url, requests), HttpTransport(url, policy=LOOPBACK) as http:
         accepted, refused = await _deliver(url, [HOOK, PLAIN])
         assert _codes([refused, *await http.deliver([HOOK], timeout_seconds=10)]) == ["ack_invalid"] * 2
+        publish_only = replace(HOOK, member=replace(HOOK.member, receipt_type="PublishReceipt"))
+        assert _codes(await http.deliver([publish_only], timeout_seconds=10)) == ["ack_invalid"]
     assert len(requests) == 1
     assert refused.reference.startswith("route_not_webhook-")
     assert verify_acknowledgement(DEFAULT_RECEIPTS, HOOK, accepted).receipt_type == "WebhookReceipt"
