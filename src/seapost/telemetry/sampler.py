@@ -15,6 +15,7 @@ from seapost.telemetry.metrics import PROCESS, Metrics
 EVERY_SECONDS: Final = 5.0
 READ_SECONDS_MAX: Final = 10.0
 FIRST_SECONDS_MAX: Final = 2.0
+CANCEL_SECONDS: Final = 1.0
 
 Read = Callable[[Gauges], Awaitable[None]]
 
@@ -71,9 +72,9 @@ class Sampler:
     async def aclose(self) -> None:
         """Stop sampling and remove the gauges."""
         self._is_closed = True  # a driver may turn the cancellation into an error of its own
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.wait([self._task])
+        # After one cancellation, psycopg waits for the server to confirm it, which a silent server never does.
+        while self._task is not None and self._task.cancel():
+            await asyncio.wait([self._task], timeout=CANCEL_SECONDS)
 
     async def _run(self) -> None:
         with ExitStack() as stack:

@@ -59,6 +59,25 @@ async def test_a_collector_that_never_answers_is_reported_alone(monkeypatch):
         assert b"revision_gaps" not in metrics.exposition()
 
 
+async def test_closing_does_not_wait_for_a_silent_database(monkeypatch):
+    """The collector behaves like psycopg, which answers a cancellation by waiting for the server."""
+    started = asyncio.Event()
+
+    async def hang(_gauges):
+        started.set()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            await asyncio.Event().wait()
+
+    for name, seconds in (("READ_SECONDS_MAX", 3_600), ("FIRST_SECONDS_MAX", 0), ("CANCEL_SECONDS", 0.01)):
+        monkeypatch.setattr(f"seapost.telemetry.sampler.{name}", seconds)
+    metrics = Metrics()
+    async with asyncio.timeout(20), Sampler({"hung": hang}, metrics=metrics):
+        await started.wait()
+    assert metrics.exposition() == b""
+
+
 def test_databases_add_up_and_none_hides_the_outage_of_another():
     """Two workers on one database count it once."""
     metrics = Metrics(clock=ManualClock())
