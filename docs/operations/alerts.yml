@@ -17,7 +17,7 @@ groups:
       - alert: SeapostDestinationUnserved
         expr: |
           max by (job, destination) (seapost_deliveries_pending) > 0
-          unless on (destination) seapost_breaker_state
+          unless on (job, destination) seapost_breaker_state
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -27,7 +27,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Component {{ $labels.part }} on {{ $labels.instance }} is stuck or cannot use its database.
+          summary: Component {{ $labels.part }} on {{ $labels.instance }} is stuck or cannot use its database or broker.
       - alert: SeapostMetricsStale
         expr: seapost_metrics_refresh_success == 0 or changes(seapost_metrics_refresh_success[10m]) >= 6
         for: 1m
@@ -49,12 +49,20 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Over 10% of the attempts for {{ $labels.destination }} fail.
+      - alert: SeapostDeliveriesDeferred
+        expr: |
+          sum by (job, destination) (rate(seapost_deliveries_settled_total{code="deferred"}[5m])) > 0
+          unless sum by (job, destination) (rate(seapost_deliveries_settled_total{code!="deferred"}[5m])) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: No delivery to {{ $labels.destination }} reaches a handler. Check its broker and consumers.
       - alert: SeapostBreakerOpen
         expr: max by (job, destination) (seapost_breaker_state{state!="closed"}) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The circuit breaker of {{ $labels.destination }} is not closing. Check the consumer.
+          summary: The circuit breaker of {{ $labels.destination }} is not closing. Run seapost status.
       - alert: SeapostQuarantined
         expr: max by (job, destination) (seapost_deliveries_quarantined_unacknowledged) > 0
         labels: {severity: warning}

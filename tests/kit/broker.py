@@ -1,6 +1,7 @@
 """NATS servers on loopback, and both sides of the transport as the runtime builds them."""
 
 import asyncio
+import itertools
 from contextlib import aclosing, asynccontextmanager
 
 import nats
@@ -90,9 +91,10 @@ class Deployment:
 
 async def until_reference(transport, claims, label):
     """Repeat a short call until it fails with this label; on a busy machine the first may not even connect."""
+    timeouts = itertools.count(0.4, 0.4)
 
     async def call():
-        first, *_ = await transport.deliver(claims, timeout_seconds=0.4)
+        first, *_ = await transport.deliver(claims, timeout_seconds=next(timeouts))
         assert not isinstance(first, Acknowledged)
         return first.reference.startswith(label) and first
 

@@ -4,6 +4,7 @@ from uuid import uuid4
 
 import pytest
 
+from seapost.transport.nats import cloudevents, connection, listener
 from tests.kit.broker import Deployment, servers
 
 
@@ -21,6 +22,9 @@ def prefix():
 
 
 @pytest.fixture
-def deployment(nats_server, tmp_path, prefix):
-    """Give the destination `billing` on the shared server."""
+def deployment(nats_server, tmp_path, prefix, monkeypatch):
+    """Give the destination `billing` on the shared server, whose slow answers must not count as an outage."""
+    monkeypatch.setattr(connection, "API_SECONDS", 20)
+    monkeypatch.setattr(cloudevents, "PUBLISH_SECONDS", 20)
+    monkeypatch.setattr(listener, "RECONNECT_SECONDS", 20)
     return Deployment(tmp_path, nats_server.url, nats_prefix=prefix)

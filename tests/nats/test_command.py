@@ -14,9 +14,11 @@ from seapost.model import Acknowledged, ErrorCode
 from seapost.runtime import Consumer, Endpoint, load_settings
 from seapost.runtime.transports import factories_of
 from seapost.transport.nats import channel
+from tests.kit.broker import servers
 from tests.kit.commands import Running, seapost
 from tests.kit.consumer import DEFINITION, Ordered, claim
-from tests.kit.eventually import eventually_async
+from tests.kit.eventually import eventually, eventually_async
+from tests.kit.telemetry import values
 
 APP = """
 import os
@@ -32,6 +34,28 @@ def ordered(transaction, event: Ordered):
     if event.do == "crash":
         os._exit(9)
 """
+
+
+def health(address):
+    """The status of both probes, and the consumer's health gauge."""
+    with httpx.Client(base_url=address, trust_env=False, timeout=20) as http:
+        live, ready, metrics = map(http.get, ("/livez", "/readyz", "/metrics"))
+    return live.status_code, ready.status_code, values(metrics.content, "seapost_worker_healthy", part="consumer")
+
+
+@pytest.mark.req("MET-05")
+def test_consumer_without_its_broker_is_unhealthy(database, tmp_path):
+    """Prometheus sees the outage, and the process still stops cleanly."""
+    (tmp_path / "app.py").write_text(APP)
+    assert seapost("init", "--dsn", database.dsn, folder=tmp_path).code == 0
+    with servers(tmp_path / "nats") as server:
+        command = ("consume", "app:inbox", "--dsn", database.dsn, "--url", server.url)
+        with Running(*command, folder=tmp_path, env={"SEAPOST_MONITOR_PORT": "0"}) as process:
+            address = process.logged("server.started")["address"]
+            server.kill()
+            eventually(lambda: health(address) == (200, 503, [0]))
+            process.signal(signal.SIGTERM)
+            assert process.finish().code == 0
 
 
 @pytest.mark.req("BRK-01", "BRK-04", "F20")
@@ -57,8 +81,7 @@ async def test_consume(nats_server, prefix, database, tmp_path, monkeypatch):
     async with aclosing(factories_of(endpoint).transport(endpoint)) as transport:
         with Running(*command, folder=tmp_path, env=env | {"SEAPOST_MONITOR_PORT": "0"}) as process:
             address = process.logged("server.started")["address"]
-            async with httpx.AsyncClient(base_url=address, trust_env=False, timeout=20) as http:
-                assert [(await http.get(path)).status_code for path in ("/livez", "/readyz")] == [200, 200]
+            await eventually_async(lambda: health(address) == (200, 200, [1]))
             good, unknown = await transport.deliver([claim(), claim(consumer_name="other")], timeout_seconds=60)
             assert (type(good), unknown.reference) == (Acknowledged, "unknown_consumer")
             process.signal(signal.SIGTERM)

@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+from functools import partial
 
 import pytest
 from nats.js.api import DiscardPolicy
@@ -86,15 +87,17 @@ async def test_full_stream_defers_until_it_drains(deployment, prefix):
 @pytest.mark.req("BRK-03", "BRK-07")
 async def test_provisioning(deployment, prefix, monkeypatch):
     """Nothing is created if provisioning is off; otherwise a deleted stream or consumer is created again."""
-    monkeypatch.setattr(listener, "CHECK_SECONDS", 0)
+    monkeypatch.setattr(listener, "CHECK_SECONDS", 3_600)  # create nothing while the server is still deleting it
     stream = f"{prefix}_billing_requests"
     async with deployment.listener(Recorder(), problem="stream not found", nats_provision=False):
         pass
     async with deployment.connected(Recorder()) as transport, deployment.client() as client:
-        await client.jetstream().delete_consumer(stream, "seapost")
-        assert await transport.deliver([claim()], timeout_seconds=30) == [APPLIED]
-        await client.jetstream().delete_stream(stream)
-        assert await transport.deliver([claim()], timeout_seconds=30) == [APPLIED]
+        jetstream = client.jetstream(timeout=20)
+        for delete in (partial(jetstream.delete_consumer, consumer="seapost"), jetstream.delete_stream):
+            await delete(stream)
+            with monkeypatch.context() as eager:
+                eager.setattr(listener, "CHECK_SECONDS", 0)
+                assert await transport.deliver([claim()], timeout_seconds=30) == [APPLIED]
 
 
 @pytest.mark.req("BRK-03")
@@ -191,20 +194,21 @@ async def test_broker_crash_during_a_batch_costs_no_attempt(tmp_path, monkeypatc
 
 @pytest.mark.req("BRK-04")
 async def test_consumer_without_its_database_stops_pulling(deployment):
-    """The other consumers get all further work."""
+    """The other consumers get all further work, and it reports the pause for as long as it lasts."""
 
     async def fail(_request):
         return [Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE)]
 
-    asked = asyncio.Event()
+    recovered = asyncio.Event()
 
     async def is_ready():
-        asked.set()
-        return False
+        return recovered.is_set()
 
-    async with deployment.listener(fail, is_ready=is_ready), deployment.transport() as transport:
+    async with deployment.listener(fail, is_ready=is_ready) as paused, deployment.transport() as transport:
         await transport.deliver([claim()], timeout_seconds=30)
-        await eventually_async(asked.is_set)
+        await eventually_async(lambda: "paused" in (paused.problem() or ""))
         async with deployment.listener(Recorder()):
             for _ in range(4):
                 assert await transport.deliver([claim()], timeout_seconds=30) == [APPLIED]
+        recovered.set()
+        await eventually_async(lambda: paused.problem() is None)

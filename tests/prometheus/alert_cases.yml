@@ -21,6 +21,7 @@ seapost:
     given:
       seapost_deliveries_pending{destination="billing"}: "4x30"
       seapost_deliveries_pending{destination="idle"}: "0x30"
+      seapost_breaker_state{destination="billing",state="closed",job="other-shard"}: "1x30"
   SeapostWorkerUnhealthy:
     series: seapost_worker_healthy{process="0"}
     firing: ["1x28 0 0"]
@@ -44,6 +45,13 @@ seapost:
     given:
       seapost_deliveries_settled_total{outcome="acknowledged"}: "0+100x30"
       seapost_deliveries_settled_total{code="deferred"}: "0+100x30"
+  SeapostDeliveriesDeferred:
+    series: seapost_deliveries_settled_total{destination="billing",outcome="acknowledged"}
+    firing: ["0x30", "0+100x20 2000x9"]
+    silent: ["0+1x30", "0+100x27 2700x2"]
+    given:
+      seapost_deliveries_settled_total{destination="billing",code="deferred"}: "0+2x30"
+      seapost_deliveries_settled_total{destination="idle",code="deferred"}: "7x30"
   SeapostBreakerOpen:
     series: seapost_breaker_state{state="open"}
     firing: ["1x27 0 1 1"]

@@ -140,13 +140,14 @@ class Consumer:
         """Keep the health checks current until cancelled."""
         monitor, pulse, problems = self._resolved().monitor, Pulse("consumer", time.monotonic), list[str]()
         with ExitStack() as stack:
-            address = None
+            address, reading = None, stack.enter_context(metrics.PROCESS.reading())
             if monitor.port is not None:
                 health = monitoring(monitor.host, monitor.port, lambda: [pulse.turn()], lambda: problems)
                 address = f"http://{monitor.host}:{stack.enter_context(health)}"
             _log.info(LogEvent.SERVER_STARTED, address=address, consumers=[inbox.name for inbox in self._inboxes])
             while True:
                 pulse.expect(BLOCKED_SECONDS)
+                reading.healthy("consumer", working=not self.problems(), valid_seconds=BLOCKED_SECONDS)
                 await asyncio.sleep(HEALTH_SECONDS)
                 if address is not None:
                     ready = await asyncio.gather(*(one.is_ready() for one in self._served))

@@ -161,7 +161,7 @@ WORKER: Final = Metric(
 HEALTHY: Final = Metric(
     "seapost_worker_healthy",
     Kind.GAUGE,
-    "1 while this component is making progress and can use its database.",
+    "1 while this component is making progress and can use its database, or for a consumer its broker.",
     ("part",),
 )
 REFRESHED: Final = Metric(

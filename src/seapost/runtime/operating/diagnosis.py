@@ -15,6 +15,12 @@ from seapost.store.status import DestinationRecord
 
 OVERDUE: Final = timedelta(minutes=1)
 
+_BROKER_CAUSES: Final = {
+    "broker_unavailable": "The broker is unreachable or refuses requests",
+    "stream_full": "The broker's stream is full",
+    "no_consumer": "No consumer is taking requests from the broker",
+}
+
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
@@ -56,12 +62,14 @@ def _dispatchers(seen: Evidence) -> Diagnosis | None:
     causes: list[tuple[str, DiagnosisCode, str]] = [
         ("stuck", "dispatcher_stuck", "Claiming or settling fails or hangs")
     ]
+    reference = seen.failure.error_ref if seen.failure else None
+    broker = _BROKER_CAUSES.get((reference or "").partition("-")[0])
     if has_work:  # a breaker stays open until there is a delivery to try
-        text = "Calls to the consumer keep failing, so the circuit breaker is open"
+        text = f"{broker or 'Calls to the consumer keep failing'}, so the circuit breaker is open"
         causes.append(("breaker_open", "breaker_open", text))
         causes.append(("throttled", "backing_off", "The consumer asked for a pause, so delivery is backing off"))
     if seen.failure is not None and "running" not in states:  # retries of a single delivery never open the breaker
-        text = "The consumer is unreachable or failed the whole call, so delivery is backing off"
+        text = f"{broker or 'The consumer is unreachable or failed the whole call'}, so delivery is backing off"
         causes.append(("call_failed", "backing_off", text))
     for state, code, text in causes:
         if count := states.count(state):

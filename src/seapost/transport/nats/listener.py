@@ -30,6 +30,8 @@ PULL_SECONDS: Final = 1.0
 CHECK_SECONDS: Final = 3.0
 """An idle listener checks this often that the stream still exists; a pull from a missing one only times out."""
 
+_PAUSED: Final = "the inbox is not ready; pulling is paused"
+
 
 class NatsListener:
     """Passes one destination's requests to `receive`, at most `concurrency` at a time.
@@ -55,6 +57,7 @@ class NatsListener:
         self._working: set[asyncio.Task[None]] = set()
         self._is_bound = False
         self._has_failed = False
+        self._is_paused = False
 
     def start(self) -> None:
         """Connect and pull in the background, through any outage."""
@@ -62,6 +65,8 @@ class NatsListener:
 
     def problem(self) -> str | None:
         """Why no request can arrive, or None."""
+        if self._is_paused:
+            return _PAUSED
         return None if self._is_bound and self._connection.is_open else self._connection.problem
 
     async def aclose(self, drain_seconds: float) -> None:
@@ -111,9 +116,10 @@ class NatsListener:
         while len(self._working) >= self._concurrency:
             await asyncio.wait(self._working, return_when=asyncio.FIRST_COMPLETED)
         while self._has_failed and not await self._is_ready():
-            self._connection.report("the inbox is not ready; pulling is paused")
+            self._is_paused = True
+            self._connection.report(_PAUSED)
             await asyncio.sleep(RETRY_SECONDS)
-        self._has_failed = False
+        self._has_failed = self._is_paused = False
 
     async def _accept(self, raw: Msg) -> None:
         # Acknowledged before it is handled: retries belong to the outbox, which isolates an event that crashes us.
