@@ -100,6 +100,9 @@ async def test_a_failure_in_the_middle_of_a_backlog_is_found(lean_kernel, operat
     found = await _diagnosis(operator)
     assert found.event_id == failed
     assert "stream_full" in found.message
+    for state in ("call_failed", "breaker_open"):
+        _report(lean_kernel, state, failed=failed)
+        assert (await _diagnosis(operator)).message.startswith("The broker's stream is full, so ")
 
 
 async def test_an_old_snapshot_is_found_without_pg_monitor(database, lean_kernel, operator):
