@@ -36,3 +36,18 @@ async def test_a_lock_timeout_caught_in_the_server_loses_no_write(statement, dat
         assert await rig.deliver(claims, 300) == ["applied"] * 2
         assert rig.effects(claims) == ids(claims)
         assert rig.kernel.value("select sum(total) from public.counter") == 1
+
+
+async def test_a_deferred_trigger_runs_without_the_short_lock_timeout(database):
+    """Nothing could be repeated if it caught that timeout during COMMIT."""
+    async with rig_of("psycopg", database) as rig, rig.started(batch=True):
+        rig.kernel.connection.execute("""
+            create table public.noted (timeout text);
+            create function public.note() returns trigger language plpgsql as $$ begin
+                update public.noted set timeout = current_setting('lock_timeout'); return null;
+            exception when others then return null; end $$;
+            create constraint trigger note after insert on public.noted initially deferred
+                for each row execute function public.note()""")
+        rig.acts["write"] = lambda handle: handle.sql("insert into public.noted values (null)")
+        assert await rig.deliver([rig.claim("write"), rig.claim()], 300) == ["applied"] * 2
+        assert rig.kernel.value("select timeout from public.noted") == "5s"

@@ -123,7 +123,9 @@ class Guard:
         """
         names = [name for name in self._values if name not in self._restored_at_commit]
         values = await store.finish(self._connection, consumer=consumer, receipts=receipts, parameters=names)
-        found = set(zip(names, values, strict=True)) - {("lock_timeout", _LOCK_TIMEOUT)}
+        found = set(zip(names, values, strict=True))
+        if not self._traits.has_subtransactions:  # otherwise a deferred trigger could catch the timeout during COMMIT
+            found.discard(("lock_timeout", _LOCK_TIMEOUT))
         if not found <= self._values.items():
             if self._values["synchronous_commit"] == "off":
                 del self._values["synchronous_commit"]  # `finish` turned it on for this commit
