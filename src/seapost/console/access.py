@@ -91,6 +91,10 @@ class Access:
         self._user = User(actor_name(actor), actions=actions, payloads=payloads)
         self._key = hmac.digest(self.token.encode(), b"seapost console session", "sha256")
 
+    def allow_address(self, address: str) -> None:
+        """Accept the listener's own IP address as a host; DNS rebinding cannot produce one."""
+        self._hosts.add(f"[{address}]" if ":" in address else address)
+
     def check_host(self, request: Request) -> None:
         """Refuse an unknown Host header, which is how DNS rebinding reaches a loopback server."""
         match = re.fullmatch(rf"({_HOST})(:[0-9]{{1,5}})?", request.headers.get("host", "").lower())

@@ -6,6 +6,7 @@ import asyncio
 import socket
 from collections.abc import Generator
 from contextlib import contextmanager, suppress
+from ipaddress import ip_address
 from threading import Thread
 from typing import Final
 
@@ -54,5 +55,7 @@ def serving_in_background(console: Console, *, host: str = "127.0.0.1", port: in
 
 def _link(console: Console, listener: socket.socket) -> str:
     """A link that logs in if the token is random. A configured token is never printed."""
+    if not ip_address(address := listener.getsockname()[0]).is_unspecified:
+        console.access.allow_address(address)
     base = url_of(listener).replace("//0.0.0.0:", "//127.0.0.1:").replace("//[::]:", "//[::1]:") + console.prefix
     return f"{base}/login?token={console.access.token}" if console.access.token_is_random else f"{base}/"

@@ -1,12 +1,15 @@
 """The checks that the shell applies to every section."""
 
+import sys
+
+import httpx
 import pytest
 from fastapi.security import HTTPBasic
 from starlette.applications import Starlette
 from starlette.responses import PlainTextResponse, RedirectResponse
 from starlette.routing import Mount
 
-from seapost.console import Access, Console, Section, User, create_console
+from seapost.console import Access, Console, Section, User, create_console, serving_in_background
 from seapost.errors import InvalidSetting
 from tests.kit.console import TOKEN, client, fields, links
 
@@ -28,6 +31,14 @@ def console(prefix="", **access):
     access = access if "authenticate" in access else {"token": TOKEN, "actor": "operator"} | access
     section = Section("Home", {"/": whoami, "/broken": broken}, actions={"/act": whoami})
     return Console([section], access=Access(**access), prefix=prefix)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs a second loopback address")
+def test_the_printed_link_passes_the_host_check():
+    """The address given as --host needs no --allow-host; other addresses do."""
+    with serving_in_background(console(), host="127.0.0.2") as link, httpx.Client(trust_env=False, timeout=60) as http:
+        assert http.get(link).status_code == 401
+        assert http.get(link, headers={"Host": "127.0.0.3"}).status_code == 400
 
 
 async def test_login_and_logout():
