@@ -5,9 +5,10 @@ from __future__ import annotations
 import time
 from collections.abc import Awaitable, Sequence
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from seapost.contracts.envelope_head import head_of
+from seapost.dispatcher.tally import NOT_FAILURES
 from seapost.model.outcome import Acknowledged, ErrorCode
 from seapost.telemetry import tracing
 from seapost.telemetry.tracing import Operation
@@ -19,8 +20,6 @@ if TYPE_CHECKING:
     from seapost.dispatcher.deliver import Delivered
     from seapost.dispatcher.settle import Settled
     from seapost.model.delivery import Claim
-
-_NOT_FAILURES: Final = frozenset({ErrorCode.DEFERRED, ErrorCode.WORKER_STOPPED})
 
 
 async def claim(destination: str, claiming: Awaitable[Batch | None]) -> Batch | None:
@@ -49,7 +48,7 @@ async def deliver(batch: Batch, delivering: Awaitable[Delivered]) -> Delivered:
             outcome.code
             for _, outcome in delivered.outcomes
             # A deferral has a reference only if something failed, such as a broker.
-            if not isinstance(outcome, Acknowledged) and (outcome.code not in _NOT_FAILURES or outcome.reference)
+            if not isinstance(outcome, Acknowledged) and (outcome.code not in NOT_FAILURES or outcome.reference)
         ]
         failures += [ErrorCode.LEASE_EXPIRED] * (len(batch.claims) - len(delivered.outcomes))
         if failures:

@@ -10,7 +10,7 @@ from seapost.model.outcome import ErrorCode
 from seapost.store.delivery import Postponement, Settlement
 
 SAMPLE_MAX: Final = 100
-_NOT_FAILURES: Final = frozenset({ErrorCode.DEFERRED.value, ErrorCode.WORKER_STOPPED.value})
+NOT_FAILURES: Final = frozenset({ErrorCode.DEFERRED.value, ErrorCode.WORKER_STOPPED.value})
 
 
 class Tally:
@@ -33,6 +33,6 @@ class Tally:
 
     def add_retried(self, done: Sequence[Postponement]) -> None:
         """Count the retries that follow a failure. A deferral does if it has an error reference."""
-        if failed := [one for one in done if one.reference or one.code not in _NOT_FAILURES]:
+        if failed := [one for one in done if one.reference or one.code not in NOT_FAILURES]:
             self.failed += len(failed)
             self.failed_event_id = failed[-1].fence.event_id
