@@ -129,9 +129,14 @@ def test_a_process_writes_no_table_and_reads_none_unless_it_audits(platform: Pla
 
 READ_BY_THE_AUDITOR = {
     Database.BILLING: {"billing.settlement_quint"},
-    Database.CORE: {"operations.view_current_v1", "operations.view_sense_v1"},
+    Database.CORE: {
+        "operations.view_current_v1",
+        "operations.view_sense_v1",
+        "operations.query_find_v1",
+        "operations.query_operation_v1",
+    },
 }
-"""What the views of the settlement chain call as their reader (ORD-08), and the check of the operations view."""
+"""What the views of the settlement chain call as their reader (ORD-08), and the reads of the operations view."""
 
 
 @pytest.mark.req("SEC-01", "SEC-06")
