@@ -105,6 +105,15 @@ async def test_a_failure_in_the_middle_of_a_backlog_is_found(lean_kernel, operat
         assert (await _diagnosis(operator)).message.startswith("The broker's stream is full, so ")
 
 
+async def test_unregistered_routes_name_the_missing_command(lean_kernel, operator):
+    """Their error code alone would suggest that the consumer is down."""
+    Clock(lean_kernel.connection)
+    lean_kernel.append_new()
+    lean_kernel.retry(lean_kernel.claim_one(), code="dependency_unavailable", reference="delivery_set_unregistered")
+    _report(lean_kernel)
+    assert "seapost routes apply --consumer" in (await _diagnosis(operator)).message
+
+
 async def test_an_old_snapshot_is_found_without_pg_monitor(database, lean_kernel, operator):
     """The operator role cannot see when another role's transaction began, so heartbeats date it."""
     clock = Clock(lean_kernel.connection)

@@ -91,6 +91,8 @@ def _failures(seen: Evidence) -> Diagnosis | None:
     text = "Individual deliveries failed and are backing off before their next attempt"
     if seen.failure.error_code == ErrorCode.REVISION_GAP:
         text = "Deliveries are backing off until the consumer has an earlier revision of their key"
+    elif seen.failure.error_ref == "delivery_set_unregistered":
+        text = "The consumer does not know these routes; register them with `seapost routes apply --consumer`"
     return _diagnosis("backing_off", "warning", text, seen.failure)
 
 
