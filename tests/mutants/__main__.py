@@ -60,7 +60,7 @@ def _arguments() -> argparse.Namespace:
 
 def _copy(work: Path, name: str) -> Path:
     target = work / name / "src"
-    shutil.copytree(SOURCE, target, ignore=shutil.ignore_patterns("__pycache__"))
+    shutil.copytree(SOURCE, target)  # keeps modification times, so only a mutated file is compiled again
     return target
 
 
