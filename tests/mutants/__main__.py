@@ -41,7 +41,7 @@ def main() -> int:
         work = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="seapost-mutants-")))
         work.chmod(0o755)  # as root, the server runs as a user of its own and must get in
         server = stack.enter_context(EmbeddedServer(work / "data", settings={"fsync": "off", "max_connections": "200"}))
-        baseline = _baseline(work, server.dsn(), mutants)
+        baseline = _baseline(work, server.dsn(), mutants, options.jobs)
         if baseline.word != "survived":
             console.print(f"the tests do not pass on the unchanged source: {baseline.killer}\n{baseline.output}")
             return 1
@@ -64,9 +64,9 @@ def _copy(work: Path, name: str) -> Path:
     return target
 
 
-def _baseline(work: Path, dsn: str, mutants: Iterable[Mutant]) -> Verdict:
+def _baseline(work: Path, dsn: str, mutants: Iterable[Mutant], jobs: int) -> Verdict:
     tests = sorted({killer for mutant in mutants for killer in mutant.killers})
-    return judge(_copy(work, "unchanged"), tests, dsn, work / "unchanged.xml")
+    return judge(_copy(work, "unchanged"), [f"-n{jobs}", *tests], dsn, work / "unchanged.xml")
 
 
 def _run(work: Path, dsn: str, mutants: list[Mutant], jobs: int) -> list[tuple[Mutant, Verdict]]:
