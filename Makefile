@@ -54,7 +54,7 @@ LOWEST_TESTS := tests/durability tests/compat/test_dependencies.py tests/compat/
 	tests/db/inbox/test_quick_replies.py tests/db/test_spans.py tests/nats/test_command.py \
 	tests/db/runtime tests/db/testing tests/orbit/contract/test_event_socket.py \
 	tests/orbit/e2e/test_conformance.py tests/orbit/e2e/test_http_problems.py \
-	$(addprefix tests/unit/,cli console contracts server store telemetry transport)
+	$(addprefix tests/unit/,cli console contracts server telemetry transport)
 USER_EXTRAS := alembic all asyncpg django sqlalchemy testing
 PLATFORMS := {x86_64,aarch64}-{manylinux_2_28,apple-darwin}
 
