@@ -35,14 +35,23 @@ def _frozen(kernel: Kernel, text: bytes) -> tuple[str, list[str]]:
 
 
 @pytest.mark.req("SET-31", "NEG-51", "REF-04", "SET-17")
+@pytest.mark.parametrize(
+    "append",
+    [
+        "select seapost.outbox_append_v1(%s)",
+        "select seapost.outbox_append_prepared_v1(%s)",
+        "select seapost.outbox_append_prepared_v2(%s, null, array[now() + interval '1 day'])",
+    ],
+    ids=["sql", "prepared", "delayed"],
+)
 def test_an_activation_waits_for_the_appends_in_flight(
-    kernel: Kernel, each_guard_database: TestDatabase, sessions: SessionFactory
+    kernel: Kernel, each_guard_database: TestDatabase, sessions: SessionFactory, append: str
 ) -> None:
     """The event of an open producer commits under the old definition before the new one becomes active."""
     kernel.register(NEXT)
     producer, operator = sessions(each_guard_database)
     old = envelope()
-    producer.call(_append(old))
+    producer.call(lambda connection: Kernel(connection).value(append, [old]))
     switching = operator.start_call(_activate)
     operator.wait_until_blocked(by=producer)
     assert not switching.done
