@@ -130,5 +130,6 @@ class AsyncpgTransactions(AsyncTransactions):
                                 connection.remove_query_logger(observe)
             finally:
                 if not link.release():
+                    await link.wait_closed()
                     with suppress(Exception):  # the pool has taken a lost connection back already
                         connection.terminate()

@@ -24,7 +24,7 @@ from uuid import UUID
 import psycopg
 from sqlalchemy import Connection, bindparam, text
 from sqlalchemy import event as events
-from sqlalchemy.engine import TwoPhaseTransaction
+from sqlalchemy.engine import AdaptedConnection, TwoPhaseTransaction
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession, async_scoped_session
 from sqlalchemy.orm import Session, scoped_session
 from sqlalchemy.pool import ConnectionPoolEntry, Pool
@@ -314,9 +314,18 @@ def _on_checkout(*_arguments: object) -> None:
 
 @events.listens_for(Pool, "checkin")
 def _on_checkin(_connection: object, record: ConnectionPoolEntry) -> None:
-    link: Link | None = record.info.pop(_LINK_KEY, None)
+    link: Link | None = record.info.get(_LINK_KEY)
     if link is not None and not link.release():
         record.invalidate()
+    record.info.pop(_LINK_KEY, None)
+
+
+@events.listens_for(Pool, "invalidate")
+def _on_invalidate(connection: object, record: ConnectionPoolEntry, _error: BaseException | None) -> None:
+    """SQLAlchemy terminates the connection next."""
+    link: Link | None = record.info.get(_LINK_KEY)
+    if link is not None and link.closing is not None and not link.closing.done():
+        cast("AdaptedConnection", connection).run_async(lambda _driver: link.wait_closed())
 
 
 @contextmanager

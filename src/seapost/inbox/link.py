@@ -38,12 +38,14 @@ class Link:
         connection: psycopg's or asyncpg's.
         evict: gives the pool back the slot of a connection whose handler never returns.
         is_committed: the server has committed; the library may still be running commit callbacks.
+        closing: the close of an interrupted asyncpg connection.
     """
 
     connection: AnyConnection
     monitor: StatementMonitor = field(default_factory=StatementMonitor)
     evict: Callable[[], Awaitable[None]] | None = None
     is_committed: bool = False
+    closing: asyncio.Task[None] | None = None
     _is_released: bool = False
     _lock: Lock = field(default_factory=Lock)
 
@@ -76,10 +78,19 @@ class Link:
             if isinstance(self.connection, Connection | AsyncConnection):
                 await _disconnect(self.connection)
             else:
-                await connection.close(timeout=CANCEL_SECONDS)
+                self.closing = asyncio.create_task(connection.close(timeout=CANCEL_SECONDS))
+                await self.closing
         if self.evict is not None:
             with suppress(Exception):
                 await self.evict()
+
+    async def wait_closed(self) -> None:
+        """Call before terminating an asyncpg connection, which would drop the cancel request of `interrupt`.
+
+        The statement fails before the request is confirmed, and PgBouncer 1.18 crashes if a client drops it then.
+        """
+        if self.closing is not None:
+            await asyncio.wait([self.closing])
 
 
 async def _disconnect(connection: Connection[Any] | AsyncConnection[Any]) -> None:
