@@ -20,6 +20,9 @@ from tests.kit.eventually import eventually_async
 from tests.kit.server_defaults import set_defaults
 
 BUMP = "update public.counter set total = total + 1 where id = {}"
+WAITING = """
+select pid from pg_stat_activity
+where datname = current_database() and wait_event_type = 'Lock' and wait_event <> 'extend'"""
 
 
 @pytest.fixture(params=["psycopg", "psycopg-async"])
@@ -188,11 +191,20 @@ async def test_a_replaced_row_factory_is_restored(rig):
 @pytest.mark.req("ORD-02")
 @pytest.mark.parametrize("rig", ["projection"], indirect=True)
 async def test_revisions_keep_their_order_across_transactions(rig):
-    """Cutting a call creates no gap."""
+    """Cutting a call creates no gap. While a revision runs, its successors take no connection and other keys finish."""
     rig.acts["cut"] = lambda handle: handle.savepoint("select 1")
     async with rig.started():
-        claims = [parcels.event(key, revision, "cut") for revision in range(10, 0, -1) for key in "ab"]
-        assert await rig.deliver(claims) == ["applied"] * 20
+        held, others = (
+            [parcels.event(key, number, "hang" if (key, number) == ("a", 2) else "cut") for number in range(10, 0, -1)]
+            for key in "ab"
+        )
+        call = asyncio.create_task(rig.deliver(held + others))
+        await eventually_async(lambda: held[-2].fence.event_id in rig.calls, what="the second revision")
+        await eventually_async(lambda: len(rig.effects(others)) == 10 or rig.kernel.rows(WAITING), what="the other key")
+        assert not rig.kernel.rows(WAITING)
+        assert rig.effects(held) == ids(held[-1:])
+        rig.release.set()
+        assert await call == ["applied"] * 20
     assert rig.kernel.count("projection_gaps") == 0
 
 
