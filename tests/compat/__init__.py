@@ -1,1 +1,4 @@
-"""Compatibility with release 0.1.0: its public surface and the data that it stored."""
+"""Compatibility with every release: its public surface, its migrations and the data that it stored."""
+
+RELEASES = {"0.1.0": "50838a4", "0.2.0": "1169abb"}
+"""The commit of each release, oldest first."""

@@ -1,4 +1,4 @@
-"""A working directory with its own PostgreSQL cluster, saved to and restored from `stored/NAME.tar.xz`.
+"""A working directory with its own PostgreSQL cluster, saved to and restored from `stored/RELEASE/NAME.tar.xz`.
 
 A bundle holds the directory's files and `cluster.sql`, the output of pg_dumpall: roles, schemas, grants and rows.
 Its keys and passwords were generated for it and open nothing else.
@@ -94,10 +94,10 @@ def empty():
 
 
 @contextmanager
-def restored(name):
+def restored(name, release="0.1.0"):
     """The installation as the release left it."""
     with empty() as site:
-        with tarfile.open(Path(__file__).with_name("stored") / f"{name}.tar.xz") as tar:
+        with tarfile.open(Path(__file__).with_name("stored") / release / f"{name}.tar.xz") as tar:
             for member in tar:
                 path = site.folder / member.name
                 path.parent.mkdir(parents=True, exist_ok=True)

@@ -1,11 +1,14 @@
-"""Lists the commands, settings, routes, metrics and SQL objects of the imported code, as `name: item; item` entries.
+"""Lists the imported code's commands, settings, routes, metrics, migrations and SQL objects as `name: item; item`.
 
 An entry stays compatible while it keeps every released item and gains no item that starts with `requires`.
+This module also runs against each release, so it skips what an older one lacks.
 """
 
+import hashlib
 import re
 from enum import Enum
 from importlib import import_module
+from pathlib import Path
 from unittest.mock import MagicMock
 
 import httpx
@@ -29,6 +32,7 @@ from tests.kit.oceanway.database import new_database
 from tests.kit.orbit.database import new_orbit_database
 
 PROBES = ("/livez", "/readyz", "/metrics")
+PLACEHOLDER = re.compile(r"\{[^}]*\}")
 SQL_OBJECTS = """
 select format('function %s.%s(%s)', n.nspname, p.proname, pg_get_function_identity_arguments(p.oid)),
        array['returns ' || pg_get_function_result(p.oid)]
@@ -57,6 +61,16 @@ def breaks(released, current):
                     yield f"{name} now {item}"
             elif item in items and not item.startswith("requires"):
                 yield f"{name} lost {item}"
+
+
+def _attributes(module):
+    """The attributes of a module, or none if this release lacks it."""
+    try:
+        return vars(import_module(module))
+    except ModuleNotFoundError as error:
+        if not module.startswith(error.name):
+            raise
+        return {}
 
 
 def commands():
@@ -103,7 +117,21 @@ def settings():
 
 def metrics():
     """Metric names with their type and labels."""
-    return {one.name: [str(one.kind), *one.labels] for one in vars(catalog).values() if isinstance(one, catalog.Metric)}
+    declared = [*vars(catalog).values(), *_attributes("oceanway.upkeep.unbilled").values()]
+    found = {one.name: [str(one.kind), *one.labels] for one in declared if isinstance(one, catalog.Metric)}
+    for name, (_help, labels) in _attributes("orbit.server.metrics").get("GAUGES", {}).items():
+        found[f"orbit_{name}"] = ["gauge", *labels]
+    return found
+
+
+def migrations():
+    """The migration files of all three packages, with their SHA-256."""
+    source = Path(seapost.__file__).parents[1]
+    return {
+        path.relative_to(source).as_posix(): [hashlib.sha256(path.read_text(encoding="utf-8").encode()).hexdigest()]
+        for package in PACKAGES
+        for path in (source / package).glob("**/sql/migrations/*.sql")
+    }
 
 
 async def routes():
@@ -114,8 +142,11 @@ async def routes():
     found = {}
     for program, app in (("orbit serve", orbit), ("seapost serve", receiver)):
         for route in app.routes:
-            path = re.sub(r"\{[^}]*\}", "{}", route.path)
+            path = PLACEHOLDER.sub("{}", route.path)
             found.setdefault(f"{program} {path}", []).extend(sorted(getattr(route, "methods", ["WEBSOCKET"])))
+    if oceanway_app := _attributes("oceanway.api.app").get("create_app"):
+        for path, methods in oceanway_app(MagicMock()).openapi()["paths"].items():
+            found[f"oceanway api {PLACEHOLDER.sub('{}', path)}"] = sorted(map(str.upper, methods))
     for owner in SERVED:
         serving = Serving(owner, verifier=MagicMock())
         register_reads(serving, MagicMock())

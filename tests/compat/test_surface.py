@@ -1,29 +1,33 @@
-"""Programs written against release 0.1.0 keep working. When a test fails, add an alias; never edit `surface/`."""
+"""Programs written against a release keep working. When a test fails, add an alias; never edit `surface/`."""
 
 from pathlib import Path
 
 import pytest
 
-from tests.compat import interfaces
+from tests.compat import RELEASES, interfaces
 from tests.compat.python_names import describe, incompatibility, resolve
 
 
-def _lines(name):
-    lines = (Path(__file__).with_name("surface") / f"{name}.txt").read_text(encoding="utf-8").splitlines()
+def _lines(release, name):
+    lines = (Path(__file__).with_name("surface") / release / f"{name}.txt").read_text(encoding="utf-8").splitlines()
     assert len(lines) > 10
     return [line for line in lines if not line.startswith("#")]
 
 
-def _entries(name):
-    entries = (f"{line} ".partition(": ") for line in _lines(name))
+def _entries(release, name):
+    entries = (f"{line} ".partition(": ") for line in _lines(release, name))
     return {key: [item for item in items.strip().split("; ") if item] for key, _, items in entries}
+
+
+def _breaks(name, current):
+    return [f"{one}: {text}" for one in RELEASES for text in interfaces.breaks(_entries(one, name), current)]
 
 
 def test_python_names_accept_the_released_calls():
     """Every released name can be imported from where it was, and called as it was."""
     broken = []
     owner = ""
-    for line in _lines("python"):
+    for line in [line for release in RELEASES for line in _lines(release, "python")]:
         name, released = line.split(maxsplit=1)
         if name.startswith("."):
             name = owner + name
@@ -41,17 +45,22 @@ def test_python_names_accept_the_released_calls():
 @pytest.mark.parametrize("kind", ["commands", "settings", "metrics"])
 def test_released_entries_remain(kind):
     """No command, option, exit code, setting, metric or label is gone, and no option has become required."""
-    assert list(interfaces.breaks(_entries(kind), getattr(interfaces, kind)())) == []
+    assert _breaks(kind, getattr(interfaces, kind)()) == []
 
 
 async def test_released_routes_remain():
     """Every released path is served with its methods."""
-    assert list(interfaces.breaks(_entries("routes"), await interfaces.routes())) == []
+    assert _breaks("routes", await interfaces.routes()) == []
 
 
 def test_released_sql_objects_remain(database_server):
     """Released functions keep their exact signature, and views keep their columns."""
-    assert list(interfaces.breaks(_entries("sql"), interfaces.sql_objects(database_server))) == []
+    assert _breaks("sql", interfaces.sql_objects(database_server)) == []
+
+
+def test_released_migrations_are_unchanged():
+    """An installed database refuses a migration whose checksum differs. Undo the edit and add a new migration."""
+    assert _breaks("migrations", interfaces.migrations()) == []
 
 
 async def _asynchronous(a, b=1, *, c=2):

@@ -1,4 +1,4 @@
-"""Writes `stored/oceanway.tar.xz`: five databases with runs at each stage, settings, keys and passwords."""
+"""Writes `stored/RELEASE/oceanway.tar.xz`: five databases with runs at each stage, settings, keys and passwords."""
 
 import sys
 from pathlib import Path
@@ -56,4 +56,4 @@ def write(site):
 if __name__ == "__main__":
     with empty() as installation:
         write(installation)
-        installation.save(Path(sys.argv[1], "stored", "oceanway.tar.xz"))
+        installation.save(Path(sys.argv[1], "oceanway.tar.xz"))

@@ -1,4 +1,4 @@
-"""Writes `stored/orbit.tar.xz`: queued and running tasks, and results that a subscriber has not acknowledged."""
+"""Writes `stored/RELEASE/orbit.tar.xz`: queued and running tasks, and results that a subscriber has not acknowledged."""
 
 import sys
 from pathlib import Path
@@ -42,4 +42,4 @@ def write(site):
 if __name__ == "__main__":
     with empty() as installation:
         write(installation)
-        installation.save(Path(sys.argv[1], "stored", "orbit.tar.xz"))
+        installation.save(Path(sys.argv[1], "orbit.tar.xz"))

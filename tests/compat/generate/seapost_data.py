@@ -1,4 +1,4 @@
-"""Writes `stored/seapost.tar.xz`: an outbox, a consumer with a projection, an archive, settings and keys."""
+"""Writes `stored/RELEASE/seapost.tar.xz`: an outbox, a consumer with a projection, an archive, settings and keys."""
 
 import shutil
 import sys
@@ -55,4 +55,4 @@ def write(site):
 if __name__ == "__main__":
     with empty() as installation:
         write(installation)
-        installation.save(Path(sys.argv[1], "stored", "seapost.tar.xz"))
+        installation.save(Path(sys.argv[1], "seapost.tar.xz"))

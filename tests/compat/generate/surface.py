@@ -1,10 +1,11 @@
-"""Writes the listings in `surface/` from the tree in the working directory."""
+"""Writes the listings in `surface/RELEASE` from the tree in the working directory."""
 
 import ast
 import asyncio
 import inspect
 import re
 import sys
+import tomllib
 from importlib import import_module
 from pathlib import Path
 
@@ -12,7 +13,7 @@ from seapost.testing.databases import serve_databases
 from tests.compat import interfaces
 from tests.compat.python_names import describe, is_ours, members, resolve
 
-HEADER = "# Release 0.1.0, written by `python -m tests.compat.generate surface`. Do not edit."
+HEADER = "# Release {}, written by `python -m tests.compat.generate`. Do not edit."
 IMPORT = re.compile(r"^\s*from ((?:seapost|orbit|oceanway)[\w.]*) import (\([^)]*\)|.*)", re.MULTILINE)
 PUBLIC_MEMBER = re.compile(r"(?!model_config)[a-zA-Z]\w*|__(a?enter|a?exit|a?iter|call|len|getitem|init_subclass)__")
 # The manual names these in prose and on command lines.
@@ -39,8 +40,18 @@ def _exports(name):
     }
 
 
+def _importable_modules():
+    """The modules outside packages' `__init__` that the import rules let applications use."""
+    rules = tomllib.loads(Path("pyproject.toml").read_text(encoding="utf-8"))["tool"]["importlinter"]["contracts"]
+    allowed = [line.split()[-1] for rule in rules if rule["id"] == "public" for line in rule.get("ignore_imports", [])]
+    for pattern in [*allowed, "seapost.*"]:
+        for path in Path("src").glob(pattern.replace(".", "/") + ".py"):
+            if path.stem not in {"__init__", "models"}:  # Django's models need a configured project
+                yield ".".join(path.with_suffix("").parts[1:])
+
+
 def _public_names():
-    modules = set(DOCUMENTED_MODULES)
+    modules = {*DOCUMENTED_MODULES, *_importable_modules()}
     for path in Path("src").rglob("*.py"):
         is_package = path.stem == "__init__"
         if "__all__" in path.read_text(encoding="utf-8") if is_package else path.parent.name in {"adapters", "testing"}:
@@ -90,13 +101,14 @@ def main(folder):
         "commands": interfaces.commands(),
         "settings": interfaces.settings(),
         "metrics": interfaces.metrics(),
+        "migrations": interfaces.migrations(),
         "routes": asyncio.run(interfaces.routes()),
         "sql": _public_sql(),
     }.items():
         listings[kind] = [f"{name}: {'; '.join(items)}".rstrip() for name, items in sorted(entries.items())]
     for kind, lines in listings.items():
-        (folder / f"{kind}.txt").write_text("\n".join([HEADER, *lines, ""]), encoding="utf-8")
+        (folder / f"{kind}.txt").write_text("\n".join([HEADER.format(folder.name), *lines, ""]), encoding="utf-8")
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1], "surface"))
+    main(Path(sys.argv[1]))
