@@ -33,7 +33,7 @@ class SlowCancels(Proxy):
         self.waited = []
 
     def _pump(self, gate, from_socket, to_socket):
-        with suppress(OSError):
+        with suppress(OSError, ValueError):  # select raises ValueError once the proxy has closed the socket
             if gate is self._gates[Way.DOWN]:
                 if not from_socket.recv(1, socket.MSG_PEEK):
                     return  # the server confirms a cancel request by closing the connection without a reply

@@ -153,56 +153,16 @@ async def test_an_immediate_restart_of_the_server_is_survived(database_server: D
         await eventually_async(lambda: ear.sweeps == 2, what="the second sweep")
 
 
-class BlackHole:
-    """A relay that on request swallows everything without closing anything, as a broken network does."""
-
-    def __init__(self, target: str) -> None:
-        self.target = target
-        self.swallows = False
-        self._writers: list[asyncio.StreamWriter] = []
-
-    async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Relay one connection in both directions."""
-        there, back = await asyncio.open_unix_connection(self.target)
-        self._writers += [writer, back]
-        await asyncio.gather(self._copy(reader, back), self._copy(there, writer))
-
-    async def _copy(self, source: asyncio.StreamReader, target: asyncio.StreamWriter) -> None:
-        with suppress(OSError):
-            while data := await source.read(65536):
-                if not self.swallows:
-                    target.write(data)
-                    await target.drain()
-        if not self.swallows:
-            target.close()
-
-    def close(self) -> None:
-        """Cut everything."""
-        for writer in self._writers:
-            writer.close()
-
-
 @pytest.mark.req("F72")
 async def test_a_silent_network_is_noticed_by_the_probe(database_server: DatabaseServer) -> None:
     """A session that is swallowed without a FIN is given up when its probe is not answered in time."""
-    parameters = conninfo.conninfo_to_dict(database_server.dsn())
-    folder = str(parameters.get("host", ""))
-    if not folder.startswith("/"):
-        pytest.skip("the relay needs the server's unix socket")
-    hole = BlackHole(f"{folder}/.s.PGSQL.{parameters.get('port', 5432)}")
-    relay = await asyncio.start_server(hole.serve, "127.0.0.1", 0)
-    port = relay.sockets[0].getsockname()[1]
-    dsn = conninfo.make_conninfo("", **{**parameters, "host": "127.0.0.1", "port": port, "connect_timeout": 2})
-    try:
-        async with _ear(dsn) as ear:
-            hole.swallows = True
+    with Proxy.before_database(database_server.dsn()) as proxy:
+        async with _ear(conninfo.make_conninfo(proxy.dsn(database_server.dsn()), connect_timeout=2)) as ear:
+            proxy.hold()
             await eventually_async(lambda: not ear.listener.connected, what="the loss of the session")
-            hole.swallows = False
+            proxy.release()
             await eventually_async(lambda: ear.sweeps == 2, what="the second sweep")
             assert ear.listener.age_seconds < 5
-    finally:
-        hole.close()
-        relay.close()
 
 
 async def test_a_pooler_ends_the_listener(empty_database: TestDatabase, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -70,6 +70,8 @@ class Proxy:
         self._ended = threading.Event()
         self._lock = threading.Lock()
         self._pairs: list[tuple[socket.socket, socket.socket]] = []
+        self._acceptor = threading.Thread(target=self._accept, daemon=True)
+        self._pumps: list[threading.Thread] = []
         self._listening = socket.create_server(("127.0.0.1", 0))
         self.port: int = self._listening.getsockname()[1]
         self.connections = 0
@@ -93,7 +95,7 @@ class Proxy:
         return f"http://127.0.0.1:{self.port}"
 
     def __enter__(self) -> Self:
-        threading.Thread(target=self._accept, daemon=True).start()
+        self._acceptor.start()
         return self
 
     def __exit__(
@@ -103,10 +105,13 @@ class Proxy:
         with contextlib.suppress(OSError):
             self._listening.shutdown(socket.SHUT_RDWR)
         self._listening.close()
+        self._acceptor.join()  # it may be setting up a connection that `cut` does not know yet
+        self.cut()
         self.release()
         for gate in self._forgotten:
             gate.is_open.set()
-        self.cut()
+        for pump in self._pumps:
+            pump.join()
 
     def hold(self, *ways: Way) -> None:
         """Pass nothing on, without a word to either side; both directions unless named."""
@@ -186,7 +191,9 @@ class Proxy:
                 self._pairs.append((near, far))
                 gates = self._gates
             for gate, from_socket, to_socket in ((gates[Way.UP], near, far), (gates[Way.DOWN], far, near)):
-                threading.Thread(target=self._pump, args=(gate, from_socket, to_socket), daemon=True).start()
+                pump = threading.Thread(target=self._pump, args=(gate, from_socket, to_socket), daemon=True)
+                self._pumps.append(pump)
+                pump.start()
 
     def _pump(self, gate: _Gate, from_socket: socket.socket, to_socket: socket.socket) -> None:
         try:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing, suppress
 
 from fastapi import FastAPI
 
@@ -26,20 +26,30 @@ async def serving(app: FastAPI) -> AsyncGenerator[str]:
 @asynccontextmanager
 async def peer(script: Script) -> AsyncGenerator[str]:
     """Listen on a loopback port and let the script answer each connection; gives the base URL."""
+    answering: dict[asyncio.Task[None], asyncio.StreamWriter] = {}
 
     async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        try:
+        with suppress(ConnectionError, asyncio.IncompleteReadError), closing(writer):
             await script(reader, writer)
-        except (ConnectionError, asyncio.IncompleteReadError, asyncio.CancelledError):
-            pass
-        finally:
-            writer.close()
 
-    server = await asyncio.start_server(answer, "127.0.0.1", 0)
+    def connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        answering[asyncio.create_task(answer(reader, writer))] = writer
+
+    server = await asyncio.start_server(connected, "127.0.0.1", 0)
     try:
         yield f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
     finally:
+        # asyncio leaks a connection that is accepted but not yet set up when the server closes. That takes two turns.
+        asyncio.get_running_loop().remove_reader(server.sockets[0].fileno())
+        await asyncio.sleep(0)
+        await asyncio.sleep(0)
         server.close()
+        for task, writer in answering.items():
+            task.cancel()
+            writer.transport.abort()
+        for result in await asyncio.gather(*answering, return_exceptions=True):
+            if isinstance(result, Exception):
+                raise result
 
 
 async def read_request(reader: asyncio.StreamReader) -> bytes:

@@ -1,4 +1,4 @@
-"""Writes `stored/RELEASE/orbit.tar.xz`: queued and running tasks, and results that a subscriber has not acknowledged."""
+"""Writes `stored/RELEASE/orbit.tar.xz`: queued and running tasks, and unacknowledged results."""
 
 import sys
 from pathlib import Path
