@@ -6,16 +6,14 @@ import asyncio
 import socket
 from collections.abc import AsyncGenerator, Generator
 from contextlib import asynccontextmanager, contextmanager
-from typing import Any, Final
+from typing import Any
 
 import uvicorn
 from starlette.types import ASGIApp
 
-from seapost.model.errors import InvalidSetting
+from seapost.runtime.sockets import BACKLOG, listen, url_of
 
-__all__ = ["HttpServer", "listen", "url_of"]
-
-BACKLOG: Final = 2048
+__all__ = ["BACKLOG", "HttpServer", "listen", "url_of"]
 
 
 class HttpServer(uvicorn.Server):
@@ -71,25 +69,3 @@ class HttpServer(uvicorn.Server):
         finally:
             self.should_exit = True
             await serving
-
-
-def listen(host: str = "127.0.0.1", port: int = 0, *, setting: str = "port") -> socket.socket:
-    """Open a listening socket; port 0 picks a free port.
-
-    Raises:
-        InvalidSetting: the address is unavailable. The message names `setting`.
-    """
-    try:
-        family = socket.AF_INET6 if ":" in host else socket.AF_INET
-        listener = socket.create_server((host, port), family=family, backlog=BACKLOG)
-    except OSError as error:
-        raise InvalidSetting(f"{setting}: cannot listen on {host}:{port}: {error.strerror}") from None
-    # asyncio sets this only on sockets that name their protocol. Without it a small response can wait 40 ms.
-    listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    return listener
-
-
-def url_of(listener: socket.socket) -> str:
-    """The base URL of a listening socket."""
-    host, port = listener.getsockname()[:2]
-    return f"http://[{host}]:{port}" if ":" in host else f"http://{host}:{port}"

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import json
 import math
+import socket
 import threading
 from collections.abc import Callable, Generator, Iterable, Sequence
 from contextlib import contextmanager
@@ -18,8 +19,8 @@ from typing import Any, Final
 from wsgiref.simple_server import WSGIRequestHandler, WSGIServer
 
 from seapost.dispatcher.pulse import Turn
-from seapost.model.errors import InvalidSetting
 from seapost.runtime.outbox_metrics import outbox_sampler
+from seapost.runtime.sockets import listen
 from seapost.telemetry import metrics
 
 __all__ = ["liveness", "monitoring", "outbox_sampler"]
@@ -31,6 +32,13 @@ StartResponse = Callable[[str, list[tuple[str, str]]], object]
 
 class _Server(ThreadingMixIn, WSGIServer):
     daemon_threads = True
+
+    def __init__(self, listener: socket.socket) -> None:
+        super().__init__(listener.getsockname()[:2], _Handler, bind_and_activate=False)
+        self.socket.close()
+        self.socket = listener
+        self.server_name, self.server_port = listener.getsockname()[:2]
+        self.setup_environ()
 
     def handle_error(self, request: object, client_address: object) -> None:
         """A client that goes away is nobody's concern."""
@@ -77,12 +85,10 @@ def monitoring(
                     start_response, "404 Not Found", "text/plain; charset=utf-8", b"/livez, /readyz or /metrics\n"
                 )
 
-    try:
-        server = _Server((host, port), _Handler)
-    except OSError as error:
-        raise InvalidSetting(f"monitor.port: cannot listen on {host}:{port}: {error.strerror}") from None
+    server = _Server(listen(host, port, setting="monitor.port"))
     server.set_app(answer)
-    thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.1}, name="seapost-monitor")
+    # A daemon, so that a process can exit while a Worker still runs in a daemon thread of its own.
+    thread = threading.Thread(target=server.serve_forever, args=(0.1,), name="seapost-monitor", daemon=True)
     thread.start()
     try:
         yield server.server_port

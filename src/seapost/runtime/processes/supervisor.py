@@ -23,6 +23,7 @@ from seapost.runtime.monitor import monitoring
 from seapost.runtime.processes.health import Health
 from seapost.runtime.processes.job import Job, Started, Stopped
 from seapost.runtime.signals import STOP_SIGNALS, URGENT_ORDERS
+from seapost.runtime.sockets import base_url
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
@@ -126,7 +127,7 @@ class Supervisor:
                 port = stack.enter_context(
                     monitoring(monitor.host, monitor.port, health.progress, health.obstacles, health.exposition)
                 )
-                _LOG.info(LogEvent.SERVER_STARTED, address=f"http://{monitor.host}:{port}")
+                _LOG.info(LogEvent.SERVER_STARTED, address=base_url(monitor.host, port))
             _ = stack.callback(self._stop)
             while not self._signals:
                 for slot in self._slots:
