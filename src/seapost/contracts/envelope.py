@@ -91,21 +91,22 @@ class Tenant:
     id: str
     workspace_id: str
     project_id: str | None = None
-    document: Mapping[str, JSONValue] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         """Refuse a kind or identifier that breaks its rule."""
         if self.kind not in TENANT_KINDS:
             message = "The tenant kind must be 'organization' or 'user'"
             raise ContractError(message, pointer="/tenant/tenantKind", rule="not_in_enumeration")
-        document: dict[str, JSONValue] = {
-            "tenantKind": self.kind,
-            "tenantId": check_identifier(self.id, "/tenant/tenantId"),
-            "workspaceId": check_identifier(self.workspace_id, "/tenant/workspaceId"),
-        }
+        _ = check_identifier(self.id, "/tenant/tenantId")
+        _ = check_identifier(self.workspace_id, "/tenant/workspaceId")
         if self.project_id is not None:
-            document["projectId"] = check_identifier(self.project_id, "/tenant/projectId")
-        object.__setattr__(self, "document", document)
+            _ = check_identifier(self.project_id, "/tenant/projectId")
+
+    @property
+    def document(self) -> Mapping[str, JSONValue]:
+        """The fields by their JSON names, in a new dictionary."""
+        document = {"tenantKind": self.kind, "tenantId": self.id, "workspaceId": self.workspace_id}
+        return document if self.project_id is None else {**document, "projectId": self.project_id}
 
 
 SINGLE_TENANT: Final = Tenant("organization", "default", "default")
@@ -123,20 +124,27 @@ class Correlation:
     causation_id: str | None = None
     operation_id: str | None = None
     traceparent: str | None = None
-    document: Mapping[str, JSONValue] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         """Refuse an identifier or trace context that breaks its rule."""
-        document: dict[str, JSONValue] = {
-            "correlationId": check_identifier(self.correlation_id, "/correlation/correlationId")
-        }
+        _ = check_identifier(self.correlation_id, "/correlation/correlationId")
         if self.causation_id is not None:
-            document["causationId"] = check_identifier(self.causation_id, "/correlation/causationId")
+            _ = check_identifier(self.causation_id, "/correlation/causationId")
         if self.operation_id is not None:
-            document["operationId"] = check_identifier(self.operation_id, "/correlation/operationId")
+            _ = check_identifier(self.operation_id, "/correlation/operationId")
         if self.traceparent is not None:
-            document["traceparent"] = check_traceparent(self.traceparent)
-        object.__setattr__(self, "document", document)
+            _ = check_traceparent(self.traceparent)
+
+    @property
+    def document(self) -> Mapping[str, JSONValue]:
+        """The fields that are set, by their JSON names, in a new dictionary."""
+        document = {
+            "correlationId": self.correlation_id,
+            "causationId": self.causation_id,
+            "operationId": self.operation_id,
+            "traceparent": self.traceparent,
+        }
+        return {name: value for name, value in document.items() if value is not None}
 
 
 @dataclass(frozen=True, slots=True)

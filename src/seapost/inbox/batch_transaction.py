@@ -57,7 +57,7 @@ class BatchTransaction(HandlerTransaction):
     def _call(self, position: int) -> object:
         handler = self.items[position].handler
         call = handler.call_async if handler.is_async else handler.call
-        return call(self._opened.handed, [item.event for item in self._new], _Metadata(self._new))
+        return call(self._opened.handed, [item.take_event() for item in self._new], _Metadata(self._new))
 
     @override
     def _span(self, item: Accepted) -> AbstractContextManager[object]:

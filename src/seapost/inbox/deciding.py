@@ -34,7 +34,7 @@ import hmac
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, Final, NoReturn, Protocol
+from typing import TYPE_CHECKING, Any, Final, NoReturn, Protocol, Self
 from uuid import UUID
 
 from seapost.contracts.digest import ALGORITHM
@@ -72,6 +72,26 @@ class Arrived:
     envelope: bytes
     envelope_sha256: str
     prepared: Any = None
+
+
+class LazyArrived(Arrived):
+    """Gets its `event` on first use, so that a hook that reads only metadata costs no decoding."""
+
+    __slots__ = ("_take_event",)
+
+    @classmethod
+    def of(cls, take_event: Callable[[], Event], **fields: object) -> Self:
+        """Leave the slot `event` empty, for `__getattr__` to fill."""
+        arrived = object.__new__(cls)
+        for name, value in fields.items():
+            object.__setattr__(arrived, name, value)
+        object.__setattr__(arrived, "_take_event", take_event)
+        return arrived
+
+    def __getattr__(self, name: str) -> Any:  # noqa: ANN401 - the type of any attribute
+        if name == "event":
+            object.__setattr__(self, name, self._take_event())
+        return object.__getattribute__(self, name)
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,17 +5,22 @@ A round may keep state in memory between handlers, so any handler that raises ro
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import replace
-from types import MappingProxyType
-from typing import cast
+from collections.abc import Iterable, Sequence
+from dataclasses import fields, is_dataclass
+from datetime import date, time, timedelta
+from decimal import Decimal
+from enum import Enum
+from types import MappingProxyType, NoneType
+from typing import Any, Final, cast
+from uuid import UUID
 
+from pydantic import BaseModel
 from typing_extensions import override
 
 from seapost.contracts.identifiers import write_timestamp
 from seapost.database.statement_monitor import Scope
 from seapost.inbox.decided import Decided
-from seapost.inbox.deciding import NOT_STARTED, Arrived, Deciding, DecidingInbox, Prepare, Round
+from seapost.inbox.deciding import NOT_STARTED, Arrived, Deciding, DecidingInbox, LazyArrived, Prepare, Round
 from seapost.inbox.examine import Accepted
 from seapost.inbox.guard import Guard
 from seapost.inbox.transaction import HandlerTransaction, Open
@@ -23,9 +28,11 @@ from seapost.model.errors import InvalidSetting, Reject, Retry
 from seapost.store.inbox import NewReceipt
 from seapost.telemetry import tracing
 
+_SCALARS: Final = (NoneType, int, float, str, bytes, Decimal, UUID, date, time, timedelta, Enum)
+
 
 class DecidingTransaction(HandlerTransaction):
-    """Applies events that are already in the inbox's order; `prepare` runs at most once for each."""
+    """Applies events that are already in the inbox's order."""
 
     _round: Round | None = None
     _timestamp: str = ""
@@ -38,7 +45,7 @@ class DecidingTransaction(HandlerTransaction):
     async def run(self, open_transaction: Open) -> None:
         if self._deciding.prepares:
             self.is_waiting = False
-            _prepare(self._deciding, [(item, arrived(item)) for item in self.items])
+            _prepare(self._deciding, self.items)
             self._step(None)
             self.is_waiting = True
         await super().run(open_transaction)
@@ -50,7 +57,9 @@ class DecidingTransaction(HandlerTransaction):
         self._timestamp = write_timestamp(self.committed_at)
         if new:
             self._monitor.reset()
-            items = [replace(arrived(self.items[position]), prepared=self.items[position].prepared) for position in new]
+            for position in new:
+                self.items[position].is_prepared_used = True
+            items = [arrived(self.items[position], self.items[position].prepared) for position in new]
             self._round = self._deciding.begin(self._opened.handed, items)
             if self._monitor.scope > Scope.DATA:
                 await guard.accept()
@@ -87,33 +96,54 @@ class DecidingTransaction(HandlerTransaction):
             common,
             self._round,
         )
-        result = item.handler.function(self._opened.handed, item.event, context)
+        result = item.handler.function(self._opened.handed, item.take_event(), context)
         if isinstance(result, Retry):
             tracing.fail_current(str(result.code))
             return result
-        return receipts.check(result, common, item.envelope)
+        return receipts.check(result, common, item.take_envelope())
 
 
-def arrived(item: Accepted) -> Arrived:
-    """The event as a deciding inbox sees it before its handler runs."""
-    return Arrived(item.event, item.received, item.delivery.envelope, item.subject.digest)
+def arrived(item: Accepted, prepared: object = None) -> Arrived:
+    """The event for one call of a deciding inbox's hook."""
+    return LazyArrived.of(
+        item.take_event,
+        received=item.received,
+        envelope=item.delivery.envelope,
+        envelope_sha256=item.subject.digest,
+        prepared=prepared,
+    )
 
 
-def _prepare(inbox: DecidingInbox, items: Sequence[tuple[Accepted, Arrived]]) -> None:
-    """Call each handler's `prepare` for those of its events that have not been prepared; no connection is held."""
-    waiting: dict[Prepare, list[tuple[Accepted, Arrived]]] = {}
-    for item, event in items:
+def _is_immutable(value: object) -> bool:
+    """Whether no call can have changed the value."""
+    if isinstance(value, tuple | frozenset):
+        return all(map(_is_immutable, cast("Iterable[object]", value)))
+    if isinstance(value, BaseModel):
+        is_closed = bool(value.model_config.get("frozen")) and not value.__pydantic_private__
+        return is_closed and all(_is_immutable(part) for _, part in value)
+    if is_dataclass(value):
+        is_frozen: bool = cast("Any", value).__dataclass_params__.frozen
+        return is_frozen and all(_is_immutable(getattr(value, field.name, None)) for field in fields(value))
+    return isinstance(value, _SCALARS)
+
+
+def _prepare(inbox: DecidingInbox, items: Sequence[Accepted]) -> None:
+    """Call `prepare` for the events without a result, or with one that a rolled-back call may have changed."""
+    waiting: dict[Prepare, list[Accepted]] = {}
+    for item in items:
         prepare = inbox.prepares.get(item.handler.event)
-        if prepare is not None and not item.is_prepared:
-            waiting.setdefault(prepare, []).append((item, event))
+        if prepare is not None and (
+            not item.is_prepared or (item.is_prepared_used and not _is_immutable(item.prepared))
+        ):
+            waiting.setdefault(prepare, []).append(item)
     for prepare, group in waiting.items():
         _prepare_group(prepare, group)
 
 
-def _prepare_group(prepare: Prepare, group: Sequence[tuple[Accepted, Arrived]]) -> None:
+def _prepare_group(prepare: Prepare, group: Sequence[Accepted]) -> None:
     """Keep what `prepare` makes of a group; where it raises, its halves are tried, down to the event it fails on."""
     try:
-        results = prepare([event for _, event in group])
+        results = prepare([arrived(item) for item in group])
         if len(results) != len(group):
             raise InvalidSetting("`prepare` must return one result for each event.")
     except Exception as error:  # noqa: BLE001 - it may raise anything
@@ -122,10 +152,10 @@ def _prepare_group(prepare: Prepare, group: Sequence[tuple[Accepted, Arrived]]) 
             _prepare_group(prepare, group[:middle])
             _prepare_group(prepare, group[middle:])
             return
-        for item, _ in group:
+        for item in group:
             item.refuse(error)
         return
-    for (item, _), result in zip(group, results, strict=True):
+    for item, result in zip(group, results, strict=True):
         if isinstance(result, Retry | Reject):
             item.refuse(result)
         else:

@@ -152,9 +152,9 @@ class Effects:
     async def _perform(self, item: Accepted) -> None:
         with span(self._inbox, item):
             if item.handler.is_async:
-                await item.handler.call_async(None, item.event, item)
+                await item.handler.call_async(None, item.take_event(), item)
             else:
-                item.handler.call(None, item.event, item)
+                item.handler.call(None, item.take_event(), item)
 
     def _ended(self, queue: _Queue, ended: Ended) -> None:
         """The handler returned or its time is up, whichever came first."""

@@ -26,7 +26,7 @@ from typing import Final
 from uuid import UUID
 
 from seapost.contracts.digest import ALGORITHM
-from seapost.contracts.envelope import Envelope, open_envelope, whole
+from seapost.contracts.envelope import Envelope, open_envelope, read_envelope, whole
 from seapost.contracts.envelope_text import EnvelopeText
 from seapost.contracts.events import Event
 from seapost.inbox.directory import MemberDirectory
@@ -43,19 +43,23 @@ from seapost.transport.protocol import IncomingDelivery
 class Accepted:
     """A delivery that may be applied.
 
+    Application code may change what it is given, so each call takes its own event. Only the first one is decoded ahead.
+
     Attributes:
         candidate: the canonical bytes of the receipt to write when the event is new; none where its handler makes it.
-        is_prepared, prepared, refusal: what a deciding inbox learned before the transaction.
+        is_prepared, prepared, refusal: what `prepare` found before the transaction.
+        is_prepared_used: a deciding inbox has handed `prepared` itself to application code.
     """
 
     delivery: IncomingDelivery
-    event: Event
+    _event: Event | None
     handler: Handler
     subject: ReceiptSubject
     candidate: bytes
     opened: EnvelopeText
     consumer: str = ""
     is_prepared: bool = field(default=False, init=False)
+    is_prepared_used: bool = field(default=False, init=False)
     prepared: object = field(default=None, init=False)
     refusal: Exception | None = field(default=None, init=False)
     _envelope: Envelope | None = field(default=None, init=False)
@@ -75,23 +79,28 @@ class Accepted:
     def received(self) -> Received:
         """The envelope for a handler that asks for it; put together once, when it is asked for."""
         if self._received is None:
-            self._received = Received.of(self.envelope, self.delivery.attempt_number, self.consumer)
+            self._envelope = whole(self.opened)
+            self._received = Received.of(self._envelope, self.delivery.attempt_number, self.consumer)
         return self._received
 
-    @property
-    def envelope(self) -> Envelope:
-        """The complete envelope; put together once, when it is asked for."""
-        if self._envelope is None:
-            self._envelope = whole(self.opened)
-        return self._envelope
+    def take_event(self) -> Event:
+        """An instance of the event that no other call has seen."""
+        event, self._event = self._event, None
+        return self.handler.decode(self.delivery.envelope) if event is None else event
+
+    def take_envelope(self) -> Envelope:
+        """The complete envelope, with a payload that no other call has seen."""
+        envelope, self._envelope = self._envelope, None
+        return read_envelope(self.delivery.envelope) if envelope is None else envelope
 
     def prepare(self, result: object) -> None:
         """Keep what was prepared for the handler."""
-        self.is_prepared, self.prepared = True, result
+        self.is_prepared, self.is_prepared_used, self.prepared = True, False, result
 
     def refuse(self, refusal: Exception) -> None:
         """Keep why the handler shall not run, should the event turn out to be new."""
-        self.is_prepared, self.refusal = True, refusal
+        self.prepare(None)
+        self.refusal = refusal
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,6 +25,7 @@ from dataclasses import dataclass, replace
 from types import MappingProxyType
 from typing import Final, Protocol, Self, TypeVar, cast
 
+from seapost.contracts.envelope import open_envelope
 from seapost.contracts.events import Event, EventRegistry
 from seapost.contracts.identifiers import check_name
 from seapost.inbox.drivers import AsyncTransactions, Transactions
@@ -88,6 +89,11 @@ class Handler:
     def source(self) -> type[Event]:
         """The class that decodes the payload."""
         return self.upcasters[0].old if self.upcasters else self.event
+
+    def decode(self, envelope: bytes) -> Event:
+        """A new instance of the event in an envelope, as the function takes it."""
+        opened = open_envelope(envelope)
+        return self.upcast(self.source.decode_received(opened.payload, opened.payload_text))
 
     def upcast(self, event: Event) -> Event:
         """Convert an instance of `source` to the class that the function takes."""
@@ -251,8 +257,9 @@ class Inbox:
     def upcaster(self, old: type[Event], new: type[Event]) -> Callable[[Function], Function]:
         """Decorator: the function converts an `old` event to `new`, so that the handler of `new` takes both.
 
-        Upcasters can be chained. They run on the event loop before any transaction, also for redeliveries, so they must
-        be fast and free of side effects. Receipts and `Received` describe the original event.
+        Upcasters can be chained. They run on the event loop before any transaction, also for redeliveries, and again
+        for each rerun, so they must be fast and free of side effects. Receipts and `Received` describe the original
+        event.
 
         Raises:
             InvalidSetting: `old` already has a handler or upcaster, the function is asynchronous, or the inbox has

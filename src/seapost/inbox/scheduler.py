@@ -150,8 +150,7 @@ class Scheduler:
                 if event_id.int in still_running or refuses(event_id):
                     raise HandlerTimedOut
                 if isinstance(inbox, DecidingInbox):
-                    seen = arrived(item)
-                    event.order, event.partition = inbox.order(seen), inbox.partition(seen)
+                    event.order, event.partition = inbox.order(arrived(item)), inbox.partition(arrived(item))
             except Exception as error:  # noqa: BLE001 - `order` is application code
                 call.outcomes[position] = self._answers.failed(item.delivery, error)
                 continue

@@ -219,7 +219,7 @@ class HandlerTransaction:
     def _call(self, position: int) -> Any:  # noqa: ANN401 - an awaitable if the handler is asynchronous
         item = self.items[position]
         call = item.handler.call_async if item.handler.is_async else item.handler.call
-        return call(self._opened.handed, item.event, item)
+        return call(self._opened.handed, item.take_event(), item)
 
     def _span(self, item: Accepted) -> AbstractContextManager[object]:
         return span(self._inbox, item)

@@ -146,8 +146,7 @@ class Feeder:
     def take(self, events: Sequence[SourceEvent]) -> Step:
         """Fold these events."""
         before = len(self._skipped)
-        items = [item for item in map(self._opened, events) if item is not None]
-        result = self._apply(items) if items else FoldResult(0, 0)
+        result = self._apply(events)
         return Step(len(events), result.applied, result.waiting, len(self._skipped) - before, events[-1].event_id)
 
     def _opened(self, event: SourceEvent) -> Folded | None:
@@ -159,8 +158,11 @@ class Feeder:
             self._poison(event.event_id, error)
             return None
 
-    def _apply(self, items: Sequence[Folded]) -> FoldResult:
-        """Fold a batch, and its parts where it fails."""
+    def _apply(self, events: Sequence[SourceEvent]) -> FoldResult:
+        """Fold a batch, and its parts where it fails. Parts are decoded again: handlers may have changed the events."""
+        items = [item for item in map(self._opened, events) if item is not None]
+        if not items:
+            return FoldResult(0, 0)
         try:
             prepared = _prepare(self._projection.inbox.prepares, items)
             with self._pool.connection() as connection:
@@ -172,8 +174,9 @@ class Feeder:
                 self._poison(items[0].event_id, error)
                 return FoldResult(0, 0)
         applied = waiting = 0
+        sources = {event.event_id: event for event in events}
         for part in _halves(items):
-            result = self._apply(part)
+            result = self._apply([sources[item.event_id] for item in part])
             applied, waiting = applied + result.applied, waiting + result.waiting
         return FoldResult(applied, waiting)
 

@@ -141,7 +141,7 @@ class Fold:
             if function is not None:
                 free = [item for item in items if item.key not in held]
                 waiting += len(items) - len(free)
-                mutate(function, free)
+                mutate(function, free.copy())  # the handler may sort or empty its list
                 done += [(item, self._candidate(item, committed_at)) for item in free]
                 continue
             for item in items:

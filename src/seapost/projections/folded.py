@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
 from seapost.contracts.envelope import Envelope, open_envelope, whole
 from seapost.contracts.envelope_text import EnvelopeText
-from seapost.inbox.deciding import Arrived, Deciding
+from seapost.inbox.deciding import Arrived, Deciding, LazyArrived
 from seapost.inbox.receipts import ReceiptSubject
 from seapost.inbox.received import Received
 from seapost.model.errors import ContractError
@@ -108,7 +108,13 @@ class Folded:
     @property
     def arrived(self) -> Arrived:
         """The event as passed to `prepare`."""
-        return Arrived(self.event, self.received, self.envelope, self.envelope_sha256)
+        return LazyArrived.of(
+            partial(self.handler.decode, self.envelope),
+            received=self.received,
+            envelope=self.envelope,
+            envelope_sha256=self.envelope_sha256,
+            prepared=None,
+        )
 
 
 def _place(opened: EnvelopeText) -> tuple[AggregateKey, int]:
