@@ -22,7 +22,9 @@ from seapost.runtime.loading import classify
 from seapost.runtime.monitor import monitoring
 from seapost.runtime.settings import AddressSettings, Settings, resolve_settings
 from seapost.runtime.signals import stop_orders
+from seapost.runtime.sockets import base_url
 from seapost.runtime.transports import Endpoint, factories_of
+from seapost.runtime.web_process import refuse_green_thread
 from seapost.runtime.workers import opened_inboxes, wait_for_database
 from seapost.server.probe import Probe
 from seapost.telemetry import logging, metrics
@@ -88,6 +90,7 @@ class Consumer:
     async def __aenter__(self) -> Self:
         if self._stack is not None:
             raise RuntimeError("This Consumer is already running.")
+        refuse_green_thread("Consumer")
         self._stack = AsyncExitStack()
         try:
             await self._open(self._stack, self._resolved())
@@ -143,7 +146,7 @@ class Consumer:
             address, reading = None, stack.enter_context(metrics.PROCESS.reading())
             if monitor.port is not None:
                 health = monitoring(monitor.host, monitor.port, lambda: [pulse.turn()], lambda: problems)
-                address = f"http://{monitor.host}:{stack.enter_context(health)}"
+                address = base_url(monitor.host, stack.enter_context(health))
             _log.info(LogEvent.SERVER_STARTED, address=address, consumers=[inbox.name for inbox in self._inboxes])
             while True:
                 pulse.expect(BLOCKED_SECONDS)

@@ -20,6 +20,8 @@ from seapost.runtime.loading import Loaded
 from seapost.runtime.monitor import monitoring, outbox_sampler
 from seapost.runtime.settings import DatabaseSettings, DestinationEntry, Settings
 from seapost.runtime.signals import StopOrders, stop_orders
+from seapost.runtime.sockets import base_url
+from seapost.runtime.web_process import shared_monitoring
 from seapost.runtime.workers import (
     chosen_destinations,
     opened_destinations,
@@ -82,7 +84,7 @@ async def run(work: Work, control: Callable[[StopOrders], None] | None = None) -
 
 
 @asynccontextmanager
-async def opened_dispatcher(work: Work) -> AsyncGenerator[Dispatcher]:
+async def opened_dispatcher(work: Work, *, shares_port: bool = False) -> AsyncGenerator[Dispatcher]:
     """A dispatcher that is ready to run, with its pools, inboxes, transports and monitor."""
     settings = work.settings
     database = settings.database
@@ -123,12 +125,13 @@ async def opened_dispatcher(work: Work) -> AsyncGenerator[Dispatcher]:
             await stack.enter_async_context(sampler)
             await asyncio.gather(*(receiving.sampler.start() for receiving in receivings))
             obstacles = _readiness(dispatcher, Probe(receiving.ready for receiving in receivings))
-            port = stack.enter_context(
-                monitoring(settings.monitor.host, settings.monitor.port, dispatcher.progress, obstacles)
-            )
-            address = f"http://{settings.monitor.host}:{port}"
-            if work.on_started is None:  # a supervisor logs its own address
-                logging.get_logger("seapost.monitor").info(LogEvent.SERVER_STARTED, address=address)
+            host = settings.monitor.host
+            if shares_port:
+                stack.enter_context(shared_monitoring(host, settings.monitor.port, dispatcher.progress, obstacles))
+            else:
+                port = stack.enter_context(monitoring(host, settings.monitor.port, dispatcher.progress, obstacles))
+                if work.on_started is None:  # a supervisor logs its own address
+                    logging.get_logger("seapost.monitor").info(LogEvent.SERVER_STARTED, address=base_url(host, port))
         if work.maintain:
             from seapost.runtime.maintenance import maintaining  # noqa: PLC0415 - loads archives and projections
 

@@ -16,6 +16,7 @@ from seapost.runtime import dispatching
 from seapost.runtime.event_loop import Loop, run_worker
 from seapost.runtime.loading import classify
 from seapost.runtime.settings import Settings, resolve_settings
+from seapost.runtime.web_process import refuse_green_thread
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.transport.observed import Observer
@@ -86,9 +87,11 @@ class Worker:
     async def __aenter__(self) -> Self:
         if self._stack is not None:
             raise RuntimeError("This Worker is already running.")
+        refuse_green_thread("Worker")
         self._stack = AsyncExitStack()
         try:
-            dispatcher = await self._stack.enter_async_context(dispatching.opened_dispatcher(self._plan()))
+            opened = dispatching.opened_dispatcher(self._plan(), shares_port=True)
+            dispatcher = await self._stack.enter_async_context(opened)
             await dispatcher.check_delivery_set()
         except BaseException:
             await self.__aexit__()

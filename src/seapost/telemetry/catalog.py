@@ -249,6 +249,7 @@ class LogEvent(StrEnum):
     REFRESH_FAILED = "metrics.refresh_failed"
     SERVER_STARTED = "server.started"
     SERVER_STOPPED = "server.stopped"
+    MONITOR_PORT_IN_USE = "monitor.port_in_use"
     PROCESS_STARTED = "process.started"
     PROCESS_EXITED = "process.exited"
     EXIT_FORCED = "process.exit_forced"
