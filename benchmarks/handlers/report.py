@@ -51,7 +51,7 @@ def goal(comparison: Comparison) -> Goal:
     if workload.is_memory:
         peak = max((one.peak_mib for one in drains if one.peak_mib is not None), default=None)
         return Goal(workload.name, MEMORY_MIB_MAX, peak, "MiB", at_least=False, failed=failed)
-    if workload.wait_seconds and not workload.is_external:
+    if workload.wait_seconds and not (workload.is_external or workload.is_prepared):
         limit, reference, unit = POOL_SHARE_MIN, [CONNECTIONS / workload.wait_seconds] * len(drains), "× pool limit"
     else:
         limit, reference, unit = workload.ratio_min, comparison.rates(PGQUEUER), f"× {PGQUEUER}"

@@ -33,6 +33,18 @@ if work.workload.is_external:
         pool = await own_pool()
         await work.run(event.number, lambda: pool.execute(numbered, event.number))
 
+elif work.workload.is_prepared:
+
+    async def call_out(event: Measured) -> dict[str, int]:
+        """Return what a service might answer."""
+        await work.wait()
+        return {"number": event.number}
+
+    @inbox.consumer(Measured, prepare=call_out)
+    async def apply_prepared(transaction: AsyncConnection[Any], event: Measured, answer: dict[str, int]) -> None:
+        """Write the answer in the receipt's transaction."""
+        await work.write(event.number, lambda: transaction.execute(statement, (answer["number"],)))
+
 elif work.workload.is_batch:
 
     @inbox.batch(Measured)

@@ -34,6 +34,7 @@ class Workload:
         statement: what the handler executes, with the event's number as its parameter.
         fails_every: the handler always raises for one event in so many; 0 is never.
         is_external: Seapost runs the handler as an external effect, outside any transaction.
+        is_prepared: Seapost waits in a `prepare` function, before the handler's transaction.
         is_memory: the goal is the dispatcher's peak memory, so PgQueuer does not run.
         is_batch: Seapost's handler takes a list of events.
         is_separate: the consumer has a database of its own, on the same server.
@@ -49,6 +50,7 @@ class Workload:
     fails_every: int = 0
     filler_bytes: int = len(FILLER)
     is_external: bool = False
+    is_prepared: bool = False
     is_memory: bool = False
     is_batch: bool = False
     is_separate: bool = False
@@ -89,6 +91,15 @@ WORKLOADS: Final = {
         Workload("effect-20ms", "`wait-20ms` as an external effect", 6_000, INSERT, 0.02, is_external=True),
         Workload("wait-200ms", "waits 200 ms, then inserts", 400, INSERT, 0.2, baseline="effect-200ms"),
         Workload("effect-200ms", "`wait-200ms` as an external effect", 6_000, INSERT, 0.2, is_external=True),
+        Workload(
+            "prepare-200ms",
+            "waits 200 ms in `prepare`, then inserts",
+            6_000,
+            INSERT,
+            0.2,
+            is_prepared=True,
+            baseline="effect-200ms",
+        ),
         Workload("sleep-20ms", "external effect that only waits 20 ms", 10_000, "", 0.02, is_external=True),
         Workload("sleep-200ms", "external effect that only waits 200 ms", 10_000, "", 0.2, is_external=True),
         _EMPTY,
@@ -137,9 +148,17 @@ class Work:
 
     async def run(self, number: int, execute: Callable[[], Awaitable[object]] | None = None) -> None:
         """Handle one event; `execute` runs the workload's statement."""
+        await self.wait()
+        await self.write(number, execute)
+
+    async def wait(self) -> None:
+        """The first half of `run`, which stands in for a call to another service."""
         self.progress.note_call()
         if self.workload.wait_seconds:
             await asyncio.sleep(self.workload.wait_seconds)
+
+    async def write(self, number: int, execute: Callable[[], Awaitable[object]] | None) -> None:
+        """The second half of `run`."""
         if self.workload.fails(number):
             message = f"event {number} always fails"
             raise RuntimeError(message)

@@ -8,6 +8,7 @@ import asyncio
 import threading
 from collections import Counter
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from functools import wraps
 from inspect import isawaitable
 
 import httpx
@@ -24,6 +25,7 @@ from tests.kit.eventually import eventually_async
 from tests.kit.kernel import Kernel
 
 KINDS = ("psycopg", "psycopg-async", "deciding", "projection", *INBOXES)
+PLAIN_KINDS = [kind for kind in KINDS if kind not in {"deciding", "projection"}]
 TABLES = """
 create table public.effect (
     event_id uuid not null,
@@ -168,6 +170,17 @@ class Rig:
         else:
             inbox.consumer(consumer.Ordered)(self._handle if self.is_async else self._block)
         return inbox
+
+
+def in_style_of(rig, function):
+    """The coroutine function itself, or a plain function for a blocking driver."""
+
+    @wraps(function)
+    def block(*arguments):
+        with suppress(StopIteration):
+            function(*arguments).send(None)
+
+    return function if rig.is_async else block
 
 
 def ids(claims):

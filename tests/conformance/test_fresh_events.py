@@ -1,13 +1,11 @@
 """Each call of application code gets the event as it was appended, whatever earlier calls did to theirs."""
 
-from contextlib import suppress
-
 import pytest
 
 import seapost
 from seapost.inbox.receive import Receiving
 from seapost.projections.feeding import OnPoison
-from tests.conformance.inbox_rig import KINDS, Handle, rig_of
+from tests.conformance.inbox_rig import PLAIN_KINDS, Handle, in_style_of, rig_of
 from tests.kit import accounts, builders, consumer, deciding
 from tests.kit.eventually import eventually_async
 from tests.kit.kernel import Kernel
@@ -16,7 +14,6 @@ from tests.kit.parcels import codes
 pytestmark = pytest.mark.req("DLV-14")
 
 APPENDED = {"goods": 1000, "discount": 300}
-PLAIN = [kind for kind in KINDS if kind not in {"deciding", "projection"}]
 
 
 class Order(seapost.Event, type=consumer.ORDERED):
@@ -65,16 +62,6 @@ class Spoiler:
         assert len(self.seen) > more_than
 
 
-def in_style_of(rig, function):
-    """The coroutine function itself, or a plain function for a blocking driver."""
-
-    def block(first, second, third):
-        with suppress(StopIteration):
-            function(first, second, third).send(None)
-
-    return function if rig.is_async else block
-
-
 async def until_rerun(receiving, make_claim, calls):
     """Deliver batches with one failing event, until its neighbours have been rolled back and called again."""
 
@@ -88,7 +75,7 @@ async def until_rerun(receiving, make_claim, calls):
     await eventually_async(rerun, what="a rerun")
 
 
-@pytest.mark.parametrize("library", PLAIN)
+@pytest.mark.parametrize("library", PLAIN_KINDS)
 async def test_a_rerun_gets_the_appended_event(library, database, route):
     """Ordinary and batch handlers, behind an upcaster that also changes its argument."""
     spoiler, calls = Spoiler(), []

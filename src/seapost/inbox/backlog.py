@@ -12,7 +12,7 @@ from time import monotonic
 from typing import Any, Final
 
 from seapost.inbox.examine import Accepted
-from seapost.inbox.inbox import Handler
+from seapost.inbox.handler import Handler
 from seapost.inbox.pacing import EVENTS_MAX, Pace
 from seapost.model.outcome import Outcome
 
@@ -93,6 +93,10 @@ class Backlog:
     def add(self, call: Call, events: Iterable[Pending]) -> None:
         """Queue the events of a call, until `remove`."""
         self._queues[call] = deque(sorted(events, key=_BY_ORDER))
+
+    def append(self, event: Pending) -> None:
+        """Queue one more event of a call that was added."""
+        self._queues[event.call].append(event)
 
     def put_back(self, events: Sequence[Pending]) -> None:
         """Return the unanswered events of a transaction to the front of their queue."""

@@ -27,6 +27,10 @@ class _Metadata:
     def received(self) -> list[Received]:
         return [item.received for item in self.items]
 
+    @property
+    def prepared(self) -> list[object]:
+        return [item.prepared for item in self.items]
+
 
 class BatchTransaction(HandlerTransaction):
     """Applies events that have the same batch handler. The call is recorded under position 0."""

@@ -41,7 +41,8 @@ from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.events import Event
 from seapost.contracts.receipts import Receipt
 from seapost.inbox.decided import DecidedReceipts
-from seapost.inbox.inbox import ARGUMENTS_MAX, HANDLER_TIMEOUT_SECONDS, Function, Inbox, count_arguments, is_async
+from seapost.inbox.handler import ARGUMENTS_MAX, Handler, count_arguments, is_async
+from seapost.inbox.inbox import HANDLER_TIMEOUT_SECONDS, EventT, Function, Inbox, ResultT, TakesSecond
 from seapost.model.errors import InvalidSetting, Reject, Retry
 from seapost.store import inbox as store
 
@@ -190,7 +191,9 @@ class DecidingInbox(Inbox):
         self._prepares: dict[type[Event], Prepare] = {}
         self._prepared = MappingProxyType(self._prepares)
 
-    def consumer(self, event: type[Event], *, prepare: Prepare | None = None) -> Callable[[Function], Function]:
+    def consumer(  # pyright: ignore[reportIncompatibleMethodOverride] - its `prepare` takes a list
+        self, event: type[EventT], *, prepare: Prepare | None = None
+    ) -> Callable[[TakesSecond[EventT, ResultT]], Callable[..., ResultT]]:
         """Register the decorated function as the handler of one event type and schema version (SET-39).
 
         It must be synchronous, take `(transaction, event, context)` and return a receipt or a `Retry`. It runs in a
@@ -207,7 +210,7 @@ class DecidingInbox(Inbox):
                 raise InvalidSetting(
                     "A DecidingInbox handler must be a synchronous function of (transaction, event, context)."
                 )
-            _ = self._register(event, function)
+            self._register(Handler.of(event, function))
             if prepare is not None:
                 self._prepares[event] = prepare
             return function

@@ -1,15 +1,16 @@
-"""Runs external-effect handlers: look for a receipt, call the handler without a connection, then write the receipt.
+"""Runs effects and `prepare` functions: look for a receipt, then call the function without a connection.
 
 Delivery is at least once, because a crash between the call and its receipt repeats the call. Without a fault it runs
 once: an effect that outlives its request still gets its receipt, and a redelivery to this process waits for it.
-Effects that finish together share the transaction that writes their receipts.
+Effects that finish together share the transaction that writes their receipts. The result of `prepare` goes to the
+scheduler instead; if its request has ended, the result is kept for the redelivery.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
@@ -19,35 +20,41 @@ from uuid import UUID
 
 from seapost.database.pool import AsyncPool
 from seapost.inbox.answers import DEFERRED, Answers
-from seapost.inbox.backlog import Call
+from seapost.inbox.backlog import Call, Pending
 from seapost.inbox.examine import Accepted
 from seapost.inbox.failures import HandlerTimedOut
-from seapost.inbox.inbox import EffectLimits, Inbox
+from seapost.inbox.handler import EffectLimits, Handler
+from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import require_committed
 from seapost.inbox.pacing import EVENTS_MAX
 from seapost.inbox.transaction import new_receipt, span
 from seapost.inbox.workers import CLOSE_SECONDS, Ended, Workers, error_of
+from seapost.model.errors import Reject, Retry
 from seapost.model.outcome import Outcome
 from seapost.store import handler_transaction as store
 from seapost.store.inbox import KnownReceipt
 from seapost.telemetry import metrics
 
 UNRECORDED_MAX: Final = 100_000
+KEEP_PREPARED_SECONDS: Final = 60.0
+SMOOTHING: Final = 32
 
 
 @dataclass(slots=True, eq=False)
 class _Effect:
-    """One event, from its arrival to its outcome."""
+    """One event, from its arrival to its outcome, which is None if `prepare` has returned its `result`."""
 
     item: Accepted
     call: Call
-    outcome: asyncio.Future[Outcome]
+    outcome: asyncio.Future[Outcome | None]
     started_at: float | None = None
+    result: object = None
+    expiry: asyncio.TimerHandle | None = None
 
 
 @dataclass(slots=True)
 class _Queue:
-    """The calls of one handler; `seconds` is their moving average."""
+    """The calls of one handler; `seconds` follows the slowest recent one, so that few outlive their request."""
 
     limits: EffectLimits
     waiting: deque[_Effect] = field(default_factory=deque[_Effect])
@@ -65,7 +72,8 @@ class Effects:
         self._pool = pool
         self._workers = workers
         self._answers = Answers(inbox)
-        self._queues = {one.event: _Queue(one.effect) for one in inbox.handlers.values() if one.effect is not None}
+        functions = [handler.prepare or handler for handler in inbox.handlers.values()]
+        self._queues = {one.event: _Queue(one.effect) for one in functions if one.effect is not None}
         self._open: dict[int, _Effect] = {}
         self._performed: list[_Effect] = []
         self._unrecorded: set[bytes] = set()  # digests of events whose effect is done but whose receipt failed
@@ -77,24 +85,35 @@ class Effects:
 
     async def apply(self, call: Call, items: Mapping[int, Accepted]) -> None:
         """Find the outcomes of distinct events, by position, until the call's deadline."""
-        loop = asyncio.get_running_loop()
-        effects: dict[int, _Effect] = {}
-        for position, item in items.items():
-            effect = self._open.setdefault(item.event_id.int, _Effect(item, call, loop.create_future()))
-            if effect.item.delivery.digest == item.delivery.digest:  # other content waits for the receipt
-                effects[position] = effect
-        own = [effect for effect in effects.values() if effect.call is call and effect.started_at is None]
-        try:
-            for start in range(0, len(own), EVENTS_MAX):
-                await self._admit(call, own[start : start + EVENTS_MAX])
-            if effects:
-                await asyncio.wait([effect.outcome for effect in effects.values()], timeout=call.seconds_left)
-        finally:
-            for effect in own:
-                if effect.started_at is None:
-                    self._answer(effect, DEFERRED)
+        effects = self._join(call, items)
+        await self._run(call, effects)
         for position, effect in effects.items():
-            call.outcomes[position] = effect.outcome.result() if effect.outcome.done() else DEFERRED
+            call.outcomes[position] = (effect.outcome.done() and effect.outcome.result()) or DEFERRED
+
+    async def prepare(self, call: Call, events: Sequence[Pending], ready: Callable[[Pending], None]) -> None:
+        """Pass each event to `ready` as soon as its `prepare` has returned, and answer the others."""
+
+        def hand_over(event: Pending, effect: _Effect, _: object) -> None:
+            if (outcome := effect.outcome.result()) is not None:
+                event.answer(outcome)
+            elif not event.is_answered:
+                event.item.prepare(effect.result)
+                ready(event)
+
+        effects = self._join(call, {event.position: event.item for event in events})
+        for event in events:
+            if (effect := effects.get(event.position)) is None:
+                event.answer(DEFERRED)
+            else:
+                effect.outcome.add_done_callback(partial(hand_over, event, effect))
+        await self._run(call, effects)
+
+    def forget(self, event_id: UUID) -> None:
+        """Drop the result of `prepare`, if there is one; the next attempt calls it again."""
+        effect = self._open.get(event_id.int)
+        if effect is not None and effect.expiry is not None:
+            effect.expiry.cancel()
+            del self._open[event_id.int]
 
     async def aclose(self) -> None:
         """Wait briefly for running effects and their receipts, and abandon the rest."""
@@ -111,7 +130,31 @@ class Effects:
             await asyncio.wait([self._recorder], timeout=CLOSE_SECONDS)
         for effect in list(self._open.values()):
             self._answer(effect, DEFERRED)
+            self.forget(effect.item.event_id)
         await self._workers.aclose()
+
+    def _join(self, call: Call, items: Mapping[int, Accepted]) -> dict[int, _Effect]:
+        """The effect of each event: a new one, or the one that an earlier call started."""
+        loop = asyncio.get_running_loop()
+        effects: dict[int, _Effect] = {}
+        for position, item in items.items():
+            effect = self._open.setdefault(item.event_id.int, _Effect(item, call, loop.create_future()))
+            if effect.item.delivery.digest == item.delivery.digest:  # other content waits for the receipt
+                effects[position] = effect
+        return effects
+
+    async def _run(self, call: Call, effects: Mapping[int, _Effect]) -> None:
+        """Start the call's own effects, and wait for all of them until its deadline."""
+        own = [effect for effect in effects.values() if effect.call is call and effect.started_at is None]
+        try:
+            for start in range(0, len(own), EVENTS_MAX):
+                await self._admit(call, own[start : start + EVENTS_MAX])
+            if effects:
+                await asyncio.wait([effect.outcome for effect in effects.values()], timeout=call.seconds_left)
+        finally:
+            for effect in own:
+                if effect.started_at is None:
+                    self._answer(effect, DEFERRED)
 
     async def _admit(self, call: Call, effects: Sequence[_Effect]) -> None:
         """Answer the events that have a receipt, and queue the others."""
@@ -144,17 +187,21 @@ class Effects:
                 self._answer(effect, self._answers.failed(item.delivery, HandlerTimedOut()))
             else:
                 effect.started_at = monotonic()
-                ended = self._workers.start(partial(self._perform, item), is_async=item.handler.is_async)
+                handler = item.handler.prepare or item.handler
+                ended = self._workers.start(partial(self._perform, effect, handler), is_async=handler.is_async)
                 timer = ended.get_loop().call_later(queue.limits.timeout_seconds, self._ended, queue, ended)
                 queue.running[ended] = effect, timer
                 ended.add_done_callback(partial(self._ended, queue))
 
-    async def _perform(self, item: Accepted) -> None:
+    async def _perform(self, effect: _Effect, handler: Handler) -> None:
+        item = effect.item
         with span(self._inbox, item):
-            if item.handler.is_async:
-                await item.handler.call_async(None, item.take_event(), item)
+            if handler.is_async:
+                effect.result = await handler.call_async(None, item.take_event(), item)
             else:
-                item.handler.call(None, item.take_event(), item)
+                effect.result = handler.call(None, item.take_event(), item)
+            if handler is not item.handler and isinstance(effect.result, Retry | Reject):
+                raise effect.result
 
     def _ended(self, queue: _Queue, ended: Ended) -> None:
         """The handler returned or its time is up, whichever came first."""
@@ -163,10 +210,15 @@ class Effects:
         effect, timer = queue.running.pop(ended)
         timer.cancel()
         seconds = monotonic() - (effect.started_at or 0.0)
-        metrics.apply_seconds(self._inbox.name, seconds)
-        queue.seconds = (3 * (queue.seconds or seconds) + seconds) / 4
+        is_prepare = effect.item.handler.prepare is not None
+        if not is_prepare:
+            metrics.apply_seconds(self._inbox.name, seconds)
         error = error_of(ended) if ended.done() else HandlerTimedOut()
-        if error is None:
+        queue.seconds += (seconds - queue.seconds) / (1 if error is None and seconds > queue.seconds else SMOOTHING)
+        if error is None and is_prepare:
+            effect.expiry = ended.get_loop().call_later(KEEP_PREPARED_SECONDS, self.forget, effect.item.event_id)
+            effect.outcome.set_result(None)
+        elif error is None:
             self._record(effect)
         else:
             self._workers.abandon(ended, effect.item.event_id)

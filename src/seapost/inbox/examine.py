@@ -30,7 +30,8 @@ from seapost.contracts.envelope import Envelope, open_envelope, read_envelope, w
 from seapost.contracts.envelope_text import EnvelopeText
 from seapost.contracts.events import Event
 from seapost.inbox.directory import MemberDirectory
-from seapost.inbox.inbox import Handler, Inbox
+from seapost.inbox.handler import Handler
+from seapost.inbox.inbox import Inbox
 from seapost.inbox.receipts import ReceiptSubject
 from seapost.inbox.received import Received
 from seapost.model.delivery_set import Member

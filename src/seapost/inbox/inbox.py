@@ -14,29 +14,33 @@ its work; it raises `Retry` to be asked again, `Reject` to send the event to qua
 counts as a failure to be retried. It never commits and never rolls back.
 
 Work that a rollback cannot undo, such as sending mail, belongs in `@inbox.effect`, which runs outside any transaction.
+A slow call whose result the handler writes belongs in its `prepare` function.
 """
 
 from __future__ import annotations
 
-import inspect
-from collections.abc import Awaitable, Callable, Mapping
-from contextvars import copy_context
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Mapping
+from dataclasses import replace
 from types import MappingProxyType
-from typing import Final, Protocol, Self, TypeVar, cast
+from typing import Any, Concatenate, Final, Self, TypeVar
 
-from seapost.contracts.envelope import open_envelope
 from seapost.contracts.events import Event, EventRegistry
 from seapost.contracts.identifiers import check_name
 from seapost.inbox.drivers import AsyncTransactions, Transactions
+from seapost.inbox.handler import (
+    EffectLimits,
+    Handler,
+    Upcaster,
+    is_async,
+    require_finished,
+)
 from seapost.inbox.pacing import EVENTS_MAX
 from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptWriter
-from seapost.inbox.received import Received
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import InvalidSetting
 
-ARGUMENTS_MIN: Final = 2
-ARGUMENTS_MAX: Final = 3
+__all__ = ["Handler", "Inbox", "require_finished"]
+
 HANDLER_TIMEOUT_SECONDS: Final = 600.0
 EFFECT_TIMEOUT_SECONDS: Final = 20.0
 EFFECT_TASKS: Final = 1_000
@@ -44,99 +48,14 @@ EFFECT_THREADS: Final = 256
 EFFECT_CONCURRENCY_MAX: Final = 10_000
 TIMEOUT_SECONDS_MAX: Final = 86_400
 
-Function = TypeVar("Function", bound=Callable[..., object])
+Function = TypeVar("Function", bound=Callable[..., Any])
+EventT = TypeVar("EventT", bound=Event)
+ArgumentT = TypeVar("ArgumentT")
+ResultT = TypeVar("ResultT")
 
-
-class Applied(Protocol):
-    """What is being applied; `received` is put together only for a handler that wants it."""
-
-    @property
-    def received(self) -> Received | list[Received]:
-        """The third argument of a handler."""
-        ...
-
-
-@dataclass(frozen=True, slots=True)
-class EffectLimits:
-    """The limits of one external-effect handler."""
-
-    timeout_seconds: float
-    concurrency: int
-
-
-@dataclass(frozen=True, slots=True)
-class Upcaster:
-    """A function that converts one event version to another."""
-
-    old: type[Event]
-    new: type[Event]
-    function: Callable[..., object]
-
-
-@dataclass(frozen=True, slots=True)
-class Handler:
-    """One registered handler; `effect` is set for one that runs outside a transaction, `batch_max` for a list."""
-
-    event: type[Event]
-    function: Callable[..., object]
-    is_async: bool
-    wants_received: bool
-    effect: EffectLimits | None = None
-    upcasters: tuple[Upcaster, ...] = ()
-    batch_max: int | None = None
-
-    @property
-    def source(self) -> type[Event]:
-        """The class that decodes the payload."""
-        return self.upcasters[0].old if self.upcasters else self.event
-
-    def decode(self, envelope: bytes) -> Event:
-        """A new instance of the event in an envelope, as the function takes it."""
-        opened = open_envelope(envelope)
-        return self.upcast(self.source.decode_received(opened.payload, opened.payload_text))
-
-    def upcast(self, event: Event) -> Event:
-        """Convert an instance of `source` to the class that the function takes."""
-        for step in self.upcasters:
-            result = step.function(event)
-            if not isinstance(result, step.new):
-                raise InvalidSetting(
-                    f"The upcaster of {step.old.__name__} must return {step.new.__name__}, not {type(result).__name__}."
-                )
-            event = result
-        return event
-
-    def call(self, transaction: object, event: Event | list[Event], item: Applied) -> None:
-        """Run a synchronous handler; context variables that it sets do not reach the next one."""
-        require_finished(copy_context().run(self._call, transaction, event, item))
-
-    async def call_async(self, transaction: object, event: Event | list[Event], item: Applied) -> None:
-        """Run an asynchronous handler."""
-        result = await cast("Awaitable[object]", self._call(transaction, event, item))
-        if result is not None:
-            while inspect.iscoroutine(result):  # `return other(...)` without await
-                result = await result
-            if not inspect.isawaitable(result):
-                require_finished(result)
-
-    def _call(self, transaction: object, event: Event | list[Event], item: Applied) -> object:
-        if self.effect is not None:
-            return self.function(event, item.received) if self.wants_received else self.function(event)
-        if self.wants_received:
-            return self.function(transaction, event, item.received)
-        return self.function(transaction, event)
-
-
-def require_finished(result: object) -> None:
-    """Raise InvalidSetting if calling a handler only created a coroutine or generator, whose body has not run."""
-    if result is None:
-        return
-    if inspect.isawaitable(result):
-        if inspect.iscoroutine(result):
-            result.close()
-        raise InvalidSetting("A synchronous handler returned an awaitable; declare it with `async def`.")
-    if inspect.isgenerator(result) or inspect.isasyncgen(result):
-        raise InvalidSetting("A handler returned a generator, so its body did not run; remove the `yield`.")
+# Type checkers compare the annotation of a function's event with the registered class.
+TakesFirst = Callable[Concatenate[ArgumentT, ...], ResultT]
+TakesSecond = Callable[Concatenate[Any, ArgumentT, ...], ResultT]
 
 
 class Inbox:
@@ -181,20 +100,42 @@ class Inbox:
         self._unlinked: dict[type[Event], Upcaster] = {}
         self._is_closed = False
 
-    def consumer(self, event: type[Event]) -> Callable[[Function], Function]:
+    def consumer(
+        self,
+        event: type[EventT],
+        *,
+        prepare: TakesFirst[EventT, object] | None = None,
+        prepare_timeout_seconds: float = EFFECT_TIMEOUT_SECONDS,
+        prepare_concurrency: int | None = None,
+    ) -> Callable[[TakesSecond[EventT, ResultT]], Callable[..., ResultT]]:
         """Register the decorated function as the handler of one event type and schema version (SET-39).
 
         It takes `(transaction, event)` or `(transaction, event, received)`. A synchronous handler runs in a thread with
         a psycopg `Connection`; an `async def` handler gets an `AsyncConnection`. With a `transactions` adapter, it gets
         that library's session or connection, and must be asynchronous exactly if the adapter is.
 
-        Raises:
-            InvalidSetting: the event already has a handler, the function has the wrong signature or does not match the
-                adapter, or the inbox has started.
-        """
-        return self._transactional(event, None)
+        Args:
+            prepare: a plain or `async def` function of `(event)` or `(event, received)` that runs before the
+                transaction, with no connection held. The handler then takes `(transaction, event, prepared)` or
+                `(transaction, event, prepared, received)`, where `prepared` is a deep copy of the result. Like an
+                effect, `prepare` runs at least once.
+            prepare_timeout_seconds, prepare_concurrency: as `timeout_seconds` and `concurrency` of `effect`.
 
-    def batch(self, event: type[Event], *, size_max: int = EVENTS_MAX) -> Callable[[Function], Function]:
+        Raises:
+            InvalidSetting: the event already has a handler, a function has the wrong signature or does not match the
+                adapter, a limit is out of range, or the inbox has started.
+        """
+        return self._transactional(event, None, _preparer(event, prepare, prepare_timeout_seconds, prepare_concurrency))
+
+    def batch(
+        self,
+        event: type[EventT],
+        *,
+        size_max: int = EVENTS_MAX,
+        prepare: TakesFirst[EventT, object] | None = None,
+        prepare_timeout_seconds: float = EFFECT_TIMEOUT_SECONDS,
+        prepare_concurrency: int | None = None,
+    ) -> Callable[[TakesSecond[list[EventT], ResultT]], Callable[..., ResultT]]:
         """Like `consumer`, but the function takes a list of events, to write them with one `executemany` or COPY.
 
         It takes `(transaction, events)` or `(transaction, events, received)`, where `received[i]` describes
@@ -203,15 +144,20 @@ class Inbox:
 
         Args:
             size_max: the most events per call, from 1 to 256.
+            prepare, prepare_timeout_seconds, prepare_concurrency: as for `consumer`. `prepare` is called for each
+                event, and `prepared[i]` is its result for `events[i]`.
 
         Raises:
             InvalidSetting: `size_max` is out of range, or as for `consumer`.
         """
         if type(size_max) is not int or not 1 <= size_max <= EVENTS_MAX:
             raise InvalidSetting(f"size_max: must be an integer from 1 to {EVENTS_MAX}, not {size_max!r}.")
-        return self._transactional(event, size_max)
+        preparer = _preparer(event, prepare, prepare_timeout_seconds, prepare_concurrency)
+        return self._transactional(event, size_max, preparer)
 
-    def _transactional(self, event: type[Event], batch_max: int | None) -> Callable[[Function], Function]:
+    def _transactional(
+        self, event: type[Event], batch_max: int | None, prepare: Handler | None
+    ) -> Callable[[Function], Function]:
         def register(function: Function) -> Function:
             wants_async = isinstance(self.transactions, AsyncTransactions)
             if self.transactions is not None and wants_async is not is_async(function):
@@ -219,14 +165,14 @@ class Inbox:
                 raise InvalidSetting(
                     f"The handlers of the inbox {self.name} must be {kind}, to match its `transactions` adapter."
                 )
-            self._register(event, function, batch_max=batch_max)
+            self._register(Handler.of(event, function, batch_max=batch_max, prepare=prepare))
             return function
 
         return register
 
     def effect(
-        self, event: type[Event], *, timeout_seconds: float = EFFECT_TIMEOUT_SECONDS, concurrency: int | None = None
-    ) -> Callable[[Function], Function]:
+        self, event: type[EventT], *, timeout_seconds: float = EFFECT_TIMEOUT_SECONDS, concurrency: int | None = None
+    ) -> Callable[[TakesFirst[EventT, ResultT]], Callable[..., ResultT]]:
         """Decorator: the function performs an external effect for this event, such as sending mail.
 
         It takes `(event)` or `(event, received)` and holds no transaction or connection. The receipt is written after
@@ -241,20 +187,17 @@ class Inbox:
             InvalidSetting: a limit is out of range, the event already has a handler, the function takes other
                 arguments, or the inbox has started.
         """
-        _check_timeout("timeout_seconds", timeout_seconds)
-        if concurrency is not None and (type(concurrency) is not int or not 1 <= concurrency <= EFFECT_CONCURRENCY_MAX):
-            raise InvalidSetting(
-                f"concurrency: must be an integer from 1 to {EFFECT_CONCURRENCY_MAX}, not {concurrency!r}."
-            )
+        _check_limits("", timeout_seconds, concurrency)
 
         def register(function: Function) -> Function:
-            default = EFFECT_TASKS if is_async(function) else EFFECT_THREADS
-            self._register(event, function, EffectLimits(timeout_seconds, concurrency or default))
+            self._register(_effect(event, function, timeout_seconds, concurrency))
             return function
 
         return register
 
-    def upcaster(self, old: type[Event], new: type[Event]) -> Callable[[Function], Function]:
+    def upcaster(
+        self, old: type[EventT], new: type[Event]
+    ) -> Callable[[TakesFirst[EventT, ResultT]], Callable[..., ResultT]]:
         """Decorator: the function converts an `old` event to `new`, so that the handler of `new` takes both.
 
         Upcasters can be chained. They run on the event loop before any transaction, also for redeliveries, and again
@@ -296,27 +239,12 @@ class Inbox:
             raise InvalidSetting(f"The inbox {self.name} already has a handler for {pair[0]} version {pair[1]}.")
         return pair
 
-    def _register(
-        self,
-        event: type[Event],
-        function: Callable[..., object],
-        effect: EffectLimits | None = None,
-        batch_max: int | None = None,
-    ) -> Handler:
+    def _register(self, handler: Handler) -> None:
         """Keep the handler of an event; raises as `consumer` does."""
-        pair = self._require_unhandled(event)
-        handler = Handler(
-            event=event,
-            function=function,
-            is_async=is_async(function),
-            wants_received=count_arguments(function, is_effect=effect is not None) == ARGUMENTS_MAX,
-            effect=effect,
-            batch_max=batch_max,
-        )
-        self._events.register(event)
+        pair = self._require_unhandled(handler.event)
+        self._events.register(handler.event)
         self._handlers[pair] = handler
         self._link_upcasters()
-        return handler
 
     @property
     def events(self) -> EventRegistry:
@@ -337,29 +265,32 @@ class Inbox:
         return self
 
 
+def _effect(event: type[Event], function: Callable[..., object], seconds: float, concurrency: int | None) -> Handler:
+    default = EFFECT_TASKS if is_async(function) else EFFECT_THREADS
+    return Handler.of(event, function, effect=EffectLimits(seconds, concurrency or default))
+
+
+def _preparer(
+    event: type[Event], prepare: Callable[..., object] | None, seconds: float, concurrency: int | None
+) -> Handler | None:
+    _check_limits("prepare_", seconds, concurrency)
+    if prepare is None:
+        return None
+    try:
+        return _effect(event, prepare, seconds, concurrency)
+    except (InvalidSetting, TypeError):
+        raise InvalidSetting("prepare: must be a function of (event) or (event, received).") from None
+
+
+def _check_limits(prefix: str, timeout_seconds: float, concurrency: int | None) -> None:
+    _check_timeout(f"{prefix}timeout_seconds", timeout_seconds)
+    if concurrency is not None and (type(concurrency) is not int or not 1 <= concurrency <= EFFECT_CONCURRENCY_MAX):
+        raise InvalidSetting(
+            f"{prefix}concurrency: must be an integer from 1 to {EFFECT_CONCURRENCY_MAX}, not {concurrency!r}."
+        )
+
+
 def _check_timeout(field: str, seconds: float) -> float:
     if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 < seconds <= TIMEOUT_SECONDS_MAX:
         raise InvalidSetting(f"{field}: must be above 0 and at most {TIMEOUT_SECONDS_MAX}, not {seconds!r}.")
     return seconds
-
-
-def is_async(function: Callable[..., object]) -> bool:
-    """Whether calling it gives an awaitable."""
-    return inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(
-        getattr(function, "__call__", None)  # noqa: B004 - looks at an object's own call method, not whether it has one
-    )
-
-
-def count_arguments(function: Callable[..., object], *, is_effect: bool = False) -> int:
-    """How many arguments the handler is called with, counting the transaction that an effect does not get."""
-    kinds = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)
-    parameters = list(inspect.signature(function).parameters.values())
-    taken = [parameter for parameter in parameters if parameter.kind in kinds]
-    required = [parameter for parameter in parameters if parameter.default is inspect.Parameter.empty]
-    unexpected = [parameter for parameter in required if parameter.kind is inspect.Parameter.KEYWORD_ONLY]
-    number = is_effect + sum(1 for parameter in taken if parameter.default is inspect.Parameter.empty)
-    if unexpected or not ARGUMENTS_MIN <= number <= ARGUMENTS_MAX:
-        if is_effect:
-            raise InvalidSetting("An effect handler must take (event) or (event, received).")
-        raise InvalidSetting("A handler must take (transaction, event) or (transaction, event, received).")
-    return number

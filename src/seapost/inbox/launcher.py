@@ -14,7 +14,8 @@ from seapost.inbox.deciding_transaction import DecidingTransaction
 from seapost.inbox.drivers import CONCURRENCY, Transactions
 from seapost.inbox.examine import Accepted
 from seapost.inbox.guard import DatabaseTraits
-from seapost.inbox.inbox import Handler, Inbox
+from seapost.inbox.handler import Handler
+from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import open_transaction, open_transaction_async
 from seapost.inbox.pacing import DECIDING_TRANSACTION_SECONDS, EVENTS_MAX, TRANSACTION_SECONDS, BatchPace, Pace
 from seapost.inbox.transaction import HandlerTransaction, Open

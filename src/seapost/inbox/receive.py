@@ -1,7 +1,7 @@
 """Receives a batch of deliveries: validates them, runs their handlers, and answers for each before the deadline.
 
 The receipt table of the consumer's database is the only authority. The batch is a transport detail: `scheduler` cuts
-it into transactions, and `effects` runs the handlers that need none.
+it into transactions, and `effects` runs the functions that need none.
 """
 
 from __future__ import annotations
@@ -52,8 +52,8 @@ class Receiving:
         self._directory = MemberDirectory(pool)
         self._answers = Answers(inbox)
         self._launcher = Launcher(inbox, pool, sync_pool, concurrency)
-        self._scheduler = Scheduler(inbox, self._launcher)
         self._effects = Effects(inbox, pool, Workers(inbox))
+        self._scheduler = Scheduler(inbox, self._launcher, self._effects)
         self.sampler = inbox_sampler(inbox, pool, self.ready)
 
     async def __aenter__(self) -> Self:

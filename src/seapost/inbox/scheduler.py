@@ -27,6 +27,7 @@ from seapost.inbox.answers import DEFERRED, Answers
 from seapost.inbox.backlog import Backlog, Call, Pending
 from seapost.inbox.deciding import DecidingInbox
 from seapost.inbox.deciding_transaction import arrived
+from seapost.inbox.effects import Effects
 from seapost.inbox.examine import Accepted
 from seapost.inbox.failures import UNREACHABLE, HandlerTimedOut, NotOpened, is_lock_conflict, is_serialization_failure
 from seapost.inbox.inbox import Inbox
@@ -46,9 +47,10 @@ SUSPECTS_MAX: Final = 10_000
 class Scheduler:
     """All methods run on the event loop."""
 
-    def __init__(self, inbox: Inbox, launcher: Launcher) -> None:
+    def __init__(self, inbox: Inbox, launcher: Launcher, effects: Effects) -> None:
         self._inbox = inbox
         self._launcher = launcher
+        self._effects = effects
         self._answers = Answers(inbox)
         self._paces = {handler.event: launcher.new_pace(handler) for handler in inbox.handlers.values()}
         self._backlog = Backlog()
@@ -59,6 +61,8 @@ class Scheduler:
         self._reduced_at = -math.inf
         self._open_failures = 0
         self._timer: asyncio.TimerHandle | None = None
+        self._is_pump_due = False
+        self._is_closed = False
 
     @property
     def is_saturated(self) -> bool:
@@ -86,7 +90,9 @@ class Scheduler:
             return
         call.unanswered, call.is_closed = len(events), False
         call.answered.clear()
-        self._backlog.add(call, events)
+        unprepared = [event for event in events if event.item.handler.prepare is not None]
+        self._backlog.add(call, (event for event in events if event.item.handler.prepare is None))
+        preparing = unprepared and asyncio.create_task(self._effects.prepare(call, unprepared, self._prepared))
         try:
             self._pump()
             with suppress(TimeoutError):
@@ -104,9 +110,15 @@ class Scheduler:
             self._backlog.remove(call)
             if call.unanswered:
                 self._withdraw(call, events)
+            if preparing:
+                preparing.cancel()
+            for event in unprepared:
+                if call.outcomes[event.position] is not DEFERRED:
+                    self._effects.forget(event.item.event_id)
 
     async def aclose(self) -> None:
         """Refuse what is queued, wait briefly for what is running, and roll back the rest."""
+        self._is_closed = True
         self._fail_backlog(PoolClosed("the inbox was closed"))
         if self._running:
             await asyncio.wait([running.ended for running in self._running], timeout=CLOSE_SECONDS)
@@ -159,6 +171,16 @@ class Scheduler:
             events.append(event)
         return events
 
+    def _prepared(self, event: Pending) -> None:
+        """Queue an event whose `prepare` has returned. Those that return together can share a transaction."""
+        if self._is_closed:
+            event.answer(DEFERRED)
+            return
+        self._backlog.append(event)
+        if not self._is_pump_due:
+            self._is_pump_due = True
+            asyncio.get_running_loop().call_soon(self._pump)
+
     def _expire(self, call: Call, events: list[Pending]) -> None:
         """At the deadline, answer the events for which more can be said than that they were not started."""
         if call.unanswered == len(events) and self._running and all(r.transaction.is_waiting for r in self._running):
@@ -183,6 +205,7 @@ class Scheduler:
 
     def _pump(self) -> None:
         """Start transactions while there are events, and more concurrency would help."""
+        self._is_pump_due = False
         while self._backlog and len(self._running) < self._limit:
             busy = self._busy_partitions()
             first = self._backlog.first(busy)

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from uuid import UUID
 
     from seapost.contracts.events import Event
-    from seapost.inbox.inbox import Handler
+    from seapost.inbox.handler import Handler
     from seapost.store.projection_feed import SourceEvent
 
 FEEDING_ATTEMPT = 1

@@ -45,7 +45,8 @@ from seapost.contracts.identifiers import check_name, check_version
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
 from seapost.contracts.receipts import ProjectionAppliedReceipt
 from seapost.inbox.deciding import Arrived, Deciding, DecidingInbox, Prepare, Round
-from seapost.inbox.inbox import HANDLER_TIMEOUT_SECONDS, require_finished
+from seapost.inbox.handler import require_finished
+from seapost.inbox.inbox import HANDLER_TIMEOUT_SECONDS, EventT, TakesSecond
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import ContractError, InvalidSetting, Retry
 from seapost.projections.folded import Folded
@@ -134,7 +135,9 @@ class Projection:
             handler_timeout_seconds=handler_timeout_seconds,
         )
 
-    def on(self, event: type[Event], *, prepare: Prepare | None = None) -> Callable[[MutationT], MutationT]:
+    def on(
+        self, event: type[EventT], *, prepare: Prepare | None = None
+    ) -> Callable[[TakesSecond[EventT, Retry | None]], Callable[..., Retry | None]]:
         """Register the decorated function as the handler of one event type and schema version.
 
         It must be synchronous, take `(transaction, event, context)` and change only the projection's tables. Returning
