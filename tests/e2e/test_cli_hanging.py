@@ -26,7 +26,7 @@ inbox = Inbox("billing")
 @pytest.mark.parametrize(
     ("keyword", "body", "loop", "code"),
     [
-        ("def", "time.sleep(3600)", "asyncio", 0),
+        ("def", "time.sleep(3600)", "asyncio", 9),
         ("async def", "await asyncio.to_thread(time.sleep, 3600)", "auto", 1),
         ("async def", "time.sleep(3600)", "auto", 1),
     ],
@@ -42,4 +42,4 @@ def test_one_signal_ends_the_process(shop, keyword, body, loop, code):
         eventually((shop.folder / "entered").exists)
         worker.signal(signal.SIGTERM)
         finished = worker.finish()
-    assert (finished.code, "process.exit_forced" in repr(finished)) == (code, bool(code))
+    assert (finished.code, "process.exit_forced" in repr(finished)) == (code, code == 1)

@@ -39,7 +39,8 @@ def test_a_stop_gives_back_what_cannot_finish(shop: Shop, signals: int, drain_se
             if signals == 2:
                 dispatcher.signal(signal.SIGTERM)
             stopped = dispatcher.finish()
-        assert stopped.code == ExitCode.DONE, stopped
+        assert stopped.code == ExitCode.NOT_DRAINED, stopped
+        assert dispatcher.logged("dispatcher.work_abandoned")["deliveries"] == 1
         assert shop.leases() == 0
         row = shop.connection.execute(
             "select status, failure_count, last_error_code from seapost.outbox_deliveries where event_id = %s",

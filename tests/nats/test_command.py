@@ -18,6 +18,7 @@ from tests.kit.broker import servers
 from tests.kit.commands import Running, seapost
 from tests.kit.consumer import DEFINITION, Ordered, claim
 from tests.kit.eventually import eventually, eventually_async
+from tests.kit.parcels import codes
 from tests.kit.telemetry import values
 
 APP = """
@@ -121,3 +122,23 @@ async def test_database_outage_is_not_blamed_on_the_event(deployment, database, 
                 return isinstance((await transport.deliver([held], timeout_seconds=60))[0], Acknowledged)
 
             await eventually_async(is_applied, deadline_seconds=60)
+
+
+@pytest.mark.req("F16")
+async def test_a_stopping_consumer_finishes_running_effects_only(deployment, database):
+    """The dispatcher gets their receipts, and the rest of the batch is deferred."""
+    inbox, started, go = Inbox("billing"), [], asyncio.Event()
+    with database.connect(autocommit=True) as connection:
+        connection.execute("select seapost.delivery_set_register_v1(%s, 'test', 'tester')", (DEFINITION,))
+
+    @inbox.effect(Ordered, concurrency=2)
+    async def send(event: Ordered):
+        started.append(event)
+        await go.wait()
+
+    async with deployment.transport() as transport:
+        async with Consumer(inbox, settings=deployment.settings("consumer", database.dsn)):
+            call = asyncio.create_task(transport.deliver([claim() for _ in range(5)], timeout_seconds=60))  # noqa: RUF006
+            await eventually_async(lambda: len(started) == 2)
+            asyncio.get_running_loop().call_soon(go.set)
+        assert (codes(await call), len(started)) == (["applied"] * 2 + ["deferred"] * 3, 2)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import gc
-import time
 from collections.abc import AsyncGenerator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import TYPE_CHECKING
@@ -47,12 +46,7 @@ async def _dispatch(
     settings: Settings, process: Process, port: int | None, passed_to: Callable[[Callable[[], None]], None]
 ) -> bool:
     loop = asyncio.get_running_loop()
-    stopped_at: list[float] = []
     async with dispatcher(settings, process.database) as running:
-
-        def stop() -> None:
-            stopped_at.append(time.monotonic())
-            running.stop()
 
         async def obstacles() -> list[str]:
             return running.obstacles()
@@ -65,10 +59,9 @@ async def _dispatch(
 
         with exported(settings, process, port, running.progress, from_thread):
             gc.freeze()  # what is loaded stays to the end, so that no look through it stops the process
-            passed_to(stop)
+            passed_to(running.stop)
             await running.run()
-    own = DispatcherSettings()
-    return not stopped_at or time.monotonic() - stopped_at[0] <= own.drain_seconds + own.give_back_seconds
+    return running.is_drained
 
 
 @asynccontextmanager

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import socket
-from collections.abc import AsyncGenerator, Awaitable, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from threading import Event
@@ -43,8 +43,13 @@ class OwnerApplication:
     """Sends each request to the reads or to the receiver of deliveries; health belongs to the latter."""
 
     def __init__(
-        self, reads: ReadsEndpoint, receiver: ASGIApp, scrape: Callable[[], Awaitable[bytes]] | None = None
+        self,
+        reads: ReadsEndpoint,
+        receiver: ASGIApp,
+        scrape: Callable[[], Awaitable[bytes]] | None = None,
+        receivings: Sequence[Receiving] = (),
     ) -> None:
+        self.receivings = receivings
         self._scrape = scrape
         self._reads = reads
         self._receiver = receiver
@@ -64,14 +69,15 @@ async def run(settings: Settings, owner: str, *, wait_seconds: float) -> dict[st
     report: dict[str, object] = {"workload": process.workload, "address": settings.address(owner), "stopped": True}
     with stop_orders() as orders:
         try:
-            await _serve(settings, process, wait_seconds, orders)
+            report["drained"] = await _serve(settings, process, wait_seconds, orders)
         except asyncio.CancelledError:
             if not orders.count:
                 raise
+            report["drained"] = not orders.gave_up
     return report
 
 
-async def _serve(settings: Settings, process: Process, wait_seconds: float, orders: StopOrders) -> None:
+async def _serve(settings: Settings, process: Process, wait_seconds: float, orders: StopOrders) -> bool:
     dsn = settings.process_dsn(process)
     _ = load_signer(settings.trust.folder, process.workload, issuer=settings.trust.issuer)  # fail before waiting
     written = events_of(process.database)
@@ -83,9 +89,16 @@ async def _serve(settings: Settings, process: Process, wait_seconds: float, orde
     async with application(settings, process.subject) as served:
         with _listening(settings.address(process.subject)) as listening:
             server = HttpServer(served, drain_seconds=settings.serve.drain_seconds)
-            orders.passed_to(server.stop)
+
+            def stop() -> None:
+                server.stop()
+                for receiving in served.receivings:
+                    receiving.stop()
+
+            orders.passed_to(stop)
             gc.freeze()  # what is loaded stays to the end, so that no look through it stops the process
             await server.serve(sockets=[listening])
+    return not any(receiving.abandoned for receiving in served.receivings)
 
 
 @asynccontextmanager
@@ -124,7 +137,7 @@ async def application(settings: Settings, owner: str) -> AsyncGenerator[OwnerApp
         await stack.enter_async_context(sampler)
         await asyncio.gather(*(receiving.sampler.start() for receiving in receivings))
         scrape = partial(asyncio.to_thread, relayed.exposition)
-        yield OwnerApplication(endpoint, _receiver(settings, receivings) if receivings else health, scrape)
+        yield OwnerApplication(endpoint, _receiver(settings, receivings) if receivings else health, scrape, receivings)
 
 
 async def _receivings(stack: AsyncExitStack, dsn: str, inboxes: list[Inbox], size: int) -> list[Receiving]:

@@ -133,6 +133,8 @@ class Deliverer:
     def _read(self, batch: Batch, call: asyncio.Future[Sequence[Outcome]], claims: list[Claim]) -> Sequence[Outcome]:
         """The answers of a call that ended, whatever a transport made of it."""
         if not call.done() or call.cancelled():
+            if batch.cancelled is Cancelled.STOPPED:
+                self._context.stopping.abandoned += len(claims)
             if batch.cancelled is not None:
                 return [policy.GIVEN_BACK] * len(claims)
             return self._unanswered(claims, ErrorCode.TIMEOUT, None)

@@ -114,7 +114,8 @@ class DispatcherSettings:
     """Settings shared by all destinations of a dispatcher.
 
     Attributes:
-        drain_seconds: how long shutdown waits for running calls.
+        drain_seconds: how long shutdown waits for running calls. A remote consumer can use 90 % of its destination's
+            `timeout_seconds`.
         give_back_seconds: timeout for releasing the remaining leases at shutdown.
         poll_seconds: successive polling intervals while the queue is empty; the last one repeats.
         recover_every_seconds: interval between checks for expired leases.
@@ -126,7 +127,7 @@ class DispatcherSettings:
         expected_delivery_set_version: the delivery set version that must be active; checked only at startup.
     """
 
-    drain_seconds: float = 20.0
+    drain_seconds: float = 28.0
     give_back_seconds: float = 5.0
     poll_seconds: tuple[float, ...] = (0.005, 0.05, 0.5)
     recover_every_seconds: float = 1.0

@@ -21,6 +21,8 @@ class Stopping:
         self.requested = asyncio.Event()
         self.hurried = asyncio.Event()
         self.deadline = math.inf
+        self.abandoned = 0
+        """Deliveries whose call was cancelled, or whose outcome could not be stored, since the request."""
 
     def request(self) -> None:
         """Claim nothing from now on."""

@@ -120,4 +120,6 @@ class Writer:
             event_id=items[0].fence.event_id,
             exc_info=error,
         )
+        if self._context.stopping.requested.is_set():
+            self._context.stopping.abandoned += len(items)
         return Written[ItemT](abandoned=len(items))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections import deque
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from operator import attrgetter
 from time import monotonic
@@ -27,9 +27,11 @@ class Call:
     Attributes:
         unanswered: events that the scheduler has yet to answer; `answered` is set when there are none.
         is_closed: the caller no longer waits for the scheduler.
+        is_stopping: whether a graceful stop has begun, after which no new event starts.
     """
 
-    def __init__(self, timeout_seconds: float | None) -> None:
+    def __init__(self, timeout_seconds: float | None, is_stopping: Callable[[], bool] = lambda: False) -> None:
+        self.is_stopping = is_stopping
         self.timeout_seconds = math.inf if timeout_seconds is None else timeout_seconds
         self.deadline = monotonic() + self.timeout_seconds
         self.outcomes: dict[int, Outcome] = {}

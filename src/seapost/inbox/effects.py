@@ -65,9 +65,14 @@ class _Queue:
 
 
 class Effects:
-    """The external effects of one inbox; all methods run on the event loop."""
+    """The external effects of one inbox; all methods run on the event loop.
+
+    Attributes:
+        abandoned: calls that a shutdown cut off, or left without a receipt.
+    """
 
     def __init__(self, inbox: Inbox, pool: AsyncPool, workers: Workers) -> None:
+        self.abandoned = 0
         self._inbox = inbox
         self._pool = pool
         self._workers = workers
@@ -78,6 +83,11 @@ class Effects:
         self._performed: list[_Effect] = []
         self._unrecorded: set[bytes] = set()  # digests of events whose effect is done but whose receipt failed
         self._recorder: asyncio.Task[None] | None = None
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a call is running, or its receipt is being written."""
+        return not all(effect.outcome.done() for effect in self._open.values())
 
     def ready(self) -> None:
         """Raise while no effect could run."""
@@ -122,6 +132,7 @@ class Effects:
                 self._answer(queue.waiting.pop(), DEFERRED)
         if self._open:
             await asyncio.wait([effect.outcome for effect in self._open.values()], timeout=CLOSE_SECONDS)
+        self.abandoned += sum(one.started_at is not None and not one.outcome.done() for one in self._open.values())
         for queue in self._queues.values():
             for ended in list(queue.running):
                 self._ended(queue, ended)
@@ -181,7 +192,7 @@ class Effects:
         while queue.waiting and len(queue.running) < queue.limits.concurrency:
             effect = queue.waiting.popleft()
             item = effect.item
-            if effect.outcome.done() or not effect.call.has_time_for(queue.seconds):
+            if effect.outcome.done() or effect.call.is_stopping() or not effect.call.has_time_for(queue.seconds):
                 self._answer(effect, DEFERRED)
             elif self._workers.refuses(item.event_id):
                 self._answer(effect, self._answers.failed(item.delivery, HandlerTimedOut()))
@@ -247,6 +258,7 @@ class Effects:
             except Exception as error:  # noqa: BLE001 - the redelivery writes the receipt without repeating the effect
                 if len(self._unrecorded) < UNRECORDED_MAX:
                     self._unrecorded |= digests
+                self.abandoned += sum(effect.call.is_stopping() for effect in effects)
                 self._fail(effects, error)
 
     async def _transact(self, effects: Sequence[_Effect], *, write: bool) -> tuple[dict[UUID, KnownReceipt], datetime]:

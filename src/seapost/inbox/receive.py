@@ -24,6 +24,9 @@ from seapost.inbox.scheduler import Scheduler
 from seapost.inbox.workers import Workers
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
+from seapost.transport.deadline import IS_STOPPING
 from seapost.transport.protocol import DeliveryRequest
 
 
@@ -54,6 +57,7 @@ class Receiving:
         self._launcher = Launcher(inbox, pool, sync_pool, concurrency)
         self._effects = Effects(inbox, pool, Workers(inbox))
         self._scheduler = Scheduler(inbox, self._launcher, self._effects)
+        self._is_stopping = False
         self.sampler = inbox_sampler(inbox, pool, self.ready)
 
     async def __aenter__(self) -> Self:
@@ -62,9 +66,26 @@ class Receiving:
     async def __aexit__(self, *_exception: object) -> None:
         await self.aclose()
 
+    def stop(self) -> None:
+        """Start no more events: they are answered as `deferred`. Running handlers go on."""
+        self._is_stopping = True
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a handler or its commit is still running."""
+        return self._scheduler.is_busy or self._effects.is_busy
+
+    @property
+    def abandoned(self) -> int:
+        """The number of events that were started but not finished at shutdown. They will run again."""
+        return self._scheduler.abandoned + self._effects.abandoned
+
     async def aclose(self) -> None:
         """Give running handlers a moment to finish, then roll back their transactions and stop the threads."""
+        self.stop()
         await asyncio.gather(self.sampler.aclose(), self._scheduler.aclose(), self._effects.aclose())
+        if self.abandoned:
+            get_logger("seapost.inbox").error(LogEvent.INBOX_ABANDONED, consumer=self.inbox.name, events=self.abandoned)
         if isinstance(self.inbox.transactions, Transactions):
             await asyncio.to_thread(self.inbox.transactions.close)
 
@@ -83,7 +104,8 @@ class Receiving:
         deliveries = request.deliveries
         if (request.destination, request.consumer_name) != (self.inbox.destination, self.inbox.name):
             return [NonRetryable(ErrorCode.IDENTITY_CONFLICT)] * len(deliveries)
-        call = Call(request.timeout_seconds)
+        is_caller_stopping = IS_STOPPING.get()
+        call = Call(request.timeout_seconds, lambda: self._is_stopping or is_caller_stopping())
         try:
             async with asyncio.timeout(request.timeout_seconds):
                 await self._directory.know(delivery.definition for delivery in deliveries)

@@ -45,9 +45,14 @@ SUSPECTS_MAX: Final = 10_000
 
 
 class Scheduler:
-    """All methods run on the event loop."""
+    """All methods run on the event loop.
+
+    Attributes:
+        abandoned: events whose transaction was rolled back by a shutdown.
+    """
 
     def __init__(self, inbox: Inbox, launcher: Launcher, effects: Effects) -> None:
+        self.abandoned = 0
         self._inbox = inbox
         self._launcher = launcher
         self._effects = effects
@@ -63,6 +68,11 @@ class Scheduler:
         self._timer: asyncio.TimerHandle | None = None
         self._is_pump_due = False
         self._is_closed = False
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a transaction is running."""
+        return bool(self._running)
 
     @property
     def is_saturated(self) -> bool:
@@ -103,7 +113,7 @@ class Scheduler:
         except asyncio.CancelledError:
             for running in self._running:
                 if running.call is call and _is_in_async_handler(running):
-                    self._abort(running)
+                    self._abort(running, is_shutdown=call.is_stopping())
             raise
         finally:
             call.is_closed = True
@@ -126,7 +136,7 @@ class Scheduler:
         for running in self._running:
             for event in running.events:
                 event.answer(DEFERRED)
-            self._abort(running)
+            self._abort(running, is_shutdown=True)
         await asyncio.gather(*self._aborting)
         if self._timer is not None:
             self._timer.cancel()
@@ -215,9 +225,7 @@ class Scheduler:
             if sum(running.started_at > recent for running in self._running) >= first.pace.width:
                 break
             events = self._backlog.take(first.call, busy)
-            if not first.call.has_time_for(first.pace.seconds):
-                for event in events:
-                    event.answer(DEFERRED)
+            if not (events := _startable(events, first)):
                 continue
             transaction, ended = self._launcher.start(
                 [event.item for event in events], budget_seconds=first.pace.budget_seconds, deadline=first.call.deadline
@@ -320,8 +328,10 @@ class Scheduler:
             running.events = [running.events[running.transaction.isolate or 0]]
             running.transaction.durations, running.transaction.isolate = {}, 0
 
-    def _abort(self, running: Running) -> None:
+    def _abort(self, running: Running, *, is_shutdown: bool = False) -> None:
         if not running.transaction.is_aborted:
+            if is_shutdown and not running.transaction.is_waiting:
+                self.abandoned += len(running.events)
             running.transaction.is_aborted = True
             task = asyncio.create_task(self._roll_back(running, was_waiting=running.transaction.is_waiting))
             self._aborting.add(task)
@@ -339,6 +349,17 @@ class Scheduler:
         else:
             self._settle(running, HandlerTimedOut())
         self._pump()
+
+
+def _startable(events: list[Pending], first: Pending) -> list[Pending]:
+    """Defer the events that must not start now. After a stop, only those whose `prepare` has run are finished."""
+    has_time = first.call.has_time_for(first.pace.seconds)
+    if has_time and not first.call.is_stopping():
+        return events
+    for event in events:
+        if not has_time or event.item.handler.prepare is None:
+            event.answer(DEFERRED)
+    return [event for event in events if not event.is_answered]
 
 
 def _is_in_async_handler(running: Running) -> bool:

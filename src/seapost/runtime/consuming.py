@@ -17,6 +17,7 @@ from seapost.inbox.receive import Receiving
 from seapost.inbox.versions import by_place
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
+from seapost.runtime.draining import Drain
 from seapost.runtime.event_loop import Loop, run_worker
 from seapost.runtime.loading import classify
 from seapost.runtime.monitor import monitoring
@@ -64,16 +65,22 @@ class Consumer:
         self._wait_seconds = wait_seconds
         self._stack: AsyncExitStack | None = None
         self._served: list[_Destination] = []
+        self._drain = Drain()
 
     def run(self, *, loop: Loop | str = Loop.AUTO) -> dict[str, object]:
         """Consume until SIGTERM or SIGINT, with health checks on `monitor.port`. Call it in the main thread.
 
         Returns:
-            The report of `seapost consume --json`.
+            The report of `seapost consume --json`. `drained` is false if running handlers were abandoned.
         """
         run_worker(self._run(), Loop(loop))
         consumers = sorted(inbox.name for inbox in self._inboxes)
-        return {"consumers": consumers, "destinations": list(self._names), "stopped": True}
+        return {
+            "consumers": consumers,
+            "destinations": list(self._names),
+            "stopped": True,
+            "drained": self._drain.is_complete,
+        }
 
     @asynccontextmanager
     async def lifespan(self, _app: object = None) -> AsyncGenerator[None]:
@@ -114,9 +121,13 @@ class Consumer:
         if settings.monitor.port is not None:
             await asyncio.gather(*(one.sampler.start() for one in receivings))
 
+        self._drain = Drain(receivings, settings.receiver.drain_seconds)
+
         @stack.push_async_callback
         async def close() -> None:
+            self._drain.start()
             await asyncio.gather(*(one.listener.aclose(settings.receiver.drain_seconds) for one in served))
+            await self._drain.wait()
 
         for one in served:
             one.start(receivings)

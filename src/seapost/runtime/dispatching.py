@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import gc
-import time
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, replace
@@ -14,8 +13,10 @@ from seapost.database.pool import open_pool
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.settings import pool_size
 from seapost.inbox.inbox import Inbox
-from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.inbox.receive import Receiving
+from seapost.runtime.cli.exit_codes import ABANDONED, ExitCode
 from seapost.runtime.databases import direct_dsn_of
+from seapost.runtime.draining import Drain
 from seapost.runtime.loading import Loaded
 from seapost.runtime.monitor import monitoring, outbox_sampler
 from seapost.runtime.settings import DatabaseSettings, DestinationEntry, Settings
@@ -84,15 +85,15 @@ async def run(work: Work, control: Callable[[StopOrders], None] | None = None) -
 
 
 @asynccontextmanager
-async def opened_dispatcher(work: Work, *, shares_port: bool = False) -> AsyncGenerator[Dispatcher]:
-    """A dispatcher that is ready to run, with its pools, inboxes, transports and monitor."""
+async def opened_dispatcher(work: Work, *, shares_port: bool = False) -> AsyncGenerator[tuple[Dispatcher, Drain]]:
+    """A dispatcher that is ready to run, with its pools, inboxes, transports and monitor, and the inboxes' drain."""
     settings = work.settings
     database = settings.database
     dsn = await wait_for_database(database, "database", wait_seconds=work.wait_seconds)
     lanes = pool_size([entry.worker for entry in work.destinations.values()])
     is_monitored = settings.monitor.port is not None
     async with AsyncExitStack() as stack:
-        receivings = []
+        receivings: list[Receiving] = []
         if work.inboxes:
             consumer_dsn = await wait_for_database(settings.consumer, "consumer", wait_seconds=work.wait_seconds)
             receivings = await stack.enter_async_context(opened_inboxes(work.inboxes, settings.consumer, consumer_dsn))
@@ -117,6 +118,7 @@ async def opened_dispatcher(work: Work, *, shares_port: bool = False) -> AsyncGe
             listen_role=database.role,
             settings=settings.dispatcher,
             receipts=work.receipts,
+            is_busy=lambda: any(receiving.is_busy for receiving in receivings),
         )
         metrics.worker("dispatcher", region=settings.monitor.region)
         port = None
@@ -138,17 +140,16 @@ async def opened_dispatcher(work: Work, *, shares_port: bool = False) -> AsyncGe
             await stack.enter_async_context(maintaining(settings))
         if work.on_started is not None:
             work.on_started(port)
-        yield dispatcher
+        yield dispatcher, Drain(receivings)
 
 
 async def _work(work: Work, orders: StopOrders) -> tuple[dict[str, object], ExitCode]:
-    settings = work.settings
-    async with opened_dispatcher(work) as dispatcher:
+    async with opened_dispatcher(work) as (dispatcher, inboxes):
         gc.freeze()  # what is loaded stays to the end; each look through it would stop the process for about 50 ms
-        stopped_at = await _until_stopped(dispatcher, orders)
-    patience = settings.dispatcher.drain_seconds + settings.dispatcher.give_back_seconds
-    drained = stopped_at is None or time.monotonic() - stopped_at <= patience
-    summary = "stopped; all leases released" if drained else "stopped, but some leases were not released in time"
+        orders.passed_to(dispatcher.stop)
+        await dispatcher.run()
+    drained = dispatcher.is_drained and inboxes.is_complete
+    summary = "stopped; all leases released" if drained else ABANDONED
     report: dict[str, object] = {
         "owner": dispatcher.owner,
         "destinations": sorted(work.destinations),
@@ -180,17 +181,3 @@ def listen_dsn(database: DatabaseSettings, dsn: str) -> str | None:
     if database.behind_pooler and database.direct_dsn is None:
         return None
     return dsn if database.direct_dsn is None else direct_dsn_of(database)
-
-
-async def _until_stopped(dispatcher: Dispatcher, orders: StopOrders) -> float | None:
-    """Run until the order to stop was carried out; returns when it came."""
-    stopped_at: float | None = None
-
-    def stop() -> None:
-        nonlocal stopped_at
-        stopped_at = stopped_at or time.monotonic()
-        dispatcher.stop()
-
-    orders.passed_to(stop)
-    await dispatcher.run()
-    return stopped_at

@@ -13,6 +13,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from seapost.inbox.inbox import Inbox
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.draining import Drain
 from seapost.runtime.event_loop import Loop, run_worker
 from seapost.runtime.http import HttpServer, listen, url_of
 from seapost.runtime.loading import classify
@@ -48,15 +49,28 @@ class Receiver:
         self._wait_seconds = wait_seconds
         self._stack = AsyncExitStack()
         self._app: ASGIApp | None = None
+        self._drain = Drain()
 
     def run(self, *, loop: Loop | str = Loop.AUTO) -> dict[str, object]:
         """Listen on `receiver.host` and `receiver.port` until SIGTERM or SIGINT. Call it in the main thread.
 
         Returns:
-            The report of `seapost serve --json`.
+            The report of `seapost serve --json`. `drained` is false if running handlers were abandoned.
         """
         settings = resolve_settings(self._dsn, self._settings, "consumer")
         return run_worker(run(settings, self._inboxes, wait_seconds=self._wait_seconds), Loop(loop))
+
+    def stop(self) -> None:
+        """Start no more handlers, and give running ones `receiver.drain_seconds`. A second call ends that time.
+
+        An ASGI server ends the lifespan only after its requests; call this in the event loop when it begins to stop.
+        """
+        self._drain.start()
+
+    @property
+    def is_drained(self) -> bool:
+        """After the receiver has closed: whether every started handler finished."""
+        return self._drain.is_complete
 
     @asynccontextmanager
     async def lifespan(self, _app: object = None) -> AsyncGenerator[None]:
@@ -74,6 +88,8 @@ class Receiver:
         async with AsyncExitStack() as stack:
             receivings = await stack.enter_async_context(opened_inboxes(self._inboxes, settings.consumer, dsn))
             self._app = receiver.create_app(receivings, verifier=verifier, settings=limits)
+            self._drain = Drain(receivings, settings.receiver.drain_seconds)
+            stack.push_async_callback(self._drain.wait)
             self._stack = stack.pop_all()
         metrics.worker("receiver", region=settings.monitor.region)
         return self
@@ -120,7 +136,7 @@ async def run(settings: Settings, inboxes: Sequence[Inbox], *, wait_seconds: flo
         except asyncio.CancelledError:
             if not orders.count:
                 raise
-    return report
+    return {**report, "drained": app.is_drained}
 
 
 async def _serve(app: Receiver, settings: ReceiverSettings, consumers: list[str], orders: StopOrders) -> str:
@@ -129,7 +145,12 @@ async def _serve(app: Receiver, settings: ReceiverSettings, consumers: list[str]
         with listen(settings.host, settings.port, setting="receiver.port") as listener:
             address = url_of(listener)
             server = HttpServer(app, drain_seconds=settings.drain_seconds)
-            orders.passed_to(server.stop)
+
+            def stop() -> None:
+                app.stop()
+                server.stop()
+
+            orders.passed_to(stop)
             log.info(LogEvent.SERVER_STARTED, address=address, consumers=consumers)
             await server.serve([listener])
     log.info(LogEvent.SERVER_STOPPED, address=address)

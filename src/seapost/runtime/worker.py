@@ -67,7 +67,7 @@ class Worker:
             loop: `auto` prefers uvloop; `asyncio` uses the standard event loop.
 
         Returns:
-            The report of `seapost dispatch --json`. `drained` says whether all leases were released.
+            The report of `seapost dispatch --json`. `drained` is false if running work was abandoned.
         """
         report, _ = run_worker(dispatching.run(self._plan()), Loop(loop))
         return report
@@ -91,7 +91,7 @@ class Worker:
         self._stack = AsyncExitStack()
         try:
             opened = dispatching.opened_dispatcher(self._plan(), shares_port=True)
-            dispatcher = await self._stack.enter_async_context(opened)
+            dispatcher, _ = await self._stack.enter_async_context(opened)
             await dispatcher.check_delivery_set()
         except BaseException:
             await self.__aexit__()

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
+from contextvars import ContextVar
 from typing import Final
 
 from seapost.model.outcome import ErrorCode, Retryable
@@ -14,6 +16,9 @@ ANSWER_SECONDS_MIN: Final = 0.001
 
 NOT_SENT: Final = Retryable(ErrorCode.DEFERRED)
 """The outcome of a delivery for which the earlier requests of its call left too little time."""
+
+IS_STOPPING: Final[ContextVar[Callable[[], bool]]] = ContextVar("seapost_is_stopping", default=lambda: False)
+"""Whether the calling dispatcher is stopping. As a context variable, it passes through any wrapper of a transport."""
 
 
 class Deadline:
@@ -35,5 +40,5 @@ class Deadline:
         return max(self._answer_at - self._clock(), ANSWER_SECONDS_MIN)
 
     def allows_another_request(self) -> bool:
-        """Whether half of the time is left; with less, healthy handlers would be reported as timed out."""
-        return self.at - self._clock() >= self.timeout_seconds / 2
+        """False during a graceful stop, and after half of the time, when healthy handlers would seem to time out."""
+        return self.at - self._clock() >= self.timeout_seconds / 2 and not IS_STOPPING.get()()

@@ -67,8 +67,12 @@ def serve(
     from oceanway.cli import serving  # noqa: PLC0415 - most of the program's start, for this command alone
 
     report = asyncio.run(serving.run(settings, owner.value, wait_seconds=wait))
-    Output(as_json=as_json).emit(report, "stopped")
-    return ExitCode.DONE
+    return _stopped(report, as_json=as_json)
+
+
+def _stopped(report: dict[str, object], *, as_json: bool) -> ExitCode:
+    Output(as_json=as_json).emit(report, "stopped" if report["drained"] else "stopped; running work was abandoned")
+    return ExitCode.DONE if report["drained"] else ExitCode.NOT_DRAINED
 
 
 def dispatch(
@@ -84,8 +88,7 @@ def dispatch(
     from oceanway.cli import dispatching  # noqa: PLC0415 - most of the program's start, for this command alone
 
     report = asyncio.run(dispatching.run(settings, producer, metrics_port=metrics_port))
-    Output(as_json=as_json).emit(report, "stopped")
-    return ExitCode.DONE if report["drained"] else ExitCode.NOT_DRAINED
+    return _stopped(report, as_json=as_json)
 
 
 def work(

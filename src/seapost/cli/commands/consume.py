@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from seapost import runtime
-from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.exit_codes import ABANDONED, ExitCode
 from seapost.runtime.cli.options import ConfigOption, JsonOption, LogLevelOption, LoopOption
 from seapost.runtime.cli.output import Output
 from seapost.runtime.event_loop import Loop
@@ -37,7 +37,8 @@ def consume(
 
     Any number of these processes can share a destination. Set monitor.port for health checks and metrics.
 
-    SIGTERM or SIGINT gives running batches receiver.drain_seconds to finish. A second signal cancels them.
+    After SIGTERM or SIGINT no handler starts, and running ones have receiver.drain_seconds to finish. A second signal
+    cancels them. The exit code is 0, or 9 if a handler was abandoned.
     """
     inboxes = [inbox for name in application for inbox in load_inboxes(name)]
     settings = load_settings(
@@ -47,5 +48,5 @@ def consume(
     )
     runtime.configure_logging(settings.log.level)
     report = runtime.Consumer(*inboxes, url=url, settings=settings, wait_seconds=wait).run(loop=loop)
-    Output(as_json=as_json).emit(report, "stopped")
-    return ExitCode.DONE
+    Output(as_json=as_json).emit(report, "stopped" if report["drained"] else ABANDONED)
+    return ExitCode.DONE if report["drained"] else ExitCode.NOT_DRAINED

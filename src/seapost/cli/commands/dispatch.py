@@ -51,9 +51,9 @@ def dispatch(
 ) -> ExitCode:
     """Run the dispatcher, which delivers outbox events to consumers.
 
-    SIGTERM or SIGINT starts a graceful shutdown: the dispatcher stops claiming, gives running calls
-    dispatcher.drain_seconds to finish, releases its remaining leases and exits with 0. A second signal releases them
-    immediately.
+    SIGTERM or SIGINT starts a graceful shutdown: the dispatcher starts no new work, gives running calls
+    dispatcher.drain_seconds to finish and releases its remaining leases. A second signal releases them immediately.
+    The exit code is 0, or 9 if running work was abandoned.
 
     Outbox connections per process: one per concurrent batch of each destination (the `lanes` setting, 4 by default),
     one each for lease renewal, lease recovery and LISTEN, and one more with --monitor-port. With --app, up to

@@ -9,7 +9,7 @@ import typer
 
 from seapost import runtime
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.exit_codes import ABANDONED, ExitCode
 from seapost.runtime.cli.options import ConfigOption, JsonOption, LogLevelOption, LoopOption
 from seapost.runtime.cli.output import Output
 from seapost.runtime.event_loop import Loop
@@ -36,8 +36,9 @@ def serve(
 ) -> ExitCode:
     """Serve inboxes over HTTP, applying each event once and returning its receipt.
 
-    SIGTERM or SIGINT starts a graceful shutdown: the server stops accepting requests, gives running ones
-    receiver.drain_seconds to finish and exits with 0. A second signal cancels them and rolls back their transactions.
+    SIGTERM or SIGINT starts a graceful shutdown: the server accepts no more requests, starts no more handlers, and
+    gives running ones receiver.drain_seconds to finish. A second signal cancels them and rolls back their
+    transactions. The exit code is 0, or 9 if a handler was abandoned.
 
     Up to consumer.pool_size (16) handler transactions run at a time, on connections opened on demand.
     """
@@ -54,8 +55,8 @@ def serve(
     _require_server()
     inboxes = [inbox for name in application for inbox in load_inboxes(name)]
     report = runtime.Receiver(*inboxes, settings=settings, wait_seconds=wait).run(loop=loop)
-    Output(as_json=as_json).emit(report, "stopped")
-    return ExitCode.DONE
+    Output(as_json=as_json).emit(report, "stopped" if report["drained"] else ABANDONED)
+    return ExitCode.DONE if report["drained"] else ExitCode.NOT_DRAINED
 
 
 def _require_server() -> None:

@@ -23,6 +23,9 @@ class ExitCode(IntEnum):
     INTERRUPTED = 130
 
 
+ABANDONED: Final = "stopped before all running work was finished and recorded; it will be delivered again"
+"""The summary that goes with `NOT_DRAINED`."""
+
 MEANINGS: Final[dict[ExitCode, str]] = {
     ExitCode.DONE: "Success, including when the reader closes the output pipe early.",
     ExitCode.FAILED: "The command failed and left no partial change. From `doctor`: the schema has drifted.",
@@ -33,7 +36,7 @@ MEANINGS: Final[dict[ExitCode, str]] = {
     ExitCode.NOT_FOUND: "The requested object does not exist in this database.",
     ExitCode.CHECK_FAILED: "A check found a problem, such as inconsistent data, a difference or an invalid receipt.",
     ExitCode.PARTIAL: "Partial success; the output lists what remains.",
-    ExitCode.NOT_DRAINED: "The worker stopped before releasing all its leases; the rest will expire.",
+    ExitCode.NOT_DRAINED: "The worker abandoned running work or leases at shutdown; they will be delivered again.",
     ExitCode.OUTPUT_LOST: "The command may have succeeded, but writing to standard output failed.",
     ExitCode.INTERRUPTED: "Interrupted by Ctrl-C. The command is safe to run again.",
 }

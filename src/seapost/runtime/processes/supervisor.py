@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from multiprocessing import Pipe
 from typing import Final
 
-from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.exit_codes import ABANDONED, ExitCode
 from seapost.runtime.cli.failures import ChildFailed, Failure
 from seapost.runtime.databases import dsn_of
 from seapost.runtime.monitor import monitoring
@@ -197,7 +197,7 @@ class Supervisor:
             "processes": reports,
             "destinations": sorted({name for one in self._slots if one.started for name in one.started.destinations}),
             "drained": drained,
-            "summary": "stopped; all leases released" if drained else "stopped; any remaining leases will expire",
+            "summary": "stopped; all leases released" if drained else ABANDONED,
         }
 
 
