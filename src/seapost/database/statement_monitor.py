@@ -23,22 +23,25 @@ CACHED_LENGTH_MAX: Final = 8_192
 OWN_STATEMENT: Final = "/* seapost */"
 """Prefix of the statement that restores parameters, which is not a change of its own."""
 
+UNSEEN: Final = "a savepoint, COPY, a server-side cursor, a commit callback or another connection of its ORM"
+
 _ATTRIBUTE: Final = "seapost_monitor"
 _COMMENT_OR_LITERAL: Final = re.compile(
     r"""--[^\n]*|/\*.*?\*/|\be'(?:[^'\\]|\\.)*'|'[^']*'|("[^"]*")|(\$(?:[a-z_]\w*)?\$).*?\2""", re.DOTALL
 )
 _DATA: Final = re.compile(r"[\s(]*(?:(?:select|insert|update|delete|merge|with|values|table|call|show)\b|$)")
-_TRANSACTION: Final = re.compile(r"set_config|try_advisory_xact_lock|pg_notify")
+_TRANSACTION: Final = re.compile(r'\b(?:set_config|pg_try_advisory_xact_lock(?:_shared)?|pg_notify)(?="?\s*\()')
 _SESSION: Final = re.compile(
     r"^\s*(?:begin|start|commit|end|abort|rollback(?!.*\bto\b)|listen|prepare|deallocate|discard|load|reset\s+all"
     r"|set\s+session\s+(?:authorization|characteristics))\b"
     r"|\b(?:create|(?<!insert )into|local|global|replace)\s+temp(?:orary)?\s(?!.*\bon\s+commit\s+drop)|\bpg_temp\."
-    r"|\bwith\s+hold\b|advisory_lock|set_config\s*\((?!\s*'|[^)]*(?:\)s[^)]*)*,\s*true\s*\))",
+    r'|\bwith\s+hold\b|\bpg_(?:try_)?advisory_lock(?:_shared)?(?="?\s*\()'
+    r"|\bset_config(?=\s*\((?!\s*'|[^)]*(?:\)s[^)]*)*,\s*true\s*\)))",
     re.DOTALL,
 )
-_CATCHES: Final = re.compile(r"rollback|\bexception\b", re.IGNORECASE)  # a savepoint, or a DO block
+_CATCHES: Final = re.compile(r"\b(?:rollback|exception)\b", re.IGNORECASE)  # a savepoint, or a DO block
 _SET: Final = re.compile(r'\s*(?:re)?set\s+(?:local\s+|session\s+)?([\w."]+)\s*(?:=|to\b|$)')
-_SET_IN_TEXT: Final = re.compile(r"set_config\s*\(\s*'([\w.]+)'|\bset\s+(?:local\s+)?(\w+(?:\.\w+)+)")
+_SET_IN_TEXT: Final = re.compile(r"\bset_config\s*\(\s*'([\w.]+)'|\bset\s+(?:local\s+)?(\w+(?:\.\w+)+)")
 
 
 class Scope(IntEnum):
@@ -70,11 +73,21 @@ def classify(text: str) -> tuple[Scope, frozenset[str]]:
     return scope, frozenset(name for name in names if not name.startswith("transaction_") or name.endswith("timeout"))
 
 
+def _keyword(text: str) -> str:
+    """The first command or function that takes the text beyond rows. It contains no data, so it can be logged."""
+    for statement in _COMMENT_OR_LITERAL.sub(_blank, text.lower()).split(";"):
+        found = _SESSION.search(statement) or _TRANSACTION.search(statement)
+        if found or not _DATA.match(statement):
+            return " ".join(found[0].split() if found else re.findall(r"[a-z]+", statement)[:1]).upper()
+    return UNSEEN
+
+
 def _blank(found: re.Match[str]) -> str:
     return found[1] or (" " if found[0][0] in "-/" else "''")
 
 
 _classify_cached: Final = lru_cache(maxsize=1_024)(classify)
+_keyword_cached: Final = lru_cache(maxsize=128)(_keyword)
 
 
 class StatementMonitor:
@@ -91,6 +104,7 @@ class StatementMonitor:
 
     def __init__(self) -> None:
         self.scope = self.floor = Scope.NOTHING
+        self._statement = ""
         self.parameters: set[str] = set()
         self.discard = False
         self.may_hide_errors = False
@@ -100,16 +114,23 @@ class StatementMonitor:
         """Start observing the next handler."""
         self.scope, self.announced, self.may_hide_errors = self.floor, 0, False
 
-    def widen(self, scope: Scope) -> None:
-        """Record an effect."""
+    @property
+    def cause(self) -> str:
+        """What last widened the scope."""
+        return (
+            _keyword_cached(self._statement) if len(self._statement) <= CACHED_LENGTH_MAX else _keyword(self._statement)
+        )
+
+    def widen(self, scope: Scope, statement: str = "") -> None:
+        """Record an effect, with the statement that had it if that was seen."""
         if scope > self.scope:
-            self.scope = scope
+            self.scope, self._statement = scope, statement
             self.discard |= scope is Scope.SESSION
 
     def observe(self, text: str) -> None:
         """Record a statement."""
         scope, names = _classify_cached(text) if len(text) <= CACHED_LENGTH_MAX else classify(text)
-        self.widen(scope)
+        self.widen(scope, text)
         if scope is not Scope.DATA:
             self.parameters |= names
             self.may_hide_errors |= _CATCHES.search(text) is not None

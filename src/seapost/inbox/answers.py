@@ -30,6 +30,7 @@ class Answers:
 
     def __init__(self, inbox: Inbox) -> None:
         self.inbox = inbox
+        self._explained: set[type] = set()
 
     def applied(self, item: Accepted, committed_at: datetime) -> Outcome:
         """The event's receipt has just been committed."""
@@ -84,6 +85,14 @@ class Answers:
         fields = {"consumer": self.inbox.name} if delivery is None else self._fields(delivery)
         log = _log.info if isinstance(_cause(error), Retry) else _log.warning
         log(LogEvent.BATCH_SPLIT, events=events, exc_info=_cause(error), **fields)
+
+    def sharing_stopped(self, item: Accepted, reason: str) -> None:
+        """Log, once for each handler, why its events get a transaction each."""
+        if item.handler.event not in self._explained and not self.inbox.transaction_per_event:
+            self._explained.add(item.handler.event)
+            _log.info(
+                LogEvent.SHARING_STOPPED, consumer=self.inbox.name, event_type=item.subject.event_type, reason=reason
+            )
 
     def callback_failed(self, delivery: IncomingDelivery, error: BaseException) -> None:
         """Log an error raised after the commit; the event stays applied."""

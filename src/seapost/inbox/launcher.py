@@ -65,12 +65,13 @@ class Launcher:
         return pace
 
     def start(
-        self, items: Sequence[Accepted], *, budget_seconds: float, deadline: float
+        self, items: Sequence[Accepted], *, budget_seconds: float, deadline: float, is_marked_idle: bool = False
     ) -> tuple[HandlerTransaction, Ended]:
         """Start a transaction for these events."""
         is_async = items[0].handler.is_async if items else next(iter(self._opens))
         kind = BatchTransaction if items and items[0].handler.batch_max else self._kind
         transaction = kind(self._inbox, items, self._traits, seconds=2 * budget_seconds, deadline=deadline)
+        transaction.is_marked_idle = is_marked_idle
         return transaction, self.workers.start(partial(transaction.run, self._opens[is_async]), is_async=is_async)
 
     async def probe(self) -> None:

@@ -28,6 +28,7 @@ _SET_ISOLATION: Final[dict[IsolationLevel | None, LiteralString]] = {
     IsolationLevel.SERIALIZABLE: "set transaction isolation level serializable",
 }
 _OPEN: Final = int(TransactionStatus.INTRANS)
+_ACTIVE: Final = int(TransactionStatus.ACTIVE)
 
 
 @dataclass(slots=True)
@@ -48,6 +49,12 @@ class Link:
     closing: asyncio.Task[None] | None = None
     _is_released: bool = False
     _lock: Lock = field(default_factory=Lock)
+
+    @property
+    def is_executing(self) -> bool:
+        """Whether a statement is known to be running; asyncpg does not say."""
+        connection = self.connection
+        return isinstance(connection, Connection | AsyncConnection) and connection.pgconn.transaction_status == _ACTIVE
 
     @contextmanager
     def committing(self) -> Generator[Callable[..., None]]:

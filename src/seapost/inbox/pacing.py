@@ -35,12 +35,17 @@ WIDTH_MIN: Final = 2
 CALLS_PER_BUDGET: Final = 200
 """One transaction of calls this quick keeps a processor busy; slower calls get proportionally more transactions."""
 
+CHANGED_PARAMETER: Final = "a function or trigger changes a session parameter"
+LOCK_CONFLICTS: Final = "it waits for locks that other transactions hold"
+STALLED: Final = "a call of it stalled a shared transaction"
+
 
 class Pace:
     """What is known about one handler.
 
     Attributes:
         seconds: moving average of a call; None before the first.
+        reason: why its events last got transactions of their own; None if they never did.
         budget_seconds: handler time that a transaction is sized for; it ends early at twice that.
     """
 
@@ -48,6 +53,7 @@ class Pace:
         self.seconds: float | None = None
         self.budget_seconds = self._budget_seconds_min = budget_seconds
         self._events_max = self._events = events_max
+        self.reason: str | None = None
         self._isolated = 0
         self._serial_until = -math.inf
 
@@ -78,7 +84,7 @@ class Pace:
         self.seconds = mean if self.seconds is None else self.seconds + weight * (mean - self.seconds)
         self._isolated = max(0, self._isolated - calls)
         if was_serial and min(mean, self.seconds) > SERIAL_CALL_SECONDS_MAX:
-            self.isolate(ISOLATED_EVENTS_AFTER_ROLLBACK)
+            self.isolate(LOCK_CONFLICTS, ISOLATED_EVENTS_AFTER_ROLLBACK)
 
     def committed(self, overhead_seconds: float) -> None:
         """A transaction committed, having spent so long outside its handlers."""
@@ -94,10 +100,11 @@ class Pace:
         """A shared transaction lost a lock conflict."""
         self._serial_until = monotonic() + SERIAL_SECONDS
         if was_serial:  # the other party is not this inbox
-            self.isolate(ISOLATED_EVENTS_AFTER_ROLLBACK)
+            self.isolate(LOCK_CONFLICTS, ISOLATED_EVENTS_AFTER_ROLLBACK)
 
-    def isolate(self, events: int = ISOLATED_EVENTS) -> None:
+    def isolate(self, reason: str, events: int = ISOLATED_EVENTS) -> None:
         """Give each of the next events a transaction of its own."""
+        self.reason = reason
         self._isolated = max(self._isolated, events)
 
 

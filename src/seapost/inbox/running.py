@@ -16,7 +16,7 @@ from seapost.inbox.answers import Answers
 from seapost.inbox.backlog import Call, Pending
 from seapost.inbox.deciding_transaction import DecidingTransaction
 from seapost.inbox.failures import HandlerFailed, HandlerTimedOut, StateChanged, is_lock_conflict
-from seapost.inbox.pacing import ISOLATED_EVENTS_AFTER_ROLLBACK, BatchPace, Pace
+from seapost.inbox.pacing import CHANGED_PARAMETER, ISOLATED_EVENTS_AFTER_ROLLBACK, STALLED, BatchPace, Pace
 from seapost.inbox.transaction import HandlerTransaction
 from seapost.inbox.workers import Ended
 from seapost.telemetry import metrics
@@ -91,7 +91,13 @@ class Running:
         for pace, found in durations.items():
             pace.measured(sum(found), len(found), was_serial=self.was_serial and not self.overlapped)
         if self.transaction.isolate is not None:
-            self.events[self.transaction.isolate].pace.isolate()
+            self.events[self.transaction.isolate].pace.isolate(self.transaction.isolate_reason)
+
+    def explain(self) -> None:
+        """Say why a handler of this transaction has stopped sharing transactions."""
+        for event in self.events:
+            if event.pace.reason is not None and not self.transaction.is_batch:
+                self.answers.sharing_stopped(event.item, event.pace.reason)
 
     def committed(self) -> None:
         """Answer the events that the transaction reached."""
@@ -144,7 +150,9 @@ class Running:
             return
         for pace in {event.pace for event in suspects}:
             if isinstance(cause, StateChanged | HandlerTimedOut):
-                pace.isolate(ISOLATED_EVENTS_AFTER_ROLLBACK)
+                pace.isolate(
+                    CHANGED_PARAMETER if isinstance(cause, StateChanged) else STALLED, ISOLATED_EVENTS_AFTER_ROLLBACK
+                )
             else:
                 pace.rolled_back(len(events))
 

@@ -30,6 +30,7 @@ from seapost.inbox.deciding_transaction import arrived
 from seapost.inbox.effects import Effects
 from seapost.inbox.examine import Accepted
 from seapost.inbox.failures import UNREACHABLE, HandlerTimedOut, NotOpened, is_lock_conflict, is_serialization_failure
+from seapost.inbox.idleness import Idleness
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.launcher import Launcher
 from seapost.inbox.pacing import SLOW_SECONDS
@@ -59,6 +60,7 @@ class Scheduler:
         self._answers = Answers(inbox)
         self._paces = {handler.event: launcher.new_pace(handler) for handler in inbox.handlers.values()}
         self._backlog = Backlog()
+        self._idleness = Idleness(inbox)
         self._running: list[Running] = []
         self._aborting: set[asyncio.Task[None]] = set()
         self._suspects: dict[int, None] = {}  # ids of events that caused a rollback, oldest first
@@ -102,7 +104,7 @@ class Scheduler:
         call.answered.clear()
         unprepared = [event for event in events if event.item.handler.prepare is not None]
         self._backlog.add(call, (event for event in events if event.item.handler.prepare is None))
-        preparing = unprepared and asyncio.create_task(self._effects.prepare(call, unprepared, self._prepared))
+        preparing = asyncio.create_task(self._effects.prepare(call, unprepared, self._prepared)) if unprepared else None
         try:
             self._pump()
             with suppress(TimeoutError):
@@ -120,7 +122,7 @@ class Scheduler:
             self._backlog.remove(call)
             if call.unanswered:
                 self._withdraw(call, events)
-            if preparing:
+            if preparing is not None:
                 preparing.cancel()
             for event in unprepared:
                 if call.outcomes[event.position] is not DEFERRED:
@@ -228,7 +230,10 @@ class Scheduler:
             if not (events := _startable(events, first)):
                 continue
             transaction, ended = self._launcher.start(
-                [event.item for event in events], budget_seconds=first.pace.budget_seconds, deadline=first.call.deadline
+                [event.item for event in events],
+                budget_seconds=first.pace.budget_seconds,
+                deadline=first.call.deadline,
+                is_marked_idle=self._idleness.exhausts_pool,
             )
             running = Running(events, transaction, ended, self._answers, first.pace.is_serial)
             self._running.append(running)
@@ -276,6 +281,7 @@ class Scheduler:
                 self._suspects.update((event.item.event_id.int, None) for event in running.events)
                 while len(self._suspects) > SUSPECTS_MAX:
                     del self._suspects[next(iter(self._suspects))]
+        running.explain()
         self._backlog.put_back(running.events)
 
     def _not_opened(self, running: Running, error: Exception) -> None:
@@ -315,7 +321,9 @@ class Scheduler:
                 self._abort(running)
         overdue = [running for running in watched if running.is_overdue]
         connected = sum(not running.transaction.is_waiting for running in watched)
-        if connected < len(watched) or (self._backlog and connected >= self._limit):
+        is_starved = connected < len(watched) or (bool(self._backlog) and connected >= self._limit)
+        self._idleness.observe([one for one in watched if not one.transaction.is_waiting], is_starved=is_starved)
+        if is_starved:
             for running in overdue[connected // 2 :]:
                 self._abort(running)
         self._pump()

@@ -31,8 +31,9 @@ from seapost.inbox.failures import (
 from seapost.inbox.guard import LOCK_TIMEOUT_MILLISECONDS, DatabaseTraits, Guard
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import Link
-from seapost.inbox.pacing import SLOW_SECONDS
+from seapost.inbox.pacing import CHANGED_PARAMETER, SLOW_SECONDS
 from seapost.model.outcome import Acknowledged
+from seapost.store.handler_transaction import mark_idle
 from seapost.store.inbox import KnownReceipt, NewReceipt
 from seapost.telemetry import metrics, tracing
 
@@ -56,8 +57,9 @@ class HandlerTransaction:
         known: receipts of the events that were applied before.
         results: by position: None or the answer for an applied event, else why it has no receipt.
         durations: seconds that each handler took, by position.
-        isolate: position of a handler that needs a transaction of its own.
+        isolate: position of a handler that needs a transaction of its own, and `isolate_reason` why.
         callback_error: what a commit callback raised.
+        is_marked_idle: it tells `seapost status` that idle handlers exhaust the pool.
     """
 
     is_batch = False
@@ -76,7 +78,9 @@ class HandlerTransaction:
         self.results: dict[int, Acknowledged | BaseException | None] = {}
         self.durations: dict[int, float] = {}
         self.isolate: int | None = None
+        self.isolate_reason = CHANGED_PARAMETER
         self.callback_error: BaseException | None = None
+        self.is_marked_idle = False
         self._inbox = inbox
         self._traits = traits
         self._seconds = seconds
@@ -136,6 +140,8 @@ class HandlerTransaction:
         events = [(item.delivery.event_id, item.delivery.digest) for item in self.items]
         known, self.committed_at = await guard.begin(self._inbox.key, events, short_locks=short_locks)
         self.known = known
+        if self.is_marked_idle and self.link is not None:
+            await mark_idle(self.link.connection, self._inbox.destination)
         return [position for position, event in enumerate(events) if not known or event[0] not in known]
 
     async def _apply(self, guard: Guard) -> None:
@@ -173,7 +179,7 @@ class HandlerTransaction:
         receipts = [new_receipt(self._inbox, item) for item in self.items[:1]]
         self.known, self.committed_at = await _resolved(self._opened.receive(self._inbox.name, receipts))
         if receipts and not self.known:
-            self.isolate = 0
+            self.isolate, self.isolate_reason = 0, "its adapter does not expose the connection"
             await self._handle(0)
             if await _resolved(self._opened.committed_at()) != self.committed_at:
                 raise TransactionLost
@@ -183,7 +189,7 @@ class HandlerTransaction:
         """Run one handler, and decide whether another may follow it."""
         item, monitor = self.items[position], self._monitor
         monitor.reset()
-        started = self._step(position)
+        started, reason = self._step(position), None
         try:
             with self._span(item) if self._is_traced or item.opened.traceparent else _NOTHING:
                 try:
@@ -199,6 +205,7 @@ class HandlerTransaction:
         except BaseException as error:
             if isinstance(error, TransactionLost | asyncio.CancelledError):
                 monitor.widen(Scope.SESSION)
+                reason = "it ended its transaction, left it aborted or was cancelled"
             raise HandlerFailed(position) from error
         finally:
             ended = monotonic()
@@ -207,7 +214,7 @@ class HandlerTransaction:
             if monitor.scope is _DATA:
                 self._writers += self._traits.has_subtransactions
             elif monitor.scope is not _UNUSED:
-                self.isolate = position
+                self.isolate, self.isolate_reason = position, reason or f"it uses {monitor.cause}"
             self._is_full = (
                 self.isolate is not None
                 or seconds >= SLOW_SECONDS

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Literal
+from typing import Final, Literal
 from uuid import UUID
 
 Severity = Literal["ok", "warning", "error"]
@@ -15,12 +15,18 @@ DiagnosisCode = Literal[
     "breaker_open",
     "blocked_key",
     "backing_off",
+    "handlers_idle",
     "old_snapshot",
     "unknown",
     "quarantined",
     "delivering",
     "idle",
 ]
+
+HANDLERS_IDLE: Final = (
+    "Handlers that sit idle in their transactions hold the consumer's connections; "
+    "move calls to other services into `prepare=`"
+)
 
 
 @dataclass(frozen=True, slots=True)

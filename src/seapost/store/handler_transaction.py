@@ -34,6 +34,11 @@ select p.name, pg_catalog.set_config(p.name, p.wanted, false),
 from (select g.*, coalesce(pg_catalog.current_setting(g.name, true), '') as found
       from unnest(%b::text[], %b::text[]) as g (name, wanted) offset 0) as p
 where p.found <> coalesce(p.wanted, '')"""  # noqa: S608 - constants
+IDLE_LOCK_CLASS: Final = "1397310540"
+"""The first key of a shared advisory lock, which any role on the server can see and nothing waits for."""
+_MARK_IDLE: Final = (
+    f"select pg_catalog.pg_advisory_xact_lock_shared({IDLE_LOCK_CLASS}, pg_catalog.hashtext(%b::text))::text"
+)
 _INSPECT: Final = "select * from seapost.inbox_inspect_v1()"
 
 
@@ -72,6 +77,11 @@ async def restore(connection: AnyConnection, values: Mapping[str, str | None], *
     """
     rows = await _fetch(connection, _RESTORE, TextArray(at_commit), TextArray(values), TextArray(values.values()))
     return {row[0] for row in rows}
+
+
+async def mark_idle(connection: AnyConnection, destination: str) -> None:
+    """Show `health.has_idle_handlers` that this transaction is one of those which exhaust the destination's pool."""
+    _ = await _fetch(connection, _MARK_IDLE, destination)
 
 
 async def inspect(connection: AnyConnection) -> tuple[list[str], bool]:

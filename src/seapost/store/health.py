@@ -13,6 +13,7 @@ from psycopg import AsyncConnection
 
 from seapost.model.health import WorkerRecord
 from seapost.store.calls import call_async, records_async
+from seapost.store.handler_transaction import IDLE_LOCK_CLASS
 
 Connection = AsyncConnection[Any]
 
@@ -96,6 +97,15 @@ async def failure(connection: Connection, destination: str) -> Failure | None:
 async def old_snapshot(connection: Connection, *, before: datetime) -> str | None:
     """The session or prepared transaction that has held back vacuum since `before`."""
     return next((holder for (holder,) in await call_async(connection, _OLD_SNAPSHOT, (before, before))), None)
+
+
+async def has_idle_handlers(connection: Connection, destination: str) -> bool:
+    """Whether an inbox on this server reports that idle handlers hold all its connections."""
+    query = (
+        "select true from pg_catalog.pg_locks where locktype = 'advisory' and objsubid = 2"
+        " and classid = %s::text::oid and objid = pg_catalog.hashtext(%s)::oid limit 1"
+    )
+    return bool(await call_async(connection, query, (IDLE_LOCK_CLASS, destination)))
 
 
 async def routed(connection: Connection) -> dict[str, bool]:

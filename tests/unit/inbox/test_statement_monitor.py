@@ -27,6 +27,13 @@ from seapost.database.statement_monitor import Scope, classify
         ("select pg_try_advisory_xact_lock(1)", Scope.TRANSACTION, ""),
         ("select pg_try_advisory_lock(1)", Scope.SESSION, ""),
         ("listen news", Scope.SESSION, ""),
+        ("insert into dataset_config (n) values (%s)", Scope.DATA, ""),
+        ("select reset_config('app.a', 1), set_config_id, set_config from asset_configs", Scope.DATA, ""),
+        ("insert into advisory_lock_log (advisory_lock) values (1)", Scope.DATA, ""),
+        ("update pg_notify_queue set retry_advisory_xact_lock = 1", Scope.DATA, ""),
+        ('select pg_catalog."pg_notify" (%s, %s)', Scope.TRANSACTION, ""),
+        ("select pg_try_advisory_xact_lock_shared(1)", Scope.TRANSACTION, ""),
+        ("select pg_catalog.pg_advisory_lock_shared(1)", Scope.SESSION, ""),
     ],
 )
 def test_classify(statement, scope, parameters):

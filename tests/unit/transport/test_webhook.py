@@ -14,6 +14,7 @@ from seapost.contracts.verification import verify_acknowledgement
 from seapost.model.errors import ContractError, InvalidSetting
 from seapost.model.outcome import Acknowledged
 from seapost.transport.address import AddressPolicy
+from seapost.transport.deadline import IS_STOPPING
 from seapost.transport.http import HttpTransport
 from seapost.transport.webhook import WebhookTransport
 from tests.kit.contracts import claim
@@ -138,3 +139,12 @@ def test_invalid_settings_are_named_but_not_quoted(options):
     with pytest.raises(InvalidSetting, match=next(iter(options))) as caught:
         WebhookTransport("https://hooks.invalid/", **{"secrets": [NEW], **options})
     assert "hunter2" not in str(caught.value)
+
+
+@pytest.mark.req("F16")
+async def test_no_request_starts_after_a_graceful_stop():
+    """The one in progress is acknowledged."""
+    async with endpoint(status(204)) as (url, requests):
+        IS_STOPPING.set(lambda: bool(requests))
+        assert _codes(await _deliver(url, [HOOK] * 3, concurrency=1)) == ["ok", "deferred", "deferred"]
+    assert len(requests) == 1

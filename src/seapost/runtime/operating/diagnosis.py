@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Final
 
-from seapost.model.health import Diagnosis, DiagnosisCode, Severity, WorkerRecord
+from seapost.model.health import HANDLERS_IDLE, Diagnosis, DiagnosisCode, Severity, WorkerRecord
 from seapost.model.outcome import ErrorCode
 from seapost.store.destination import BlockedKey
 from seapost.store.health import Failure
@@ -40,6 +40,7 @@ class Evidence:
     snapshot_holder: str | None
     is_routed: bool
     is_moving: bool
+    has_idle_handlers: bool = False
 
 
 def diagnose(seen: Evidence) -> Diagnosis:
@@ -98,6 +99,8 @@ def _failures(seen: Evidence) -> Diagnosis | None:
 
 def _delays(seen: Evidence) -> Diagnosis | None:
     queue = seen.queue
+    if seen.has_idle_handlers:
+        return _diagnosis("handlers_idle", "warning", HANDLERS_IDLE)
     if seen.snapshot_holder is not None and queue.pending:
         text = f"An old snapshot in {seen.snapshot_holder} keeps vacuum from cleaning the queue, which slows claims"
         return _diagnosis("old_snapshot", "warning", text)

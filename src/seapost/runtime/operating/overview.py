@@ -58,6 +58,7 @@ async def _evidence(connection: Session, queues: Sequence[DestinationRecord]) ->
             snapshot_holder=holder,
             is_routed=routed[name],
             is_moving=name in moving,
+            has_idle_handlers=bool(queue.leased) and await health.has_idle_handlers(connection, name),
         )
     return found
 

@@ -1,0 +1,57 @@
+"""Notices when handlers that sit idle in their transactions keep other events from getting a connection."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from time import monotonic
+from typing import Final
+
+from seapost.inbox.inbox import Inbox
+from seapost.inbox.running import Running
+from seapost.model.health import HANDLERS_IDLE
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
+
+SAMPLES: Final = 40
+"""How far observations of idle handlers, 50 ms apart, must outnumber the others."""
+HOLD_SECONDS: Final = 5.0
+CALL_SECONDS_MIN: Final = 0.01
+"""Quicker handlers are limited by the processor, not by the pool."""
+
+
+class Idleness:
+    """Observes the transactions of one inbox."""
+
+    def __init__(self, inbox: Inbox) -> None:
+        self._inbox = inbox
+        self._samples = 0
+        self._exhausted_until = -math.inf
+
+    @property
+    def exhausts_pool(self) -> bool:
+        """Whether idle handlers have recently held every connection."""
+        return monotonic() < self._exhausted_until
+
+    def observe(self, transactions: Sequence[Running], *, is_starved: bool) -> None:
+        """Take one sample; `is_starved` says that events are waiting for a connection."""
+        idle = [one for one in transactions if _is_idle(one)] if is_starved else []
+        if 2 * len(idle) <= len(transactions):
+            self._samples = max(0, self._samples - 1)
+            return
+        self._samples = min(SAMPLES, self._samples + 1)
+        if self._samples == SAMPLES:
+            if self._exhausted_until == -math.inf:
+                get_logger("seapost.inbox").warning(
+                    LogEvent.HANDLERS_IDLE,
+                    consumer=self._inbox.name,
+                    event_type=idle[0].events[0].item.subject.event_type,
+                    reason=HANDLERS_IDLE,
+                )
+            self._exhausted_until = monotonic() + HOLD_SECONDS
+
+
+def _is_idle(running: Running) -> bool:
+    link = running.transaction.link
+    is_slow = max(running.events[0].pace.seconds or 0.0, running.step_seconds) >= CALL_SECONDS_MIN
+    return is_slow and running.transaction.position is not None and link is not None and not link.is_executing

@@ -1,0 +1,80 @@
+"""The inbox says once why it is slow: a handler that cannot share transactions, or that sits idle in them."""
+
+import asyncio
+import io
+import json
+
+import pytest
+
+from seapost import Inbox
+from seapost.inbox import idleness
+from seapost.telemetry import logging
+from tests.conformance.inbox_rig import rig_of
+from tests.kit.consumer import NAME, Ordered, claim, consumer, request_of
+from tests.kit.eventually import eventually_async
+from tests.kit.parcels import codes
+
+
+@pytest.fixture
+def logged():
+    """A function that returns the records of one log event."""
+    logging.configure("info", stream := io.StringIO())
+    yield lambda name: [one for one in map(json.loads, stream.getvalue().splitlines()) if one["event"] == name]
+    logging.configure()
+
+
+@pytest.mark.parametrize(
+    ("statement", "reason"),
+    [
+        ("insert into public.dataset_config values (1)", None),
+        ("select set_config('app.tenant', 'hunter2', true)", "it uses SET_CONFIG"),
+        ("select 1; notify news, 'hunter2'", "it uses NOTIFY"),
+        ("create temp table scratch ()", "it uses CREATE TEMP"),
+        ("select public.enter_tenant(true)", "a function or trigger changes a session parameter"),
+    ],
+)
+async def test_the_log_says_once_why_a_handler_stopped_sharing(database, logged, statement, reason):
+    """It names the command, and nothing of its arguments."""
+    async with rig_of("psycopg", database) as rig, rig.started():
+        rig.kernel.run("create table public.dataset_config (n int)")
+        rig.acts["act"] = lambda handle: handle.sql(statement)
+        for _ in range(2):
+            assert await rig.deliver([rig.claim("act") for _ in range(4)], 300) == ["applied"] * 4
+    assert [one["reason"] for one in logged("inbox.sharing_stopped")] == ([reason] if reason else [])
+
+
+@pytest.mark.req("MET-01")
+@pytest.mark.parametrize("is_idle", [True, False], ids=["calls a service", "runs a slow statement"])
+async def test_idle_handlers_that_exhaust_the_pool_are_reported(
+    lean_kernel, database, operator, logged, monkeypatch, is_idle
+):
+    """In the log and by `status`. Slow SQL is no case for `prepare=`."""
+    monkeypatch.setattr(idleness, "SAMPLES", 5)
+    inbox = Inbox(NAME)
+
+    @inbox.consumer(Ordered)
+    async def bill(transaction, _event):
+        await (asyncio.sleep(0.2) if is_idle else transaction.execute("select pg_sleep(0.2)"))
+
+    async def diagnosis():
+        lean_kernel.run(
+            "select seapost.dispatcher_report_v1(%s, 'one', 'host', 1, 1, 'running', 0, 0, '{}', null)", NAME
+        )
+        return (await operator.status(NAME)).diagnoses[NAME]
+
+    async def reported():
+        return (found := await diagnosis()).code == "handlers_idle" and "`prepare=`" in found.message
+
+    lean_kernel.append_new()
+    lean_kernel.claim()
+    async with consumer(database, inbox=inbox) as running:
+        call = asyncio.create_task(running.receiving.receive(request_of([claim() for _ in range(400)])))  # noqa: RUF006
+        if is_idle:
+            await eventually_async(reported)
+        else:
+            await eventually_async(lambda: len(running.receipts()) >= 20)
+            assert (await diagnosis()).code == "delivering"
+        running.receiving.stop()
+        assert set(codes(await call)) == {"applied", "deferred"}
+        assert (await diagnosis()).code == "delivering"
+    assert ["prepare=" in one["reason"] for one in logged("inbox.handlers_idle")] == [True] * is_idle
