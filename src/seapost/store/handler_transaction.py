@@ -34,11 +34,9 @@ select p.name, pg_catalog.set_config(p.name, p.wanted, false),
 from (select g.*, coalesce(pg_catalog.current_setting(g.name, true), '') as found
       from unnest(%b::text[], %b::text[]) as g (name, wanted) offset 0) as p
 where p.found <> coalesce(p.wanted, '')"""  # noqa: S608 - constants
-IDLE_LOCK_CLASS: Final = "1397310540"
-"""The first key of a shared advisory lock, which any role on the server can see and nothing waits for."""
-_MARK_IDLE: Final = (
-    f"select pg_catalog.pg_advisory_xact_lock_shared({IDLE_LOCK_CLASS}, pg_catalog.hashtext(%b::text))::text"
-)
+IDLE_LOCK_KEY: Final = "pg_catalog.hashtextextended('seapost.idle/' || %b::text, 0)"
+"""Of a shared advisory lock per destination, which any role on the server can see and nothing waits for."""
+_MARK_IDLE: Final = f"select pg_catalog.pg_advisory_xact_lock_shared({IDLE_LOCK_KEY})::text"
 _INSPECT: Final = "select * from seapost.inbox_inspect_v1()"
 
 

@@ -13,7 +13,7 @@ from psycopg import AsyncConnection
 
 from seapost.model.health import WorkerRecord
 from seapost.store.calls import call_async, records_async
-from seapost.store.handler_transaction import IDLE_LOCK_CLASS
+from seapost.store.handler_transaction import IDLE_LOCK_KEY
 
 Connection = AsyncConnection[Any]
 
@@ -38,6 +38,10 @@ where greatest(h.write_age, h.read_age) is not null
       and m.transaction_id < pg_snapshot_xmax(pg_current_snapshot())
     order by m.minute_at desc limit 1))
 order by greatest(h.write_age, h.read_age) desc, h.write_age desc nulls last limit 1"""
+_IDLE_HANDLERS: Final = f"""
+select true from pg_catalog.pg_locks as l
+where l.locktype = 'advisory' and l.objsubid = 1 and (l.classid::bigint << 32) | l.objid::bigint = {IDLE_LOCK_KEY}
+limit 1"""  # noqa: S608 - constants
 
 
 class Failure(NamedTuple):
@@ -101,11 +105,7 @@ async def old_snapshot(connection: Connection, *, before: datetime) -> str | Non
 
 async def has_idle_handlers(connection: Connection, destination: str) -> bool:
     """Whether an inbox on this server reports that idle handlers hold all its connections."""
-    query = (
-        "select true from pg_catalog.pg_locks where locktype = 'advisory' and objsubid = 2"
-        " and classid = %s::text::oid and objid = pg_catalog.hashtext(%s)::oid limit 1"
-    )
-    return bool(await call_async(connection, query, (IDLE_LOCK_CLASS, destination)))
+    return bool(await call_async(connection, _IDLE_HANDLERS, (destination,)))
 
 
 async def routed(connection: Connection) -> dict[str, bool]:
