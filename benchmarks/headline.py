@@ -1,39 +1,40 @@
-"""The main speed goals against PgQueuer, as one table for the README."""
+"""The main results against PgQueuer, as one table for the README."""
 
 from __future__ import annotations
 
 from typing import Final
 
-from benchmarks.entrants import LATENCY, PGQUEUER
+from benchmarks.entrants import APPEND_ONE, LATENCY, PGQUEUER, SEAPOST
 from benchmarks.formatting import quantity, table
-from benchmarks.goals import PRODUCER_GOALS, Goal, against_pgqueuer
-from benchmarks.handlers import measure, report
+from benchmarks.handlers import measure
 from benchmarks.results import Results
 
 DRAINS: Final = {
     "insert": "Drain, handler inserts a row",
     "batch": "Drain, batch handler inserts the rows",
-    "no-op": "Drain, empty handler",
     "http": "Drain over HTTP, empty handler",
-    "nats": "Drain over NATS, empty handler",
+    "wait-200ms": "Drain, handler waits 200 ms in its transaction",
+    "prepare-200ms": "Drain, the same wait in `prepare=`",
+}
+PRODUCERS: Final = {
+    APPEND_ONE: ("Append, 1 per transaction, psycopg", "/s"),
+    LATENCY: ("Append to handler, p50, psycopg", "ms"),
 }
 
 
 def summary(results: Results) -> str:
     """Medians only; the reports have the ranges."""
-    rows: list[tuple[str, ...]] = []
-    for one in results.handlers:
-        if text := DRAINS.get(one.workload.name):
-            rates = (quantity(one.rate(system), "/s") for system in (measure.SEAPOST, measure.PGQUEUER))
-            rows.append((text, one.workload.database, *rates, *_verdict(report.goal(one))))
-    for (_, entrant, workload, _), goal in zip(PRODUCER_GOALS, against_pgqueuer(results), strict=True):
-        database, unit = ("shared", "ms") if workload == LATENCY else ("–", "/s")
-        found = (quantity(results.median(system, workload), unit) for system in (entrant, PGQUEUER))
-        rows.append((goal.text, database, *found, *_verdict(goal)))
-    heads = ("Workload", "Consumer database", "Seapost", "PgQueuer", "Ratio", "Goal")
-    return f"{results.provenance}\n\n{table(heads, rows)}"
+    found = {one.workload.name: one for one in results.handlers}
+    rows = [
+        _row(text, "/s", found[name].rate(measure.SEAPOST), found[name].rate(measure.PGQUEUER))
+        for name, text in DRAINS.items()
+        if name in found
+    ]
+    for workload, (text, unit) in PRODUCERS.items():
+        rows.append(_row(text, unit, results.median(SEAPOST, workload), results.median(PGQUEUER, workload)))
+    return f"{results.provenance}\n\n{table(('Workload', 'Seapost', 'PgQueuer', 'Ratio'), rows)}"
 
 
-def _verdict(goal: Goal) -> tuple[str, str]:
-    result = {True: "met", False: "**missed**", None: "not measured"}[goal.met]
-    return quantity(goal.measured, "×"), f"{'≥' if goal.at_least else '≤'} {quantity(goal.limit, '×')}, {result}"
+def _row(text: str, unit: str, ours: float | None, theirs: float | None) -> tuple[str, ...]:
+    ratio = float(f"{ours / theirs:.2g}") if ours and theirs else None
+    return text, quantity(ours, unit), quantity(theirs, unit), quantity(ratio, "×")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from pathlib import Path
 from typing import Any, Final
 
 import pytest
@@ -10,12 +11,11 @@ import pytest
 import seapost
 from seapost.runtime import Worker, apply_routes, load_settings
 from tests.kit.database import DatabaseServer, TestDatabase
-from tests.kit.documents import ROOT
+from tests.kit.documents import ROOT, PageRun
 from tests.kit.eventually import eventually_async
 
 README: Final = ROOT / "README.md"
 LINES_MAX: Final = 30
-APPENDS: Final = "\nwith psycopg.connect(DSN)"
 
 
 def _example() -> str:
@@ -45,27 +45,31 @@ def test_the_example_is_short() -> None:
     assert len(code) <= LINES_MAX
 
 
+@pytest.mark.timeout(300)
+def test_the_example_runs_as_printed(folder: Path) -> None:
+    """In an empty folder, its two commands end with the line that the README announces."""
+    with PageRun(README, folder) as run:
+        run.run()
+
+
 @pytest.mark.req("GEN-16", "APP-04")
 async def test_the_example_delivers(database_server: DatabaseServer, database: TestDatabase) -> None:
-    """The order of the README is stored once, billed once, and acknowledged with the receipt of the consumer."""
+    """The order of the README is billed once in another database, and acknowledged with the receipt of the consumer."""
     consumer = database_server.create(database.guards)
     try:
         producing, receiving = database.connect(autocommit=True), consumer.connect(autocommit=True)
-        producing.execute("create table public.orders (id text primary key, cents int not null)")
-        receiving.execute("create table public.invoices (order_id text primary key, cents int not null)")
-        names: dict[str, Any] = {"DSN": database.dsn}
-        declare, found, append = _example().partition(APPENDS)
-        assert found
-        exec(compile(declare, str(README), "exec", dont_inherit=True), names)  # noqa: S102 - our own page
+        receiving.execute("create table public.invoices (order_id int, cents int)")
+        names: dict[str, Any] = {"__name__": "app"}
+        exec(compile(_example(), str(README), "exec", dont_inherit=True), names)  # noqa: S102 - our own page
         apply_routes(
             names["shop"],
             settings=load_settings({"database": {"dsn": database.dsn}, "consumer": {"dsn": consumer.dsn}}),
         )
-        exec(compile(found + append, str(README), "exec", dont_inherit=True), names)  # noqa: S102 - our own page
+        with database.connect() as connection:
+            seapost.append(connection, names["OrderPlaced"](order_id=17, cents=1990))
         await _deliver(database, consumer, names["billing"])
 
-        assert producing.execute("select * from orders").fetchall() == [("order-17", 1990)]
-        assert receiving.execute("select * from invoices").fetchall() == [("order-17", 1990)]
+        assert receiving.execute("select * from invoices").fetchall() == [(17, 1990)]
         ours = producing.execute("select ack_receipt_key, ack_receipt_digest from seapost.outbox_deliveries").fetchall()
         theirs = receiving.execute("select receipt_ref, receipt_digest from seapost.inbox_receipts").fetchall()
         assert ours == theirs

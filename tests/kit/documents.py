@@ -78,8 +78,8 @@ def blocks_of(page: Path) -> list[Block]:
 
 
 def pages_with_code() -> Iterator[Path]:
-    """Every page of ours that has something to run."""
-    for page in [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]:
+    """Every page of the manual that has something to run."""
+    for page in sorted((ROOT / "docs").rglob("*.md")):
         if blocks_of(page):
             yield page
 

@@ -93,7 +93,7 @@ def test_only_a_complete_full_run_is_published(tmp_path: Path) -> None:
     assert "](../assets/bench.svg)" in files["comparison.md"]
     assert "| 16,000/s (4,000–20,000) |" in files["comparison.md"]
     assert files["bench.svg"].startswith("<svg")
-    assert "| 600/s | 700/s | 0.857 × | ≥ 0.9 ×, **missed** |" in files["README.md"]
+    assert "| 600/s | 700/s | 0.86 × |" in files["README.md"]
     assert re.findall("above|stale|below", files["README.md"]) == ["above", "below"]
 
 
