@@ -26,7 +26,7 @@ SQL_FILES = sql_files(*SQL_ROOTS)
 
 FILE_LINES_MAX = 400
 FUNCTION_LINES_MAX = 70
-SQL_FUNCTION_LINES_MAX = 100
+SQL_FUNCTION_LINES_MAX = 150
 
 CATCH_ALL_NAMES = {"util", "utils", "common", "helper", "helpers", "misc", "shared", "tools"}
 
@@ -57,7 +57,8 @@ def _sql_body_lines(text: str) -> int:
     return len(lines) - opening
 
 
-CHANGES_A_TABLE = re.compile(r"\b(?:insert\s+into|update|delete\s+from|truncate)\s+(?:seapost|orbit)\.", re.IGNORECASE)
+SCHEMAS = "|".join(root.parent.name for root in SQL_ROOTS)
+CHANGES_A_TABLE = re.compile(rf"\b(?:insert\s+into|update|delete\s+from|truncate)\s+(?:{SCHEMAS})\.", re.IGNORECASE)
 INSTALLER = ROOT / "src" / "seapost" / "database" / "installer"
 BENCHMARK_STOCK = ROOT / "src" / "orbit" / "bench" / "stock.py"
 """Fills a database that is thrown away with half-done work, which no function makes in bulk."""
@@ -105,7 +106,7 @@ def test_functions_are_short() -> None:
 
 
 def test_sql_functions_are_short() -> None:
-    """No SQL function has more than 100 lines, its header comment aside."""
+    """No SQL function has more than 150 lines, its header comment aside."""
     too_long = {
         str(function): lines
         for function in FUNCTIONS

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import pytest
@@ -56,7 +57,9 @@ def test_every_read_has_an_owner_with_a_port_and_callers_with_a_key() -> None:
     for one in OPERATIONS:
         assert one.audience in SERVED, one.name
         assert one.callers <= set(CALLERS), one.name
-        assert not {"list", "latest", "admin", "search", "all"} & set(one.name.lower().split()), one.name
+        assert not {"list", "latest", "admin", "search", "all"} & set(
+            re.sub("(?=[A-Z])", " ", one.name).lower().split()
+        ), one.name
         assert one.name.startswith(("read", "validate", "reserve")), one.name
         assert not one.name.endswith("s") or one.name.endswith("ForOperations"), one.name
 

@@ -125,7 +125,7 @@ def test_a_fault_after_any_write_leaves_no_row_and_the_redelivery_succeeds(
 def test_a_commit_whose_answer_was_lost_is_answered_with_the_same_receipt(
     projector: Consumer, connection: Connection[Any], billing: BillingPeer
 ) -> None:
-    """Each kind of event, delivered again: the same bytes, and no owner is asked a second time."""
+    """Each kind of event, delivered again: the same bytes and rows, for at most one more read of its owner."""
     for what in WRITES:
         cases = billing.know(Life())
         cases.reserve(connection, 2)
