@@ -1,9 +1,7 @@
-"""The deliveries of one claim while this process works on them, and how long it may believe that it holds them.
+"""The deliveries of one claim, and a local estimate of when their leases expire.
 
-Authority: the database; what is kept here only stops us from starting side effects too late (F14).
-States: believed until a local monotonic time, counted from before the claim was sent; single deliveries become lost
-when a renewal does not name them; the call runs, ends, or is cancelled for a reason.
-Failures: a process that was stopped by the system finds its belief expired; the fence refuses whatever it still sends.
+The database decides who holds a lease. The estimate only keeps this process from starting a call too late (F14); after
+a long pause it has expired, and the fencing token rejects any late write.
 """
 
 from __future__ import annotations
@@ -22,7 +20,7 @@ MARGIN: Final = 0.1
 
 
 class Cancelled(StrEnum):
-    """Why a call was cancelled by ourselves."""
+    """Why the dispatcher cancelled a call."""
 
     LEASE_LOST = "lease_lost"
     STOPPED = "stopped"
@@ -36,7 +34,7 @@ class Batch:
         sent_at: monotonic time just before the claim was sent.
         lease_seconds: duration of the lease.
         renew_at: when the next renewal is due.
-        epoch: the breaker's ticket of this call.
+        epoch: the circuit breaker's epoch when the call started.
     """
 
     claims: Sequence[Claim]
@@ -54,22 +52,22 @@ class Batch:
     cancelling: asyncio.Event = field(init=False, default_factory=asyncio.Event)
 
     def __post_init__(self) -> None:
-        """The belief counts from before the claim was sent, so it ends before the lease does."""
+        """Count from before the claim was sent, so that the estimate expires before the lease does."""
         self.believed_until = self.sent_at + self.lease_seconds
         self.renew_at = self.sent_at + self.renew_every_seconds
 
     def may_call(self, now: float) -> bool:
-        """Whether enough of the lease is left to start a side effect."""
+        """Whether enough of the lease is left to start a call."""
         return now < self.believed_until - MARGIN * self.lease_seconds
 
     def held(self) -> list[Claim]:
-        """Claims not known to be lost."""
+        """The claims whose leases are not known to be lost."""
         if not self.lost:
             return list(self.claims)
         return [claim for claim in self.claims if claim.fence.event_id not in self.lost]
 
     def renewed(self, sent_at: float, event_ids: set[UUID]) -> int:
-        """Note the answer of a renewal sent at `sent_at`; return how many claims it showed to be lost."""
+        """Record the result of a renewal sent at `sent_at`; return how many leases it showed to be lost."""
         before = len(self.lost)
         self.lost.update(claim.fence.event_id for claim in self.claims if claim.fence.event_id not in event_ids)
         self.believed_until = sent_at + self.lease_seconds
@@ -79,7 +77,7 @@ class Batch:
         return len(self.lost) - before
 
     def cancel(self, reason: Cancelled) -> None:
-        """End the call, if it runs; the first reason stays."""
+        """Cancel the call if it is running. The first reason is kept."""
         if self.call is not None and not self.call.done():
             self.cancelled = self.cancelled or reason
             self.call.cancel()

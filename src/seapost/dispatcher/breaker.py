@@ -1,10 +1,8 @@
-"""The circuit breaker of one destination: stop knocking, probe with one delivery, then ramp up (F29). Pure.
+"""The circuit breaker of one destination (F29). It does no I/O.
 
-Authority: only whole calls that fail count; a call that brings one answer of another kind is a success.
-States: closed → (failures in a row) → open → (time) → half open, one probe of one delivery → closed again, where the
-batch doubles with each success until it is full; a failure before that opens it again. Who was told to wait for the
-probe is told when its answer is in, whatever it is.
-Failures: a verdict of a call begun before the last change is ignored; it says nothing about now.
+Consecutive failures of whole calls open it. After a pause it is half open and allows a probe with one delivery. A
+successful probe closes it; the batch size then doubles with each success, and a failure before the full size opens it
+again. Results of calls that started before the last change of state are ignored.
 """
 
 from __future__ import annotations
@@ -31,10 +29,10 @@ class Breaker:
     Args:
         failures_max: failed calls in a row that open it.
         open_seconds: shortest pause; up to half as much again is added at random, so that several dispatchers
-            do not probe in step.
+            do not probe at the same time.
         batch_size: full batch.
         clock: monotonic seconds.
-        on_answer: called when the probe that somebody waits for has ended.
+        on_answer: called when a probe ends while a lane is waiting for it.
     """
 
     def __init__(
@@ -64,7 +62,7 @@ class Breaker:
 
     @property
     def state(self) -> BreakerState:
-        """Closed while it ramps up, too: calls are made."""
+        """The current state. It is closed while the batch size grows."""
         if self._open_until is None:
             return BreakerState.CLOSED
         return BreakerState.OPEN if self._clock() < self._open_until else BreakerState.HALF_OPEN
@@ -79,7 +77,7 @@ class Breaker:
         self._held_until = max(self._held_until, self._clock() + seconds)
 
     def allowance(self) -> int:
-        """Most deliveries of the next call; 0 while it is held or open, or the probe is out."""
+        """The maximum deliveries of the next call; 0 while it is held or open, or a probe is running."""
         if self.held:
             return 0
         if self._open_until is None:
@@ -87,7 +85,7 @@ class Breaker:
         return 1 if self._clock() >= self._open_until and not self._probing else 0
 
     def wait_seconds(self) -> float:
-        """Time until a probe is allowed; infinite while the probe is out: its verdict comes first, with `on_answer`."""
+        """Time until a call is allowed. While a probe runs it is infinite, and `on_answer` ends the wait."""
         if self.held:
             return self._held_until - self._clock()
         if self._open_until is None:
@@ -96,7 +94,7 @@ class Breaker:
         return float("inf") if self._probing else max(0.0, self._open_until - self._clock())
 
     def begin(self) -> int:
-        """A call starts; give what is returned to `succeeded`, `failed` or `abandoned`."""
+        """Record the start of a call; pass the result to `succeeded`, `failed` or `abandoned`."""
         if self._open_until is not None:
             self._probing = True
         return self._epoch
@@ -133,12 +131,12 @@ class Breaker:
             self._answered()
 
     def abandoned(self, epoch: int) -> None:
-        """The call ended without a verdict: nothing was sent, or we took it back."""
+        """Record a call that was never sent, or that the dispatcher cancelled."""
         if epoch == self._epoch:
             self._answered()
 
     def _answered(self) -> None:
-        """No probe is out any more; tell who was told to wait for it."""
+        """End the probe, and wake the lane that waits for it."""
         awaited, self._probing, self._awaited = self._awaited, False, False
         if awaited:
             self._on_answer()

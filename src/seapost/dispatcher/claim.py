@@ -1,17 +1,13 @@
-"""Claims for one destination: where to look first, when to look everywhere, and when to look at suspects.
+"""Claims the deliveries of one destination with `delivery_claim_v2`, which commits before any call (CLM-04).
 
-Authority: `delivery_claim_v2`, committed before it returns (CLM-04); the hint lives here, in memory, and proves
-nothing (AMB-48).
-States: a low-water hint for each fair lane (`available_at` of the last row claimed there) that skips dead index entries
-under an old snapshot; a sweep without it is due at start, after a reconnected listener, and at a bounded interval.
-Failures: a claim that fails leaves at most leases that nobody calls; recovery takes them back.
+A low-water hint for each tenant shard, the `available_at` of its last claimed row, skips the dead index entries that an
+old snapshot keeps. Correctness does not depend on it (AMB-48): a sweep without the hint runs at startup, after the
+listener reconnects, and at a bounded interval. A claim smaller than the number of shards with due deliveries continues
+with the next shard, so that shards take turns. Recovery releases any leases that a failed claim left.
 
-Suspects are deliveries whose last attempts ended without an answer about them. They are claimed apart, in batches that
-shrink, so that one event that kills its consumer or worker exhausts nobody else (F20). One such batch of a destination
-is out at a time: of two deliveries that are each alone in a call, but at once, both would be blamed. The database sees
-to that for all processes; here is only remembered not to ask while our own is out. They are always swept.
-
-A claim smaller than the number of lanes with something due begins where the last one ended, so that lanes take turns.
+Suspects are deliveries whose last attempt ended without an outcome for them. They are claimed separately, always by a
+sweep and in shrinking batches, so that an event that crashes its consumer does not use up the attempts of others (F20).
+The database allows one such batch per destination at a time, because a crash during two would count against both.
 """
 
 from __future__ import annotations
@@ -30,9 +26,9 @@ SWEEP_PAUSE_FACTOR: Final = 20.0
 
 
 class SweepTimer:
-    """When the next look at everything is due: at once, then after the interval or 20 times the last one's duration.
+    """Schedules sweeps: the first at once, the next after the interval or 20 times the last one's duration.
 
-    So sweeps cost at most a twentieth of the time, whatever lies dead in the index.
+    Sweeps therefore take at most a twentieth of the time, however many dead entries the index has.
     """
 
     def __init__(self, interval_seconds: float, clock: Callable[[], float]) -> None:
@@ -45,7 +41,7 @@ class SweepTimer:
         return self._clock() >= self._due_at
 
     def swept(self, duration_seconds: float) -> None:
-        """A sweep has ended; it took so long."""
+        """Record a finished sweep and its duration."""
         pause = max(self._interval_seconds, SWEEP_PAUSE_FACTOR * duration_seconds)
         self._due_at = self._clock() + pause
 
@@ -55,23 +51,22 @@ class SweepTimer:
 
 
 class Hint:
-    """The low-water hint of one destination, a moment for each of its fair lanes."""
+    """The low-water hints of one destination: a timestamp for each tenant shard."""
 
     def __init__(self, interval_seconds: float, clock: Callable[[], float]) -> None:
         self.timer = SweepTimer(interval_seconds, clock)
         self._lows: dict[int, datetime] = {}
 
     def low(self) -> list[datetime | None] | None:
-        """Where the next claim starts to look in each lane from 0 on; None: everywhere."""
+        """Where the next claim starts in each shard, from shard 0; None for a sweep."""
         if self.timer.due() or not self._lows:
             return None
         return [self._lows.get(lane) for lane in range(max(self._lows) + 1)]
 
     def claimed(self, low: Sequence[datetime | None] | None, claims: Sequence[Claim], duration_seconds: float) -> None:
-        """Note what a claim that looked from `low` brought, oldest first.
+        """Record the result of a claim that started from `low`, oldest first.
 
-        The hint of a lane follows the last row claimed there, back as well as forth: what a sweep found below lies
-        above that row. A lane that brought nothing keeps its hint.
+        A shard's hint moves to its last claimed row, also backwards after a sweep. A shard without rows keeps its hint.
         """
         self._lows.update({claim.lane: claim.available_at for claim in claims})
         if low is None:
@@ -79,7 +74,7 @@ class Hint:
 
 
 def next_lane(first_lane: int, claims: Sequence[Claim]) -> int:
-    """The lane after the last one that a claim served, when it went round from `first_lane` on."""
+    """The shard after the last one that a claim served, going round from `first_lane`."""
     lanes = {claim.lane for claim in claims}
     wrapped = [lane for lane in lanes if lane < first_lane]
     return max(wrapped or lanes, default=first_lane - 1) + 1
@@ -98,14 +93,14 @@ class Claimer:
         self._first_lanes = {False: 0, True: 0}  # of ordinary claims and of suspects
 
     def sweep(self) -> None:
-        """Look everywhere with the next claim: notifications may have been lost (F72)."""
+        """Make the next claim a sweep, because notifications may have been lost (F72)."""
         self._hint.timer.force()
         self._suspects.force()
 
     async def run_once(self, limit: int, *, probing: bool = False) -> Batch | None:
-        """Claim up to `limit` deliveries, ordinary ones and suspects in turn; None when nothing is due.
+        """Claim up to `limit` deliveries, alternating between ordinary ones and suspects; None if nothing is due.
 
-        A probe prefers an ordinary delivery: a suspect would tell more about itself than about the consumer.
+        A probe prefers an ordinary delivery, because a suspect's failure would say little about the consumer.
         """
         suspects_first = self._look_at_suspects() and not self._suspects_last and not probing
         if suspects_first and (batch := await self._claim_suspects(limit)) is not None:
@@ -116,7 +111,7 @@ class Claimer:
         return batch
 
     def finished(self, batch: Batch) -> None:
-        """A batch is settled; if it was one of suspects, the next may go out."""
+        """Record that a batch is settled. After a batch of suspects, the next one may be claimed."""
         if batch.suspects:
             self._suspects_out = False
 
@@ -133,7 +128,7 @@ class Claimer:
     async def _claim_suspects(self, limit: int) -> Batch | None:
         sent_at, claims = await self._claim(limit, None, suspects=True)
         self._suspects_last = self._suspects_out = bool(claims)
-        if not claims:  # where there was one there may be more: then they stay due
+        if not claims:  # otherwise there may be more, so the timer stays due
             self._suspects.swept(self._context.clock() - sent_at)
         return self._batch(sent_at, claims, suspects=True)
 

@@ -1,4 +1,4 @@
-"""What every loop of one dispatcher process shares."""
+"""The state that all loops of one dispatcher share."""
 
 from __future__ import annotations
 
@@ -22,16 +22,16 @@ from seapost.telemetry.metrics import PROCESS, Metrics
 
 
 def new_owner() -> str:
-    """A fresh identity for each process start: a name that comes back would keep its predecessor alive (F15)."""
+    """A new lease owner for each start, so that a restarted process is not mistaken for its predecessor (F15)."""
     return f"dispatcher-{secrets.token_hex(12)}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Context:
-    """The database, the rules and the means of one dispatcher.
+    """The pool, settings and shared state of one dispatcher.
 
     Attributes:
-        owner: who claims; written into each attempt, never used to decide anything.
+        owner: recorded in each attempt, for diagnosis only.
         members: frozen delivery set members by their short name, shared by all destinations.
         in_use: connections that a call holds now.
         clock: local monotonic seconds, for durations only.
@@ -61,5 +61,5 @@ class Context:
         return session(self.pool, self.settings.database_seconds_max, self.in_use)
 
     async def hang_up(self, patience_seconds: float) -> None:
-        """Cut the calls that a silent server keeps waiting, before anybody cancels them (F16)."""
+        """Close the connections of statements that an unresponsive server leaves waiting (F16)."""
         await hang_up(self.in_use, patience_seconds)

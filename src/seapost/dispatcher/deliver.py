@@ -1,10 +1,8 @@
-"""Calls the consumer with a batch of claims and brings back one outcome for each; never raises for a bad peer.
+"""Sends a batch to its consumer and returns one outcome per claim. No connection is held meanwhile (F81).
 
-Authority: the fence in the database; here is only decided whether to start a call at all, and when to give it up.
-States: claimed → checked (enough lease left, not exhausted, digest agrees) → called → outcomes.
-Failures: an exception or a timeout leaves every delivery of the call without an answer, so all become suspects; a
-call whose claims are all lost is cancelled and brings nothing; at the order to hurry it is cancelled and given back.
-No connection and no transaction is held meanwhile (F81).
+A call starts only if enough of the lease is left, and omits deliveries that are exhausted or whose digest differs.
+After an exception or timeout no delivery has an outcome of its own, so all become suspects. A call is cancelled when
+all its leases are lost, or when a shutdown's drain period ends.
 """
 
 from __future__ import annotations
@@ -35,13 +33,13 @@ _LOG: Final = get_logger("seapost.dispatcher")
 
 @dataclass(frozen=True, slots=True)
 class Delivered:
-    """What a batch came to.
+    """The result of a batch.
 
     Attributes:
         outcomes: one for each claim to settle.
-        succeeded: whether the consumer as a whole did its work; None when there was no call to judge.
+        succeeded: whether the call succeeded as a whole; None if it was not made or was cancelled.
         lone_retry: whether the call carried one delivery only, and not for the first time.
-        answers, seconds: what the transport returned, and how long it took; empty when there was no call to judge.
+        answers, seconds: what the transport returned, and how long it took; empty if `succeeded` is None.
     """
 
     outcomes: list[tuple[Claim, Outcome]]
@@ -64,7 +62,7 @@ class Deliverer:
     async def run_once(self, batch: Batch) -> Delivered:
         """Check the claims and make the call."""
         if self._context.stopping.requested.is_set() or not batch.may_call(self._context.clock()):
-            # Not called: another worker may have the rest of our lease, and the fence decides whether it has (F14).
+            # Release the batch. If another dispatcher already holds it, the fencing token rejects the release (F14).
             return Delivered([(claim, policy.GIVEN_BACK) for claim in batch.claims])
         outcomes: list[tuple[Claim, Outcome]] = []
         callable_claims: list[Claim] = []
@@ -89,7 +87,7 @@ class Deliverer:
         return Delivered(outcomes, not all(map(policy.accuses_consumer, answers)), lone_retry, answers, seconds)
 
     def _refuse(self, claim: Claim) -> NonRetryable | None:
-        """What needs no call to be known."""
+        """The outcome of a delivery that must not be sent, or None."""
         if policy.exhausted(self._settings, claim):
             return NonRetryable(ErrorCode.POLICY_MAX_ATTEMPTS)
         if not hmac.compare_digest(sha256(claim.envelope).digest(), claim.event_digest):
@@ -119,7 +117,7 @@ class Deliverer:
         return self._read(batch, call, claims)
 
     def _leave(self, call: asyncio.Future[Sequence[Outcome]]) -> None:
-        """Never wait for ever for a transport that ignores its cancellation; keep it alive and hear its end."""
+        """Cancel the call without waiting for it, because a transport may ignore cancellation."""
         if not call.done():
             call.cancel()
             self._left_behind.add(call)
@@ -131,7 +129,7 @@ class Deliverer:
             call.exception()
 
     def _read(self, batch: Batch, call: asyncio.Future[Sequence[Outcome]], claims: list[Claim]) -> Sequence[Outcome]:
-        """The answers of a call that ended, whatever a transport made of it."""
+        """The outcomes of a finished call, with invalid results replaced by retries."""
         if not call.done() or call.cancelled():
             if batch.cancelled is Cancelled.STOPPED:
                 self._context.stopping.abandoned += len(claims)
@@ -151,7 +149,7 @@ class Deliverer:
         return answers
 
     def _unanswered(self, claims: list[Claim], code: ErrorCode, error: BaseException | None) -> list[Outcome]:
-        """Every delivery of the call ended without an answer about itself; one log record explains them all."""
+        """Retries for a call that returned no outcomes, all with the reference of one log record."""
         reference = new_reference()
         _LOG.warning(
             LogEvent.TRANSPORT_FAILED,

@@ -1,10 +1,9 @@
-"""The dispatcher: one process's loops over its destinations, their start, their stop and their signs of life.
+"""Starts, monitors and stops the loops of one dispatcher process.
 
-Authority: none over any delivery; every change is a fenced call. The owner name is fresh for each start (F15).
-States: started → running → stopping: nothing is claimed, calls may finish within the drain time → hurrying: what still
-runs is cancelled and given back → stopped, with no lease left behind (F16). A second `stop` hurries at once.
-Failures: each loop answers for its own and goes on; one destination never stops another. While the database is away
-everything waits with a jittered backoff. What a killed process held is recovered by any dispatcher within a lease.
+Each loop handles its own errors, so one destination never stops another. While the database is unavailable, all retry
+with jittered backoff. `stop` ends claiming and waits `drain_seconds` for running calls; then, or at a second `stop`,
+they are cancelled and their leases released (F16). If the process is killed, any dispatcher recovers its leases when
+they expire.
 """
 
 from __future__ import annotations
@@ -186,7 +185,7 @@ class Dispatcher:
             raise self._unfit
 
     async def _run_lanes(self) -> None:
-        """All lanes of all destinations; after the order to hurry they get the time to give back, and no more."""
+        """Run the lanes of all destinations. After the drain period they have `give_back_seconds` to finish."""
         async with asyncio.TaskGroup() as group:
             lanes = [group.create_task(lane.run()) for loops in self._loops.values() for lane in loops.lanes]
             enforcer = group.create_task(self._enforce(lanes))
@@ -208,7 +207,7 @@ class Dispatcher:
                 batch.cancel(Cancelled.STOPPED)
 
     async def _watch(self) -> None:
-        """Show what changes without an event of its own: time passes, a connection is lost."""
+        """Publish the gauges that change without an event, such as overdue loops and a lost listener."""
         connected: bool | None = None
         pause = WATCH_SECONDS / 64  # most changes happen during startup
         with self._context.metrics.reading() as reading:
@@ -245,7 +244,7 @@ class Dispatcher:
             self.stop()
 
     def _listening(self) -> None:
-        """Notifications before this moment are lost: look everywhere (F72)."""
+        """Sweep every destination, because earlier notifications were lost (F72)."""
         _LOG.info(LogEvent.LISTENER_CONNECTED, owner=self.owner)
         for loops in self._loops.values():
             loops.sweep()
@@ -256,7 +255,7 @@ class Dispatcher:
             loops.nudge()
 
     async def check_delivery_set(self) -> None:
-        """Refuse to start on another delivery set than expected; wait for a database that is not there yet."""
+        """Raise unless the expected delivery set is active, waiting for the database if necessary."""
         expected = self._context.settings.expected_delivery_set_version
         failures = 0
         while expected is not None and not self._stopping.requested.is_set():

@@ -1,8 +1,7 @@
-"""One lane: claim, deliver, settle, and again; each destination runs several, so that the stages overlap (F23).
+"""A lane claims, delivers and settles one batch at a time.
 
-Authority: none of its own; it hands a batch from stage to stage.
-States: waits for the claim turn → delivers → settles → waits again; ends when there is no next batch.
-Failures: each stage answers for its own; what still escapes is logged, and the lane goes on after a backoff.
+A destination has several, so that the stages overlap (F23). An unexpected error is logged, and the lane continues after
+a backoff.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ _LOG: Final = get_logger("seapost.dispatcher")
 
 
 class Lane:
-    """Works batch after batch of one destination."""
+    """Processes the batches of one destination in sequence."""
 
     def __init__(
         self,
@@ -91,7 +90,7 @@ class Lane:
         return settled
 
     def _judge(self, batch: Batch, delivered: Delivered) -> None:
-        """Tell the breaker; its change of state is news for operators and for the lane that waits."""
+        """Report the call to the circuit breaker, and log a change of its state."""
         before = self._breaker.state
         if delivered.succeeded is None:
             self._breaker.abandoned(batch.epoch)

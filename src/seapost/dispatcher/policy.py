@@ -1,8 +1,7 @@
-"""What an outcome means for a delivery: another try and when, or quarantine (RTY-01..04). Pure.
+"""Decides between retry and quarantine, and computes the retry delay (RTY-01..04). It does no I/O.
 
-Authority: error codes decide, counts only where a maximum is configured (AMB-18).
-States: none; every decision follows from the claim, the outcome and the settings.
-Failures: none; rubbish from a peer (a negative, infinite or absent wish, a code of the wrong class) has a meaning.
+The error code decides; attempts are limited only if `max_attempts` is set (AMB-18). Invalid answers, such as a negative
+delay or a code of the wrong class, have a defined result.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ DOUBLINGS_MAX: Final = 62
 WISH_JITTER: Final = 0.1
 
 GIVEN_BACK: Final = Retryable(ErrorCode.WORKER_STOPPED)
-"""The outcome of a delivery that this worker does not or no longer call for; says nothing about the event."""
+"""The outcome of a delivery that the dispatcher releases without a result. It counts no failure."""
 
 _CONSUMER_CODES: Final = frozenset({ErrorCode.CAPACITY_PROTECTED, ErrorCode.ACK_INVALID, ErrorCode.DEFERRED})
 
@@ -57,15 +56,14 @@ class Isolate:
 
 
 def exhausted(settings: DestinationSettings, claim: Claim) -> bool:
-    """Whether the delivery has used up its counted failures already, by recovery or a lower maximum (F20)."""
+    """Whether the delivery has already used up its attempts, through recovery or a lowered maximum (F20)."""
     return settings.max_attempts is not None and claim.failure_count >= settings.max_attempts
 
 
 def accuses_consumer(outcome: Outcome) -> bool:
-    """Whether the outcome speaks of the consumer or the way to it; a call of nothing else failed as a whole (F29).
+    """Whether the consumer or the network failed, not the event. A call with only such outcomes has failed (F29).
 
-    A handler that wants an event again later speaks of that event: many of them are no outage, and others must not
-    wait for it.
+    A handler's own retry concerns its event alone, so many of them are not an outage.
     """
     return isinstance(outcome, Retryable) and not (
         outcome.answered and outcome.reached and outcome.code not in _CONSUMER_CODES
@@ -89,11 +87,11 @@ def decide(
     if isinstance(outcome, NonRetryable):
         if outcome.code in NON_RETRYABLE_CODES or outcome.code is ErrorCode.POLICY_MAX_ATTEMPTS:
             return Isolate(outcome.code, reference)
-        # A code that cannot condemn an event accuses the answer instead (REF-07).
+        # This code does not allow quarantine, so the answer itself is invalid (REF-07).
         outcome = Retryable(ErrorCode.ACK_INVALID)
     code = outcome.code if outcome.code in RETRYABLE_CODES else ErrorCode.DEPENDENCY_UNAVAILABLE
     if code is ErrorCode.WORKER_STOPPED:
-        # An orderly stop costs nothing, and clears no suspect either: else it would return to a full batch (F20).
+        # A graceful stop counts no failure. A suspect stays one, or it would return to a full batch (F20).
         return Postpone(0.0, code, reference, counted=False, lost=claim.lost_count > 0)
     if code is ErrorCode.DEFERRED:
         wish = outcome.retry_after_seconds
@@ -102,13 +100,13 @@ def decide(
     counted = code not in UNCOUNTED_CODES
     lost = not outcome.answered
     if not outcome.reached and claim.lost_count > 0:
-        # While the consumer is away, perhaps killed by one of them, no suspect clears or exhausts itself (F20).
+        # A suspect may have crashed the consumer. Until that is back, it stays a suspect and uses no attempt (F20).
         counted, lost = False, True
-    # The database counts an unanswered end only for a delivery that was claimed alone; so do we.
+    # As in the database, an attempt without an answer counts only if the delivery was claimed alone.
     counts_now = counted and (not lost or claim.company == 1)
     if settings.max_attempts is not None and counts_now and claim.failure_count + 1 >= settings.max_attempts:
         return Isolate(ErrorCode.POLICY_MAX_ATTEMPTS, reference)
-    # What is not counted still waits longer each time: nobody should ask for a missing revision every second.
+    # Uncounted retries back off too, so that a missing revision is not polled every second.
     failures = max(claim.failure_count, claim.lost_count) if counted else claim.attempt_number - 1
     delay = delay_seconds(settings, failures, outcome.retry_after_seconds, rng)
     return Postpone(delay, code, reference, counted, lost)
@@ -117,14 +115,14 @@ def decide(
 def delay_seconds(
     settings: DestinationSettings, failures: int, retry_after_seconds: float | None, rng: random.Random
 ) -> float:
-    """Delay of the next try: the longer of our own backoff and the consumer's wish, within the limits (F26).
+    """The retry delay: the longer of the backoff and the consumer's requested delay, within the limits (F26).
 
-    Our own is full jitter, anything up to the doubled ceiling. A wish is honoured up to a tenth late, and just below
-    `retry_after_max_seconds` where it reaches further, so that deliveries never come back in step (F29).
+    The backoff is exponential with full jitter. A requested delay is extended by up to a tenth, or set just below
+    `retry_after_max_seconds` if it exceeds that, so that deliveries do not all return at once (F29).
 
     Args:
-        failures: failures before this one, any size.
-        retry_after_seconds: the consumer's wish; negative and not-a-number are ignored.
+        failures: the number of earlier failures.
+        retry_after_seconds: the requested delay; negative values and NaN are ignored.
     """
     doublings = min(max(failures, 0), DOUBLINGS_MAX)
     ceiling = min(settings.backoff_max_seconds, settings.backoff_base_seconds * 2.0**doublings)
@@ -137,7 +135,7 @@ def delay_seconds(
 
 
 def hold_seconds(settings: DestinationSettings, outcomes: Iterable[Outcome], rng: random.Random) -> float:
-    """How long the endpoint asked for no calls at all; a handler's own wish concerns its event only (F26)."""
+    """How long the endpoint asked for a pause. A handler's requested delay concerns its event only (F26)."""
     wishes = [
         one.retry_after_seconds or 0.0 for one in outcomes if isinstance(one, Retryable) and one.holds_destination
     ]
@@ -145,7 +143,7 @@ def hold_seconds(settings: DestinationSettings, outcomes: Iterable[Outcome], rng
 
 
 def _reference(reference: str | None) -> str | None:
-    """An opaque id, or nothing: what a peer sends is neither stored nor logged otherwise (SEC-17)."""
+    """The reference if it is an opaque ID. Other text from a peer is neither stored nor logged (SEC-17)."""
     if isinstance(reference, str) and _REFERENCE.fullmatch(reference) is not None:
         return reference
     return None

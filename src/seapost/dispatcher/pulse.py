@@ -1,8 +1,6 @@
-"""Signs of life of each loop: alive means that it turns, not that the process is up.
+"""Heartbeats of a process's loops, for the liveness probe.
 
-Authority: local monotonic time only.
-States: each loop says how soon its next sign is due; a lane that waits for another loop's turn owes none.
-Failures: a loop that hangs or died is overdue, and the liveness probe fails.
+Each loop states when its next heartbeat is due, on the monotonic clock. A loop that hangs or has died becomes overdue.
 """
 
 from __future__ import annotations
@@ -17,7 +15,7 @@ SLACK_SECONDS: Final = 15.0
 
 @dataclass(frozen=True, slots=True)
 class Turn:
-    """How long ago a loop gave its last sign of life, and how old that may become; both in seconds."""
+    """The age of a loop's last heartbeat, and the limit for that age."""
 
     name: str
     age_seconds: float
@@ -30,7 +28,7 @@ class Turn:
 
 
 class Pulse:
-    """The sign of life of one loop."""
+    """The heartbeat of one loop."""
 
     def __init__(self, name: str, clock: Callable[[], float]) -> None:
         self._name = name
@@ -39,15 +37,15 @@ class Pulse:
         self._limit = SLACK_SECONDS
 
     def expect(self, seconds: float) -> None:
-        """A sign of life; the next one is due within `seconds` and some slack for a busy machine."""
+        """Record a heartbeat. The next is due within `seconds`, plus a margin for a busy machine."""
         self._at = self._clock()
         self._limit = seconds + SLACK_SECONDS
 
     def rest(self) -> None:
-        """The loop waits for another one of this process, or has ended in order."""
+        """Expect no heartbeat, because the loop waits for another one or has ended normally."""
         self._at = self._clock()
         self._limit = math.inf
 
     def turn(self) -> Turn:
-        """What the probe sees."""
+        """The current state, for the probe."""
         return Turn(self._name, self._clock() - self._at, self._limit)

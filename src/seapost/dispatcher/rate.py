@@ -1,9 +1,4 @@
-"""A token bucket per destination: at most so many deliveries per second, in bursts of at most one second. Pure.
-
-Authority: this process only; several dispatchers of a destination share its limit by configuration.
-States: how many tokens there are, as of when.
-Failures: a clock that stands still gives no tokens; it is monotonic, so it never takes any.
-"""
+"""The rate limit of one destination in this process: a token bucket with bursts of at most one second."""
 
 from __future__ import annotations
 
@@ -11,7 +6,7 @@ from collections.abc import Callable
 
 
 class TokenBucket:
-    """Args: rate_per_second: tokens that come in per second; clock: monotonic seconds."""
+    """Gains `rate_per_second` tokens a second, by the monotonic `clock`. A delivery takes one."""
 
     def __init__(self, *, rate_per_second: float, clock: Callable[[], float]) -> None:
         self._rate = rate_per_second
@@ -21,16 +16,16 @@ class TokenBucket:
         self._counted_at = clock()
 
     def available(self) -> int:
-        """Whole deliveries that may go now."""
+        """The number of deliveries allowed now."""
         now = self._clock()
         self._tokens = min(self._burst, self._tokens + (now - self._counted_at) * self._rate)
         self._counted_at = now
         return int(self._tokens + 1e-9)
 
     def take(self, count: int) -> None:
-        """Spend tokens for deliveries that go; never more than `available` said."""
+        """Spend at most as many tokens as `available` returned."""
         self._tokens -= count
 
     def wait_seconds(self) -> float:
-        """Time until one more delivery may go."""
+        """Time until one more delivery is allowed."""
         return 0.0 if self.available() >= 1 else (1.0 - self._tokens) / self._rate

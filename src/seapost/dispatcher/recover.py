@@ -1,9 +1,7 @@
-"""Recovers leases that expired by the database's clock (CLM-07, AMB-25, F15).
+"""Returns expired leases to the queue (CLM-07, AMB-25, F15).
 
-Authority: `delivery_recover_v1`, the only one that reads a clock about a lease (AMB-06).
-States: one bounded batch per transaction, again at once while it was full, then a jittered pause. Every dispatcher
-recovers for all destinations; who dies is recovered by whoever lives.
-Failures: logged, tried again after a backoff.
+Only `delivery_recover_v1` compares a lease with a clock, and it uses the database's (AMB-06). Every dispatcher recovers
+for all destinations, in bounded transactions that repeat while they are full. Errors are logged and retried.
 """
 
 from __future__ import annotations
@@ -25,7 +23,7 @@ _LOG: Final = get_logger("seapost.dispatcher")
 
 
 class Recoverer:
-    """The loop that recovers; `on_recovered` is told each destination that has something due again."""
+    """The recovery loop. It calls `on_recovered` for each destination that has due deliveries again."""
 
     def __init__(self, context: Context, on_recovered: Callable[[str], None]) -> None:
         self._context = context

@@ -1,9 +1,7 @@
-"""Renews the leases of calls that still run, and of nothing else (CLM-05, F14).
+"""Renews the leases of running calls, by default after a third of their duration (CLM-05, F14).
 
-Authority: `delivery_renew_v1`; equality of attempt and token decides, not time (AMB-06).
-States: a batch is registered while its call runs; a third into its lease it is renewed, and again after that.
-Failures: a lease that a renewal does not name is lost; when all of a batch are, its call is cancelled, and lost ones
-are left out of the settle in any case. A database that cannot be reached loses nothing: the fence has the last word.
+`delivery_renew_v1` compares attempt and fencing token, not time (AMB-06). A lease that it does not return is lost and
+is not settled; a call is cancelled when all its leases are lost. A failed renewal is retried and loses no lease.
 """
 
 from __future__ import annotations
@@ -30,14 +28,14 @@ _LOG: Final = get_logger("seapost.dispatcher")
 
 
 class Leases:
-    """The batches of this process whose call runs."""
+    """The batches of this process whose calls are running."""
 
     def __init__(self) -> None:
         self._running: dict[Batch, DestinationSettings] = {}
 
     @contextmanager
     def running(self, batch: Batch, settings: DestinationSettings) -> Generator[None]:
-        """Have the batch renewed inside this block."""
+        """Renew the batch's leases during the block."""
         self._running[batch] = settings
         try:
             yield
@@ -45,7 +43,7 @@ class Leases:
             del self._running[batch]
 
     def batches(self) -> list[tuple[Batch, DestinationSettings]]:
-        """What runs now."""
+        """The running batches, with the settings of their destinations."""
         return list(self._running.items())
 
     def __contains__(self, batch: Batch) -> bool:
@@ -55,14 +53,14 @@ class Leases:
 
 @dataclass(frozen=True, slots=True)
 class Renewal:
-    """What one turn did, in deliveries."""
+    """The result of one pass, in deliveries."""
 
     renewed: int = 0
     lost: int = 0
 
 
 class Renewer:
-    """The loop that renews; one for the process, so that a renewal never waits for a call."""
+    """The renewal loop. It has its own task, so that a renewal never waits for a call."""
 
     def __init__(self, context: Context, leases: Leases, renew_every_seconds: float) -> None:
         self._context = context
@@ -78,7 +76,7 @@ class Renewer:
             await asyncio.sleep(self._tick_seconds)
 
     async def run_once(self) -> Renewal:
-        """Renew what is due, one call per batch."""
+        """Renew the leases that are due, with one statement per batch."""
         renewed = lost = 0
         for batch, settings in self._leases.batches():
             if self._context.clock() >= batch.renew_at and batch in self._leases:
@@ -104,7 +102,7 @@ class Renewer:
             batch.renew_at = self._context.clock() + settings.renew_every_seconds / TICKS_PER_RENEWAL
             return Renewal()
         if batch not in self._leases:
-            return Renewal(len(renewed))  # settled meanwhile: what the renewal does not name is not lost but done
+            return Renewal(len(renewed))  # the missing leases were settled meanwhile, not lost
         lost = batch.renewed(sent_at, renewed)
         if lost:
             _LOG.warning(LogEvent.LEASES_LOST, destination=settings.name, deliveries=lost)

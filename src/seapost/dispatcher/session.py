@@ -1,10 +1,7 @@
-"""A turn with the database: a connection for one call, and which errors mean "again" (F18, F81).
+"""Borrows a connection for one statement, and classifies database errors by SQLSTATE (F18, F81).
 
-Authority: SQLSTATE decides, never message text.
-States: none; a connection is held for one function call and given back before anybody waits.
-Failures: `is_transient` tells what passes by itself (lost connections, deadlocks, time limits, a server that starts
-or stops) from what does not. A server that no longer answers is hung up on before its calls are cancelled: psycopg
-would first ask it to cancel each statement and wait ten seconds for that (F16).
+At shutdown, connections to an unresponsive server are closed before their tasks are cancelled. psycopg would otherwise
+send a cancel request for each statement and wait ten seconds for it (F16).
 """
 
 from __future__ import annotations
@@ -43,9 +40,9 @@ _TRANSIENT_CLASSES: Final = ("08", "53", "57P")
 
 @asynccontextmanager
 async def session(pool: Pool, seconds_max: float, in_use: set[Connection]) -> AsyncGenerator[Connection]:
-    """One connection in autocommit mode, so that each call is a transaction of its own and one round trip.
+    """A connection in autocommit mode, so that each statement is one transaction and one round trip.
 
-    It stands in `in_use` meanwhile.
+    It is listed in `in_use` during the block.
     """
     async with asyncio.timeout(seconds_max), pool.connection() as connection:
         in_use.add(connection)
@@ -59,7 +56,7 @@ async def session(pool: Pool, seconds_max: float, in_use: set[Connection]) -> As
 
 
 async def hang_up(in_use: set[Connection], patience_seconds: float) -> None:
-    """Let calls under way end, for `patience_seconds`; then cut what is left, so that they fail at once."""
+    """Wait `patience_seconds` for running statements, then close their sockets so that they fail at once."""
     for _ in range(round(patience_seconds / HANG_UP_SECONDS)):
         if not in_use:
             return
@@ -70,7 +67,7 @@ async def hang_up(in_use: set[Connection], patience_seconds: float) -> None:
 
 
 def is_transient(error: BaseException) -> bool:
-    """Whether the same call may succeed a little later."""
+    """Whether a retry may succeed, as after a lost connection, a deadlock, a timeout or a server restart."""
     if isinstance(error, psycopg.Error):
         code = error.sqlstate
         if code is None:
@@ -80,6 +77,6 @@ def is_transient(error: BaseException) -> bool:
 
 
 def backoff_seconds(failures: int, rng: random.Random) -> float:
-    """Full jitter for the own database: processes that lost it together must not come back together."""
+    """Exponential backoff with full jitter, so that processes do not all reconnect at once."""
     ceiling = min(BACKOFF_MAX_SECONDS, BACKOFF_BASE_SECONDS * 2.0 ** min(max(failures, 1) - 1, 30))
     return max(BACKOFF_MIN_SECONDS, rng.uniform(0.0, ceiling))

@@ -1,7 +1,4 @@
-"""Settings of the dispatcher and of each destination (REF-13, CLM-11, RTY-04); they refuse themselves when wrong.
-
-Every value has a limit. Durations are seconds. There is one place with defaults, here; no code path has its own.
-"""
+"""Settings of the dispatcher and of each destination, with their defaults and limits (REF-13, CLM-11, RTY-04)."""
 
 from __future__ import annotations
 
@@ -68,7 +65,7 @@ class DestinationSettings:
     sweep_seconds: float = 1.0
 
     def __post_init__(self) -> None:
-        """Refuse what breaks a rule, naming field and rule."""
+        """Raise InvalidSetting, naming the field and the rule."""
         if not isinstance(self.name, str) or _NAME.fullmatch(self.name) is None:
             raise InvalidSetting(f"name: must be a lower-case name of 1 to 100 characters, not {self.name!r}")
         _check_count("batch_size", self.batch_size, 1, BATCH_SIZE_MAX)
@@ -139,7 +136,7 @@ class DispatcherSettings:
     expected_delivery_set_version: str | None = None
 
     def __post_init__(self) -> None:
-        """Refuse what breaks a rule, naming field and rule."""
+        """Raise InvalidSetting, naming the field and the rule."""
         _check_number("drain_seconds", self.drain_seconds, 0.0, 3_600.0)
         _check_number("give_back_seconds", self.give_back_seconds, 0.1, 600.0)
         if not 1 <= len(self.poll_seconds) <= POLL_STAGES_MAX:

@@ -1,11 +1,9 @@
-"""Writes what a batch came to: acknowledge, retry or quarantine, each in one fenced call (DLV-07, DLV-12, DLV-13).
+"""Stores the outcomes of a batch: acknowledge, retry or quarantine, each in one fenced call (DLV-07, DLV-12, DLV-13).
 
-Authority: a receipt counts only when it matches the frozen member and the stored event, here and once more in the
-database; the fence decides whether we may say so.
-States: outcome → verified → acknowledged | postponed | isolated; sorted by event, so that settles never deadlock (F18).
-Failures: `stale`: somebody newer owns the delivery; counted, logged, dropped (CLM-09). `invalid`: our lease, a receipt
-that does not match; a second fenced call postpones it with `ack_invalid` (AMB-52). For errors of the database see
-`write`.
+A receipt must match the frozen member and the stored event; this module and the database both check that. Deliveries
+are sorted by event ID, so that concurrent calls cannot deadlock (F18). One that the database reports as `stale` has a
+newer lease, and is logged and skipped (CLM-09). One reported as `invalid` has a mismatched receipt, and is retried with
+`ack_invalid` (AMB-52). `write` handles database errors.
 """
 
 from __future__ import annotations
@@ -47,7 +45,7 @@ ReceiptKey = tuple[str, str, str]
 
 @dataclass(slots=True)
 class Plan:
-    """What is to be written for a batch; `stalled` when its call finished no delivery."""
+    """The writes for a batch; `stalled` means that its call finished no delivery."""
 
     settlements: dict[ReceiptKey, list[Settlement]] = field(default_factory=dict[ReceiptKey, list[Settlement]])
     postponements: list[Postponement] = field(default_factory=list[Postponement])
@@ -57,7 +55,7 @@ class Plan:
 
 @dataclass(slots=True)
 class Settled:
-    """What was written, in deliveries. `invalid` ones were postponed; `stale` and `abandoned` ones are not ours."""
+    """Numbers of deliveries. `invalid` ones were retried; `stale` and `abandoned` ones were not written."""
 
     acknowledged: int = 0
     postponed: int = 0
@@ -146,7 +144,7 @@ class Settler:
         return plan
 
     def _verify(self, claim: Claim, outcome: Acknowledged) -> VerifiedReceipt | Retryable:
-        """The receipt if it proves this delivery; else a retry that accuses the consumer, not the event (REF-07)."""
+        """The verified receipt, or else a retry: an invalid receipt is the consumer's fault (REF-07)."""
         try:
             return verify_acknowledgement(self._context.receipts, claim, outcome)
         except Exception as error:  # noqa: BLE001 - whatever a peer sends, the loop goes on
@@ -154,13 +152,13 @@ class Settler:
             return self._accuse(LogEvent.ACK_INVALID, claim, rule, error)
 
     def _postpone_invalid(self, plan: Plan, claims: dict[UUID, Claim], refusals: list[Refusal]) -> None:
-        """What only the database found invalid, which holds the frozen facts (AMB-52)."""
+        """Retry the deliveries whose receipts the database rejected (AMB-52)."""
         for refusal in refusals:
             claim = claims[refusal.event_id]
             self._decide(plan, claim, self._accuse(LogEvent.SETTLE_INVALID, claim, "frozen_facts", None))
 
     def _accuse(self, event: LogEvent, claim: Claim, rule: str, error: Exception | None) -> Retryable:
-        """Raise the alarm about a consumer's acknowledgement."""
+        """Log and count an invalid acknowledgement, and return its retry."""
         reference = new_reference()
         _LOG.error(
             event,
@@ -217,7 +215,7 @@ class Settler:
             )
 
     def _log_quarantine(self, claim: Claim, isolation: Isolation) -> None:
-        """In sight, without anything of the payload (RTY-05)."""
+        """Log the quarantine, without any of the payload (RTY-05)."""
         _LOG.error(
             LogEvent.DELIVERY_QUARANTINED,
             destination=self._settings.name,

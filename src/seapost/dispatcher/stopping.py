@@ -1,8 +1,7 @@
-"""The order to stop, as every loop sees it (F16).
+"""The stage of a graceful stop, shared by all loops (F16).
 
-Authority: `Dispatcher.stop`.
-States: running → stopping (claim nothing, let calls finish) → hurrying (cancel calls, give back what is left).
-Failures: none; a step is never taken back.
+Once it is `requested`, nothing is claimed and running calls may finish. Once it is `hurried`, they are cancelled and
+their leases released.
 """
 
 from __future__ import annotations
@@ -13,7 +12,7 @@ from collections.abc import Callable
 
 
 class Stopping:
-    """Args: give_back_seconds: how long settling may go on once it hurries; clock: monotonic seconds."""
+    """Settling may go on for `give_back_seconds` after `hurry`, by the monotonic `clock`."""
 
     def __init__(self, *, give_back_seconds: float, clock: Callable[[], float]) -> None:
         self._give_back_seconds = give_back_seconds
@@ -29,7 +28,7 @@ class Stopping:
         self.requested.set()
 
     def hurry(self) -> None:
-        """Cancel the calls that run and give their deliveries back."""
+        """End the drain period."""
         if not self.hurried.is_set():
             self.requested.set()
             self.deadline = self._clock() + self._give_back_seconds

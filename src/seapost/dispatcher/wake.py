@@ -1,12 +1,11 @@
-"""When a destination has nothing to do: declare, look again, wait, and look again (design of the kernel, F72).
+"""Waits while a destination has nothing due (F72).
 
-Authority: polling. The declaration of sleep only asks appends to notify, and a notification is only a hint.
-States: awake → claimed nothing → declared (a session lock on the listening connection) → claim once more → wait for a
-notification or 5, 50, then 500 ms, with a claim between → … → busy: the declaration is withdrawn.
-A declaration is refused while an append looks at it for a moment (claim again, then declare again) or while another
-dispatcher of this destination holds it (wait in stages; the notification goes to everyone who listens).
-Failures: the listening session is lost and the declaration with it: polling goes on, and when it is back everything is
-swept.
+After an empty claim the dispatcher declares that it sleeps, by taking a session lock on its LISTEN connection; appends
+notify only while that lock is held. It claims once more, then waits for a notification or polls after 5, 50 and 500 ms.
+A busy dispatcher withdraws the declaration. Notifications are only hints, so polling continues without the connection.
+
+The lock is refused while an append tests it, in which case the dispatcher claims and tries again, or while another
+dispatcher holds it, in which case both get the notifications.
 """
 
 from __future__ import annotations
@@ -33,25 +32,25 @@ class Sleeper(Protocol):
 
     @property
     def connected(self) -> bool:
-        """Whether a session listens."""
+        """Whether the connection is open."""
         ...
 
     @property
     def connections(self) -> int:
-        """How often a session was made; a declaration belongs to one of them."""
+        """How many connections were opened; a declaration lasts only as long as its connection."""
         ...
 
     async def declare(self, destination: str) -> bool:
-        """Declare that a dispatcher of the destination sleeps; False: not declared."""
+        """Declare that a dispatcher of the destination sleeps; False if that was refused."""
         ...
 
     async def withdraw(self, destination: str) -> bool:
-        """Take the declaration back."""
+        """End the declaration."""
         ...
 
 
 class Wake:
-    """The sleep of one destination. One task at a time may `rest` or `pause`; anybody may `nudge`."""
+    """The waits of one destination. One task at a time may `rest` or `pause`; any task may `nudge`."""
 
     def __init__(
         self,
@@ -75,16 +74,16 @@ class Wake:
 
     @property
     def declared(self) -> bool:
-        """Whether this process has declared sleep, on the session that listens now."""
+        """Whether this process has declared sleep on the current connection."""
         listener = self._listener
         return listener is not None and listener.connected and self._declared_on == listener.connections
 
     def nudge(self) -> None:
-        """Something may have become due, or the order to stop has come."""
+        """End the current wait, because a delivery may be due or the dispatcher is stopping."""
         self._nudged.set()
 
     async def rest(self) -> None:
-        """A claim found nothing; return when the next one is worth its round trip."""
+        """After an empty claim, wait until it is time for the next one."""
         if not self.declared and await self._declare():
             return  # claim once more: what committed before the declaration did not notify
         if self._claim_again():
@@ -95,7 +94,7 @@ class Wake:
         await self._wait(seconds * self._rng.uniform(1.0 - POLL_JITTER, 1.0))
 
     async def claimed(self, *, lanes_left: bool) -> None:
-        """A claim found something. Withdraw when nobody is left to wait, or when claims find something in a row."""
+        """Record a successful claim. Withdraw the declaration if no lane is free, or after two such claims in a row."""
         busy = not self._rested or not lanes_left
         self._stage = 0
         self._refusals = 0
@@ -109,19 +108,19 @@ class Wake:
             await self._wait(HEAD_START_SECONDS)
 
     async def pause(self, seconds: float) -> None:
-        """Wait for a reason other than an empty queue; nobody needs to notify meanwhile."""
+        """Wait for a reason other than an empty queue; appends need not notify meanwhile."""
         await self.withdraw()
         await self._wait(seconds)
 
     async def linger(self, seconds: float) -> None:
-        """Let more become due before the next claim; only the order to stop ends this early."""
+        """Wait for more deliveries to become due. Only a stop ends this early."""
         if seconds > 0:
             with suppress(TimeoutError):
                 async with asyncio.timeout(seconds):
                     await self._stopping.requested.wait()
 
     async def withdraw(self) -> None:
-        """Take the declaration back, if there is one."""
+        """End the declaration, if there is one."""
         if self._listener is not None and self.declared:
             self._declared_on = None
             await self._ask(self._listener.withdraw)
@@ -139,7 +138,7 @@ class Wake:
         return False
 
     async def _ask(self, question: Callable[[str], Awaitable[bool]]) -> bool:
-        """Declare or withdraw; whatever goes wrong, polling goes on."""
+        """Declare or withdraw. An error is only logged, because polling continues."""
         try:
             return await question(self._destination)
         except Exception as error:  # noqa: BLE001 - a missing right or a defect must not stop the claims
@@ -147,7 +146,7 @@ class Wake:
             return False
 
     def _claim_again(self) -> bool:
-        """Whether the refusal may have been an append's momentary look."""
+        """Whether the lock may have been refused only because an append was testing it."""
         listener = self._listener
         if listener is None or not listener.connected or self.declared:
             return False

@@ -1,10 +1,8 @@
-"""One fenced settle call, repeated and split as its errors ask for; nothing here knows what is settled.
+"""Runs one fenced settlement call, with retries.
 
-Authority: the database, which names what it refused and commits the rest.
-States: call → done with refusals | again after a backoff | split in two | abandoned to recovery.
-Failures: a lost connection, deadlock or time limit: the same call again while we believe in the lease. If the first did
-commit, the second comes back stale, which changes nothing. A call refused for its content is split until the one
-item is found, so that only that one is left behind. Anything else abandons the call: leases run out by themselves.
+A transient error is retried until the lease is estimated to expire. If the first try had committed, the second is
+reported as stale and changes nothing. A call rejected for its content is halved until the offending item is found.
+After any other error the items are abandoned, and their leases expire.
 """
 
 from __future__ import annotations
@@ -37,13 +35,13 @@ Call = Callable[[Connection, Sequence[ItemT]], Awaitable[list[Refusal]]]
 
 @dataclass(slots=True)
 class Written(Generic[ItemT]):
-    """What became of the items of a call.
+    """The results of a call's items.
 
     Attributes:
-        done: moved by this call.
-        invalid: still ours, but the acknowledgement does not match; nothing changed.
-        stale: held by somebody else or by nobody.
-        abandoned: the call failed for good.
+        done: written by this call.
+        invalid: still leased by this dispatcher, but their acknowledgements do not match.
+        stale: no longer leased by this dispatcher.
+        abandoned: the call failed permanently.
     """
 
     done: list[ItemT] = field(default_factory=list[Any])
@@ -52,7 +50,7 @@ class Written(Generic[ItemT]):
     abandoned: int = 0
 
     def add(self, other: Written[ItemT]) -> None:
-        """Take in what became of other items."""
+        """Add the results of another call."""
         self.done.extend(other.done)
         self.invalid.extend(other.invalid)
         self.stale += other.stale
@@ -69,7 +67,7 @@ class Writer:
         self._operation = f"settle {pulse.turn().name}"
 
     async def write(self, batch: Batch, items: Sequence[ItemT], call: Call[ItemT]) -> Written[ItemT]:
-        """Call until it commits, is known to be hopeless, or the lease is no longer believed."""
+        """Call until it commits, fails permanently, or the lease is estimated to have expired."""
         written = Written[ItemT]()
         if not items:
             return written

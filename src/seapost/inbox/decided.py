@@ -1,7 +1,7 @@
-"""The receipts of a deciding inbox: checked before they are stored, and put together again for ever after.
+"""Validates the receipts of a deciding inbox before they are stored, and rebuilds them for redeliveries.
 
-The database keeps the candidate, the reference and the time of the commit. Everything else that the digest leaves out
-must follow from these three, so that every redelivery gets the same bytes (DLV-14, DLV-20).
+The database keeps the candidate, the reference and the commit time. Every field outside the digest must follow from
+these three, so that each redelivery gets the same bytes (DLV-14, DLV-20).
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ KEY_LENGTH_MAX: Final = 100
 
 
 class Decided(NamedTuple):
-    """A receipt that may be stored: its reference, what its digest covers, and the answer it makes."""
+    """A valid receipt: its reference, the bytes that its digest covers, and its acknowledgement."""
 
     reference: str
     candidate: bytes
@@ -41,8 +41,8 @@ class DecidedReceipts:
     """Checks and rebuilds the receipts of one inbox.
 
     Raises:
-        InvalidSetting: the type proves a projection and no target is given, or the reverse; the moment is no field of
-            the receipt; or its digest leaves out what could not be told from the stored form.
+        InvalidSetting: the type proves a projection and no target is given, or the reverse; `moment` is not a field of
+            the receipt; or its digest omits a field that cannot be rebuilt from the stored form.
     """
 
     def __init__(
@@ -80,11 +80,11 @@ class DecidedReceipts:
             self._fixed = {**self._fixed, "projection_name": target.name, "projection_version": target.version}
 
     def reference(self, subject: ReceiptSubject) -> str:
-        """Named after what it proves: one consumer, one event."""
+        """The receipt's reference, made of the inbox's key and the event ID."""
         return f"{self._key}:{subject.event_id}"
 
     def candidate(self, subject: ReceiptSubject) -> bytes:
-        """Nothing: what was decided only the handler can say."""
+        """Empty, because the handler builds the receipt."""
         _ = subject
         return b""
 

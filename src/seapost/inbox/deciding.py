@@ -1,4 +1,4 @@
-"""A consumer whose receipt says what was decided, so that only its handler can make it.
+"""An inbox whose handlers build their own receipts, to record what they decided.
 
 ```python
 inbox = seapost.DecidingInbox(
@@ -12,20 +12,17 @@ def advance(transaction, event, context):
     return MeteringReceipt.assemble(**context.common, outcome="work_scheduled")
 ```
 
-Authority: the commit, as for every inbox. `inbox_begin_v1` takes the events of a batch, so that of two copies of one
-event the second waits for the first one's commit and then is answered with its receipt; handlers run; `inbox_finish_v1`
-writes what they decided, all in one transaction.
+As in every inbox, `inbox_begin_v1` locks the events, so a second copy of one waits for the first one's commit and then
+gets its receipt. The handlers run, and `inbox_finish_v1` stores their receipts in the same transaction.
 
-What a handler may end in:
-
-| It | Effects | Receipt | Answer |
+| The handler | Its writes | Receipt | Outcome |
 |---|---|---|---|
-| returns the receipt | stay | written | acknowledged; every redelivery gets the same bytes |
-| returns a `Retry` | stay (AMB-17) | none | retryable; the redelivery runs the handler again |
-| raises `Retry`, `Reject` or anything else | gone | none | as for every inbox |
+| returns the receipt | committed | stored | acknowledged; every redelivery gets the same bytes |
+| returns a `Retry` | committed (AMB-17) | none | retryable; the redelivery runs the handler again |
+| raises | rolled back | none | as in every inbox |
 
-What takes long and needs no lock (reads of another owner) is done by `prepare`, before and outside the transaction
-(AMB-35). It is called for the events of a batch at once; what it returns reaches the handler as `context.prepared`.
+Slow work that needs no lock, such as reading another service, belongs in `prepare`, which runs before the transaction
+(AMB-35). It gets the events of a batch together, and its results reach the handlers as `context.prepared`.
 """
 
 from __future__ import annotations
@@ -55,7 +52,7 @@ if TYPE_CHECKING:
     from seapost.model.delivery_set import ProjectionTarget
 
 TRANSACTION_EVENTS_MAX: Final = 128
-"""Events that one transaction takes: each costs the server a lock."""
+"""Maximum events per transaction; each takes an entry of the server's lock table."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,7 +116,7 @@ class Deciding:
 Prepare = Callable[[Sequence[Arrived]], Sequence[object]]
 """Called with the new events of one handler; one result for each, in order.
 
-A result that is a `Retry` or `Reject` is the event's outcome. To raise one of them is to give it to all of them.
+A result that is a `Retry` or `Reject` is the event's outcome. A raised `Retry` applies to all the events.
 """
 
 Verdict = Retry | Reject | None
@@ -129,18 +126,15 @@ NOT_STARTED: Final = Retry("the transaction ended before this event", code="defe
 
 
 class Round(Protocol):
-    """What surrounds the handlers of one transaction; positions are those of the new events it was begun with."""
+    """State shared by the handlers of one transaction. Positions refer to the events passed to `begin`."""
 
     def verdict(self, position: int, results: Sequence[object]) -> Verdict:
-        """Whether the handler may run, given what the events before it ended in; else the event's outcome.
-
-        It may, unless a round says otherwise.
-        """
+        """None lets the handler run; anything else is the outcome. `results` are those of the earlier events."""
         _ = position, results
         return None
 
     def close(self, results: Sequence[object]) -> None:
-        """All handlers ran: each result is a receipt, or the exception that is the event's outcome."""
+        """Called after the last handler. Each result is a receipt, or the exception that is the event's outcome."""
         ...
 
 

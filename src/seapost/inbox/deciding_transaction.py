@@ -141,7 +141,7 @@ def _prepare(inbox: DecidingInbox, items: Sequence[Accepted]) -> None:
 
 
 def _prepare_group(prepare: Prepare, group: Sequence[Accepted]) -> None:
-    """Keep what `prepare` makes of a group; where it raises, its halves are tried, down to the event it fails on."""
+    """Store the results of `prepare`. If it raises, halve the group until the failing event is alone."""
     try:
         results = prepare([arrived(item) for item in group])
         if len(results) != len(group):

@@ -1,4 +1,4 @@
-"""What a delivery must be before any transaction is opened for it; pure, and in one fixed order.
+"""Validates a delivery before any transaction is opened for it, in this order and without I/O.
 
 | Found | Outcome |
 |---|---|
@@ -10,7 +10,7 @@
 | delivery set known with another schema version or algorithm | non_retryable, digest_conflict |
 | no such member, or it is another consumer's | non_retryable, identity_conflict |
 | the member expects another receipt type | retryable, dependency_unavailable: this consumer is too old or too new |
-| the member names another projection | retryable, dependency_unavailable: this consumer is not the one meant (SET-32) |
+| the member names another projection | retryable, dependency_unavailable: it is meant for another version (SET-32) |
 | no handler or upcaster for the exact pair of type and version | non_retryable, schema_unknown |
 | the payload breaks its class | non_retryable, schema_invalid |
 
@@ -78,7 +78,7 @@ class Accepted:
 
     @property
     def received(self) -> Received:
-        """The envelope for a handler that asks for it; put together once, when it is asked for."""
+        """The event's metadata, built on first use."""
         if self._received is None:
             self._envelope = whole(self.opened)
             self._received = Received.of(self._envelope, self.delivery.attempt_number, self.consumer)
@@ -95,18 +95,18 @@ class Accepted:
         return read_envelope(self.delivery.envelope) if envelope is None else envelope
 
     def prepare(self, result: object) -> None:
-        """Keep what was prepared for the handler."""
+        """Store the result of `prepare`."""
         self.is_prepared, self.is_prepared_used, self.prepared = True, False, result
 
     def refuse(self, refusal: Exception) -> None:
-        """Keep why the handler shall not run, should the event turn out to be new."""
+        """Store the error that becomes the outcome if the event has no receipt."""
         self.prepare(None)
         self.refusal = refusal
 
 
 @dataclass(frozen=True, slots=True)
 class Refused:
-    """A delivery that is not applied; `rule` and `pointer` say where a document broke, for the log."""
+    """A delivery that is not applied; `rule` and `pointer` locate the violation, for the log."""
 
     outcome: Outcome
     rule: str = ""
@@ -119,7 +119,7 @@ _ALGORITHM: Final = Refused(NonRetryable(ErrorCode.VERSION_UNSUPPORTED), "digest
 
 
 class Examiner:
-    """Judges the deliveries of one request; what member and pair decide is looked up once for all that share them."""
+    """Validates the deliveries of one request, looking up each route and handler once."""
 
     def __init__(self, inbox: Inbox, directory: MemberDirectory) -> None:
         self._inbox = inbox

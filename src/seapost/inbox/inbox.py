@@ -1,4 +1,4 @@
-"""The consumer as its author writes it: a name, and one handler for each event it understands.
+"""The declaration of a consumer: its name, and one handler for each event type and version.
 
 ```python
 inbox = seapost.Inbox("billing")
@@ -9,9 +9,8 @@ def bill(transaction, event):
     transaction.execute("insert into invoice ...", ...)
 ```
 
-The effect of a handler and the receipt of its event are one transaction. A handler that returns has done
-its work; it raises `Retry` to be asked again, `Reject` to send the event to quarantine, and anything else
-counts as a failure to be retried. It never commits and never rolls back.
+A handler's writes commit together with its event's receipt. It raises `Retry` to be called again later, or `Reject` to
+quarantine the event; any other exception is retried as a failure. It must not commit or roll back.
 
 Work that a rollback cannot undo, such as sending mail, belongs in `@inbox.effect`, which runs outside any transaction.
 A slow call whose result the handler writes belongs in its `prepare` function.
@@ -92,7 +91,7 @@ class Inbox:
         self.transaction_per_event = transaction_per_event
         self.handler_timeout_seconds = _check_timeout("handler_timeout_seconds", handler_timeout_seconds)
         self.key: str = self.name
-        """What receipts are kept under: the name, unless several versions of a projection share it."""
+        """The key under which receipts are stored: the name, unless several versions of a projection share it."""
         self.projection: ProjectionTarget | None = None
         """The one projection it applies; a delivery whose frozen member names another, or none, is not applied."""
         self._events = EventRegistry()

@@ -1,8 +1,7 @@
-"""The targeted read of one receipt: `found`, `not_found` or `conflicting`, and nothing else (RCP-07, RCP-09).
+"""Looks up one receipt, with the result `found`, `not_found` or `conflicting` (RCP-07, RCP-09).
 
-The caller names the complete quad and everything it expects the receipt to be about; the expected values
-come from its own frozen member and event, never from a receipt (RCP-05). There is no list, no latest and
-no search.
+The caller gives the complete quad and the expected subject, taken from its own frozen member and event (RCP-05).
+Receipts cannot be listed or searched.
 """
 
 from __future__ import annotations

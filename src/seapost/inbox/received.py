@@ -1,4 +1,4 @@
-"""What a handler may know about the event it is given, besides the payload."""
+"""The metadata that a handler gets with its event."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""The inboxes behind one address: several versions of a projection have one destination and one consumer name.
+"""Routes deliveries among the versions of a projection, which share a destination and consumer name.
 
-An event freezes the version that must apply it, so while one version takes over from another both get deliveries, often
-in one batch (SET-32). Each goes to the inbox of the version that its member names, and that one alone answers for it.
+Each event's frozen member names the version that must apply it, so during a cutover one batch can have events for both
+(SET-32).
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 class Versions:
-    """What one consumer of a destination receives with: usually one inbox, or one for each version of a projection.
+    """The inboxes of one consumer: usually one, or one for each version of a projection.
 
     Args:
         receivings: of one database. The first one answers for deliveries that name no version of these.
@@ -36,7 +36,7 @@ class Versions:
         self._directory = MemberDirectory(receivings[0].pool)
 
     async def ready(self) -> None:
-        """Raise what the database raises unless it answers and holds the registry."""
+        """Raise unless every inbox is ready."""
         _ = await asyncio.gather(*(one.ready() for one in self._receivings))
 
     async def start_sampling(self) -> None:
