@@ -7,7 +7,6 @@ from http import HTTPStatus
 
 import httpx
 import pytest
-from psycopg.conninfo import conninfo_to_dict
 from sqlalchemy import create_engine
 from sqlalchemy.orm import Session, sessionmaker
 
@@ -31,9 +30,8 @@ async def shop(seapost_database: TestDatabase) -> AsyncIterator[httpx.AsyncClien
 @pytest.fixture
 def office(seapost_database: TestDatabase) -> Iterator[sessionmaker[Session]]:
     """Give billing's tables, in the same database."""
-    engine = create_engine("postgresql+psycopg://", connect_args=conninfo_to_dict(seapost_database.dsn))
+    engine = create_engine(seapost_database.url())
     billing.Base.metadata.create_all(engine)
-    seapost_database.connect(autocommit=True).execute("grant select, insert, update on invoices to seapost_consumer")
     yield sessionmaker(engine)
     engine.dispose()
 

@@ -59,7 +59,7 @@ def _fill(database):
 
 
 def _assert_delivers(database, balances):
-    assert run_until_idle(database, accounts.accounts("1").inbox).acknowledged == 12
+    assert run_until_idle(database, accounts.accounts("1").inbox, set_roles=True).acknowledged == 12
     assert accounts.balances(Kernel(database.connect(autocommit=True)), "1") == balances
 
 

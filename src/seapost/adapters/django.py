@@ -144,6 +144,10 @@ class DjangoTransactions(Transactions):
         """Open a transaction that commits when the block ends, or rolls back if it raises."""
         return self._open()
 
+    def database_names(self) -> set[str]:
+        """The database that the settings name, without connecting."""
+        return {_connection(self._using).settings_dict["NAME"]} - {"", None}
+
     @override
     def idle(self) -> None:
         """Clean up connections as Django does between requests."""

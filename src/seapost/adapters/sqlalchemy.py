@@ -264,6 +264,10 @@ class SessionTransactions(Transactions):
     def close(self) -> None:
         """Do nothing; the caller disposes of the engine."""
 
+    def database_names(self) -> set[str]:
+        """The databases in the URLs of the sessions' engines, without connecting."""
+        return _database_names(self._sessions())
+
     @contextmanager
     def _open(self) -> Generator[SessionTransaction]:
         with self._sessions() as session:
@@ -288,6 +292,10 @@ class AsyncSessionTransactions(AsyncTransactions):
         """Open a transaction that commits when the block ends, or rolls back if it raises."""
         return self._open()
 
+    def database_names(self) -> set[str]:
+        """The databases in the URLs of the sessions' engines, without connecting."""
+        return _database_names(self._sessions().sync_session)
+
     @asynccontextmanager
     async def _open(self) -> AsyncGenerator[AsyncSessionTransaction]:
         async with self._sessions() as session:
@@ -299,6 +307,11 @@ class AsyncSessionTransactions(AsyncTransactions):
                 yield AsyncSessionTransaction(session, watch.link, watch)
             with watch.committing():
                 await session.commit()
+
+
+def _database_names(session: Session) -> set[str]:
+    binds = [session.get_bind(), *getattr(session, "binds", {}).values()]  # public since SQLAlchemy 2.1
+    return {name for one in binds if one.dialect.name == "postgresql" and (name := one.engine.url.database)}
 
 
 _LINK: Final[ContextVar[Link | None]] = ContextVar("seapost_link", default=None)

@@ -14,8 +14,8 @@ import re
 import secrets
 import sys
 import traceback
-from collections.abc import Iterable, Mapping, MutableMapping
-from contextlib import suppress
+from collections.abc import Generator, Iterable, Mapping, MutableMapping
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from functools import partial
 from itertools import islice
@@ -39,6 +39,7 @@ MESSAGES_HINT: Final = "withheld; set the log level to debug (--log-level debug)
 GROUP_DEPTH_MAX: Final = 2
 
 _CREDENTIALS: Final = re.compile(r"(?i)(://[^\s:/@]*:)[^\s/]+(?=@)|(password\s*=\s*|bearer\s+)(?:'[^']*'?|\S+)")
+_NOT_IN_TEXT: Final = frozenset({"at", "level", "event", "logger", "error", "error_messages"})
 _SHOWN_MODULES: Final = frozenset({"datetime", "decimal", "enum", "ipaddress", "uuid"})
 _SECRET_FIELDS: Final = frozenset(
     {
@@ -72,6 +73,7 @@ class _Output:
 
     def __init__(self) -> None:
         self.sink = _Sink(LEVELS["info"], None)
+        self.tests: list[None] = []  # one entry for each open `showing_tracebacks` block, in any thread
 
     def msg(self, line: str) -> None:
         """Write one record."""
@@ -100,6 +102,20 @@ def configure(level: str = "info", stream: TextIO | None = None, *, readable: bo
         raise ValueError(f"The log level must be one of {', '.join(LEVELS)}, not {level!r}")
     SINK.flush()
     _OUTPUT.sink = _Sink(LEVELS[level], stream, readable)
+
+
+@contextmanager
+def showing_tracebacks() -> Generator[None]:
+    """For tests: a record with an exception goes to standard error as text, with its messages and full traceback.
+
+    A stream that was set with `configure` still gets its usual record.
+    """
+    _OUTPUT.tests.append(None)
+    try:
+        yield
+    finally:
+        _OUTPUT.tests.pop()
+        SINK.flush()
 
 
 def get_logger(name: str, *, database_messages: bool = True) -> FilteringBoundLogger:
@@ -202,19 +218,23 @@ def _compose(_logger: WrappedLogger, method: str, record: MutableMapping[str, An
     }
     if not isinstance(error, BaseException):
         error = sys.exception() if error else None
-    if error is not None and not _OUTPUT.sink.readable:
+    is_shown = error is not None and bool(_OUTPUT.tests)
+    is_text = _OUTPUT.sink.readable or (is_shown and _OUTPUT.sink.stream is None)
+    if error is not None and not is_text:
         line["error"] = _describe(error, 0, messages=shows_messages(), database_messages=database_messages)
         if not shows_messages():
             line["error_messages"] = MESSAGES_HINT
     for name, value in list(record.items())[:FIELDS_MAX]:
         line.setdefault(name, WITHHELD if name.lower() in _SECRET_FIELDS else _safe(value, 0))
-    if _OUTPUT.sink.readable:
+    if is_shown and _OUTPUT.sink.stream is not None:
+        SINK.write(sys.stderr, _as_text(line, error))
+    if is_text:
         return _as_text(line, error)
     return json.dumps(line, ensure_ascii=True, allow_nan=False).replace("\x7f", "\\u007f")
 
 
 def _as_text(line: dict[str, Any], error: BaseException | None) -> str:
-    fields = (f"{name}={value}" for name, value in line.items() if name not in {"at", "level", "event", "logger"})
+    fields = (f"{name}={value}" for name, value in line.items() if name not in _NOT_IN_TEXT)
     text = f"{line['level']}: {line['event']} {' '.join(fields)}"
     if error is not None:
         text += "\n" + _CREDENTIALS.sub(rf"\1\2{WITHHELD}", "".join(traceback.format_exception(error)).rstrip())

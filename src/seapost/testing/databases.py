@@ -7,6 +7,7 @@ test processes may share. A clone takes about 30 ms. Nothing here is for product
 from __future__ import annotations
 
 import asyncio
+import re
 import shutil
 import tempfile
 import uuid
@@ -25,6 +26,7 @@ from psycopg import AsyncConnection, Connection, conninfo, sql
 from seapost.database.embedded import EmbeddedServer
 from seapost.database.installer import GuardLevel, migrate
 from seapost.database.installer.ownership import usable_role
+from seapost.database.urls import to_url
 from seapost.outbox import routes
 from seapost.store import status
 
@@ -58,6 +60,10 @@ class TestDatabase:
     guards: GuardLevel | None = None
     _connections: ExitStack = field(default_factory=ExitStack, repr=False)
     _async_connections: list[AsyncConnection] = field(default_factory=list[AsyncConnection], repr=False)
+
+    def url(self, scheme: str = "postgresql+psycopg") -> str:
+        """The URL for `create_engine`. Pass `postgresql+asyncpg` for that driver, or `postgresql` for asyncpg alone."""
+        return to_url(self.dsn, scheme)
 
     def connect(self, role: str | None = None, *, autocommit: bool = False) -> Connection:
         """Open a connection, optionally as `role` (`producer` is short for `seapost_producer`)."""
@@ -120,6 +126,15 @@ class TestDatabase:
             return await status.audit(connection, limit=DEFECTS_SHOWN)
 
 
+def is_temporary(name: str) -> bool:
+    """Whether a `DatabaseServer` chose this database name."""
+    return re.fullmatch(r"seapost_test_[0-9a-f]{12}", name) is not None
+
+
+def _temporary_name() -> str:
+    return f"seapost_test_{uuid.uuid4().hex[:12]}"
+
+
 def _set_role(role: str) -> sql.Composed:
     name = role if "_" in role else f"seapost_{role}"
     return sql.SQL("set role {}").format(sql.Identifier(name))
@@ -151,7 +166,7 @@ class DatabaseServer:
 
     def create(self, template: GuardLevel | None = None) -> TestDatabase:
         """Create an empty database, or a migrated one with the given guard level."""
-        name = f"seapost_test_{uuid.uuid4().hex[:12]}"
+        name = _temporary_name()
         self._create(name, "template0" if template is None else self._kernel(template))
         return TestDatabase(name, self.dsn(name), template)
 
@@ -164,14 +179,14 @@ class DatabaseServer:
             migrated: called with the template's DSN to populate it on first use.
             base: the guard level of a migrated database to start from. By default the template starts empty.
         """
-        name = f"seapost_test_{uuid.uuid4().hex[:12]}"
+        name = _temporary_name()
         source = "template0" if base is None else self._kernel(base)
         self._create(name, self._template(template, migrated, source))
         return TestDatabase(name, self.dsn(name))
 
     def copy(self, database: TestDatabase) -> TestDatabase:
         """Copy a database, as a backup would. It must have no open connections."""
-        name = f"seapost_test_{uuid.uuid4().hex[:12]}"
+        name = _temporary_name()
         self._create(name, database.name)
         return TestDatabase(name, self.dsn(name), database.guards)
 

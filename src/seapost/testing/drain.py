@@ -34,7 +34,9 @@ from seapost.inbox.receive import Receiving, needs_sync_pool
 from seapost.model.delivery import Claim
 from seapost.model.outcome import Outcome, Retryable
 from seapost.store.destination import shorten_waits
+from seapost.telemetry.logging import showing_tracebacks
 from seapost.testing.consumer import FakeConsumer
+from seapost.testing.isolation import require_test_database
 from seapost.transport.inprocess import InProcessTransport
 from seapost.transport.protocol import Receiver
 
@@ -70,10 +72,12 @@ def run_until_idle(
     consumer_database: TestDatabase | None = None,
     attempts_max: int = ATTEMPTS_MAX,
     receipts: ReceiptRegistry = DEFAULT_RECEIPTS,
-    set_roles: bool = True,
+    set_roles: bool = False,
     advance: timedelta | None = None,
 ) -> Drained:
     """Deliver events to the given consumers until none is due.
+
+    The traceback of a handler that fails goes to standard error, which pytest shows if the test fails.
 
     Args:
         database: the producer's database.
@@ -81,8 +85,11 @@ def run_until_idle(
         consumer_database: the database for receipts and handlers. Defaults to `database`.
         attempts_max: maximum attempts per delivery in this call.
         receipts: the accepted receipt types.
-        set_roles: run as `seapost_dispatcher` and `seapost_consumer` where the database uses these roles.
+        set_roles: run as `seapost_dispatcher` and `seapost_consumer` instead of the database's owner, to test grants.
         advance: first shorten these consumers' delays (`not_before`) and retry waits by this much.
+
+    Raises:
+        InvalidSetting: the `transactions` adapter of an inbox does not use a test database. Nothing is delivered.
     """
     return asyncio.run(
         run_until_idle_async(
@@ -103,16 +110,20 @@ async def run_until_idle_async(
     consumer_database: TestDatabase | None = None,
     attempts_max: int = ATTEMPTS_MAX,
     receipts: ReceiptRegistry = DEFAULT_RECEIPTS,
-    set_roles: bool = True,
+    set_roles: bool = False,
     advance: timedelta | None = None,
 ) -> Drained:
     """The same as `run_until_idle`, inside an event loop."""
+    consumer_database = consumer_database or database
+    for consumer in consumers:
+        if isinstance(consumer, Inbox):
+            await require_test_database(consumer, (consumer_database, database))
     if advance is not None:
         await _advance(database, [consumer.destination for consumer in consumers], advance)
-    consumer_database = consumer_database or database
     role = _role(database, "seapost_dispatcher") if set_roles else None
     consumer_role = _role(consumer_database, "seapost_consumer") if set_roles else None
     async with AsyncExitStack() as stack:
+        stack.enter_context(showing_tracebacks())
         pool = await stack.enter_async_context(open_pool(database.dsn, part="testing", role=role, size_max=CONNECTIONS))
         context = drain_context(pool, receipts)
         lines = [

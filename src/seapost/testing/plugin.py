@@ -15,6 +15,7 @@ import pytest
 from seapost.database.installer import GuardLevel
 from seapost.outbox.application import Application
 from seapost.testing.databases import DatabaseServer, TestDatabase, serve_databases
+from seapost.testing.isolation import environment_for
 
 DSN_VARIABLE: Final = "SEAPOST_TEST_DSN"
 
@@ -60,6 +61,14 @@ def make_seapost_database(seapost_server: DatabaseServer) -> Iterator[MakeDataba
 
 
 @pytest.fixture
-def seapost_database(make_seapost_database: MakeDatabase, seapost_application: Application | None) -> TestDatabase:
-    """Provide an isolated, migrated database with the routes of `seapost_application` active."""
-    return make_seapost_database(seapost_application)
+def seapost_database(
+    make_seapost_database: MakeDatabase, seapost_application: Application | None, monkeypatch: pytest.MonkeyPatch
+) -> TestDatabase:
+    """Provide an isolated, migrated database with the routes of `seapost_application` active.
+
+    During the test it replaces the databases in Seapost's settings, for `connect()`, `Worker` and the rest.
+    """
+    database = make_seapost_database(seapost_application)
+    for name, value in environment_for(database).items():
+        monkeypatch.setenv(name, value)
+    return database

@@ -30,7 +30,7 @@ application = seapost.Application("shop")
 application.route(Placed, "billing")
 """
 TESTS: Final = """
-import seapost
+import seapost.runtime
 from seapost.testing import FakeConsumer, assert_appended, run_until_idle
 from shop import Placed, application
 
@@ -40,6 +40,10 @@ def test_one(seapost_database):
     assert_appended(seapost_database, Placed, key="o-1")
     billing = FakeConsumer("billing")
     assert run_until_idle(seapost_database, billing).acknowledged == 1
+
+def test_the_runtime_uses_the_test_database(seapost_database):
+    with seapost.runtime.connect() as connection:
+        assert connection.info.dbname == seapost_database.name
 
 def test_each_test_has_a_database_of_its_own(seapost_database, make_seapost_database):
     other = make_seapost_database(application)
@@ -56,11 +60,11 @@ def test_the_fixtures_work_in_a_suite_of_ones_own(tmp_path: Path, database_serve
     run = subprocess.run(
         [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", f"--seapost-dsn={database_server.dsn()}"],
         cwd=tmp_path,
-        env=environment,
+        env=environment | {"DATABASE_URL": database_server.dsn()},
         capture_output=True,
         text=True,
         timeout=120,
         check=False,
     )
     assert run.returncode == 0, run.stdout + run.stderr
-    assert "2 passed" in run.stdout
+    assert "3 passed" in run.stdout

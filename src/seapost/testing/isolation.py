@@ -1,0 +1,94 @@
+"""Keeps tests out of the application's own databases."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
+from typing import Final, Protocol, runtime_checkable
+
+import psycopg
+
+from seapost.inbox.drivers import AsyncTransactions, Transactions
+from seapost.inbox.inbox import Inbox
+from seapost.model.errors import InvalidSetting
+from seapost.runtime.settings import load_settings
+from seapost.testing.databases import TestDatabase, is_temporary
+
+_DATABASE_OF_TRANSACTION: Final = "select datname::text from pg_catalog.pg_stat_activity where xact_start = %s"
+_ADVICE: Final = (
+    "Point its `transactions` adapter at the test database, as in "
+    "`Session.configure(bind=create_engine(seapost_database.url()))` or "
+    "`asyncpg.create_pool(seapost_database.url('postgresql'))`."
+)
+
+
+@runtime_checkable
+class _Configured(Protocol):
+    def database_names(self) -> set[str]: ...
+
+
+def environment_for(database: TestDatabase) -> dict[str, str]:
+    """The variables that replace every database in Seapost's settings by this one."""
+    names = ["DATABASE_DSN", "DATABASE_DIRECT_DSN", "CONSUMER_DSN", "CONSUMER_DIRECT_DSN"]
+    try:
+        settings = load_settings()
+    except InvalidSetting:  # the application may load them with other arguments
+        pass
+    else:
+        if settings.is_one_database and settings.database.direct_dsn is settings.consumer.direct_dsn is None:
+            del names[1:]  # so that a `dsn` argument still moves the inboxes too
+    return {f"SEAPOST_{name}": database.dsn for name in names}
+
+
+async def require_test_database(inbox: Inbox, databases: Sequence[TestDatabase]) -> None:
+    """Raise InvalidSetting unless the inbox's adapter uses one of these databases, or another temporary one.
+
+    A configuration that names another database is refused without connecting. Otherwise an empty transaction of the
+    adapter must appear on the test server, which works for every driver and also tells two servers apart.
+    """
+    if (adapter := inbox.transactions) is None:  # its handlers use the pools of the test
+        return
+    try:
+        names = adapter.database_names() if isinstance(adapter, _Configured) else set[str]()
+        if foreign := {name for name in names if not any(_is_allowed(name, one) for one in databases)}:
+            problem = f"uses the database {min(foreign)!r}, which is not a test database"
+        elif await _appears(adapter, databases):
+            return
+        else:
+            problem = "does not use a test database"
+    except Exception as error:
+        raise InvalidSetting(f"The inbox {inbox.name} cannot query a test database. {_ADVICE}") from error
+    raise InvalidSetting(f"The inbox {inbox.name} {problem}. {_ADVICE}")
+
+
+async def _appears(adapter: Transactions | AsyncTransactions, databases: Sequence[TestDatabase]) -> bool:
+    if isinstance(adapter, AsyncTransactions):
+        async with adapter.open() as opened:
+            return _is_listed(await opened.committed_at(), databases)
+
+    def probe() -> bool:
+        try:
+            with adapter.open() as opened:
+                return _is_listed(opened.committed_at(), databases)
+        finally:
+            adapter.retire()
+
+    with ThreadPoolExecutor(1) as thread:  # a new one, because adapters keep a connection per thread
+        return await asyncio.get_running_loop().run_in_executor(thread, probe)
+
+
+def _is_listed(started_at: datetime, databases: Sequence[TestDatabase]) -> bool:
+    for database in databases:
+        with psycopg.connect(database.dsn, autocommit=True) as connection:
+            connection.execute("set role none")  # an assumed role cannot see the other sessions of its login
+            if any(
+                _is_allowed(name, database) for (name,) in connection.execute(_DATABASE_OF_TRANSACTION, (started_at,))
+            ):
+                return True
+    return False
+
+
+def _is_allowed(name: str, database: TestDatabase) -> bool:
+    return name == database.name or is_temporary(name)
