@@ -4,20 +4,23 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from alembic import op, util
 from alembic.autogenerate import comparators
+from alembic.autogenerate.api import AutogenContext
 from alembic.operations.ops import UpgradeOps
 from sqlalchemy import Connection
 
 from seapost import runtime
-from seapost.database.borrowed import dsn_from_parameters
+from seapost.database.borrowed import SEARCH_PATH, dsn_from_parameters
 from seapost.database.installer import GuardLevel, MigrationReport, RoleMode, migrate
 from seapost.model.errors import SeapostError
 from seapost.outbox.application import Application
 
 __all__ = ["include_name", "upgrade_seapost"]
+
+_SET_SEARCH_PATH: Final = "Remove it for this login, for example with ALTER ROLE ... SET search_path = public."
 
 
 def upgrade_seapost(
@@ -39,6 +42,11 @@ def upgrade_seapost(
     if op.get_context().as_sql:
         raise util.CommandError("upgrade_seapost() needs a database connection and cannot run in offline mode.")
     dsn = dsn or _dsn_of(op.get_bind())
+    if _search_path(op.get_bind())[:1] == ["seapost"]:
+        raise util.CommandError(
+            "The schema seapost would be first on the search_path, as it is for a login of that name, so your new "
+            f"tables would be created in it. {_SET_SEARCH_PATH}"
+        )
     try:
         report = migrate(dsn, post=post, guards=guards, roles=roles)
         # A settings file or variable could name other databases than the one being migrated.
@@ -53,6 +61,12 @@ def upgrade_seapost(
 def include_name(name: str | None, type_: str, _parent_names: object) -> bool:
     """For `context.configure(include_schemas=True, include_name=...)`: do not reflect Seapost's schema."""
     return (type_, name) != ("schema", "seapost")
+
+
+def _search_path(bind: Connection | None) -> list[str]:
+    if bind is None or bind.dialect.name != "postgresql":
+        return []
+    return bind.exec_driver_sql(f"select {SEARCH_PATH}").scalar_one()
 
 
 def _dsn_of(bind: Connection) -> str:
@@ -77,6 +91,10 @@ _LAST: dict[str, Any] = {"priority": util.DispatchPriority.LAST} if hasattr(util
 
 
 @comparators.dispatch_for("schema", **_LAST)
-def _keep_schema(_context: object, operations: UpgradeOps, _schemas: object) -> Any:  # noqa: ANN401 - varies by version
+def _keep_schema(context: AutogenContext, operations: UpgradeOps, _schemas: object) -> Any:  # noqa: ANN401 - varies by version
     """Without `include_name`, autogenerate would drop every table of ours."""
+    if "seapost" in _search_path(context.connection):
+        raise util.CommandError(
+            f"The schema seapost is on the search_path, so autogenerate would drop its tables. {_SET_SEARCH_PATH}"
+        )
     operations.ops[:] = [one for one in operations.ops if getattr(one, "schema", None) != "seapost"]

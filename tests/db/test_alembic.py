@@ -55,6 +55,27 @@ async def test_an_asyncpg_environment_upgrades(database):
         assert await connection.run_sync(upgrade) == [True, False]
 
 
+@pytest.mark.parametrize("path", ['"$user", public', "missing, seapost, public", "public, seapost"])
+def test_the_schema_must_not_be_on_the_search_path(database, path):
+    """The default path has it for a login named `seapost`. Behind `public` it receives no new tables."""
+    engine = sa.create_engine(database.url(), poolclass=sa.NullPool)
+    with engine.connect() as connection:  # rolls back, so the role never exists for other tests
+        if "$user" in path:
+            connection.exec_driver_sql("create role seapost in role seapost_owner")
+            connection.exec_driver_sql("grant seapost to current_user")
+            connection.exec_driver_sql("set role seapost")
+        connection.exec_driver_sql(f"set search_path = {path}")
+        context = MigrationContext.configure(connection, opts={"include_name": lambda *_: False})
+        with pytest.raises(CommandError, match=r"autogenerate would drop.*SET search_path = public"):
+            compare_metadata(context, sa.MetaData())
+        with Operations.context(context):
+            if path.startswith("public"):
+                assert not upgrade_seapost().changed
+            else:
+                with pytest.raises(CommandError, match="first on the search_path"):
+                    upgrade_seapost()
+
+
 def test_offline_mode_is_refused():
     """A script without Seapost's schema would still mark the revision as applied."""
     context = MigrationContext.configure(

@@ -6,9 +6,12 @@ import signal
 import sys
 from pathlib import Path
 
+import django
+import psycopg
 import pytest
+from psycopg.conninfo import make_conninfo
 
-from tests.kit.commands import Running, forked
+from tests.kit.commands import Running, finished, forked
 from tests.kit.eventually import eventually
 from tests.kit.hosting import owned_databases
 from tests.kit.tree import ROOT
@@ -39,6 +42,31 @@ from examples.django_shop.outbox import OrderPlaced, application
 application.route(OrderPlaced, "nowhere", "mail")
 mail = seapost.Inbox("mail")
 again = seapost.Application("django-shop")
+"""
+PARALLEL_TESTS = """
+from django.db import connection
+from django.test import TestCase
+
+class First(TestCase):
+    def test_database(self):
+        with connection.cursor() as cursor:
+            cursor.execute("select current_database()")
+            self.assertRegex(cursor.fetchone()[0], "_[12]$")
+
+class Second(First):
+    pass
+"""
+WITHOUT_DATABASE = """
+import unittest
+from django.core.management import call_command
+from seapost.django.testing import run_until_idle
+
+class Plain(unittest.TestCase):
+    def test_flush(self):
+        call_command("flush", interactive=False)
+
+    def test_delivery(self):
+        run_until_idle()
 """
 
 
@@ -86,6 +114,41 @@ def test_manage_test_stays_in_the_test_database(database_server, manage):
         real = {"SEAPOST_DATABASE_DIRECT_DSN": own.dsn, "SEAPOST_CONSUMER_DSN": own.dsn}
         assert "Ran 4 tests" in manage(own.dsn, "test", "examples.django_shop", **real)
         assert own.connect().execute("select to_regnamespace('seapost')").fetchone() == (None,)
+
+
+def test_a_run_without_a_test_database_leaves_the_real_events_alone(database, manage, tmp_path):
+    """Django creates no test database for a plain `unittest.TestCase`."""
+    manage(database.dsn, "migrate")
+    manage(database.dsn, "shell", "-c", "from examples.django_shop.services import *; place_order('a', 7)")
+    (tmp_path / "plain.py").write_text(WITHOUT_DATABASE)
+    name = f"shop_{database.name}"
+    with psycopg.connect(make_conninfo(database.dsn, dbname="postgres"), autocommit=True) as admin:
+        admin.execute(f"alter database {database.name} rename to {name}")
+        try:
+            output = manage(make_conninfo(database.dsn, dbname=name), "test", "plain", code=1)
+        finally:
+            admin.execute(f"alter database {name} rename to {database.name}")
+    assert f"The database '{name}' is not a test database" in output
+    assert "FAILED (errors=1)" in output
+    assert database.connect().execute("select status from seapost.outbox_deliveries").fetchall() == [("pending",)]
+
+
+@pytest.mark.skipif(django.VERSION < (5, 1), reason="Django has no pool")
+def test_parallel_tests_do_not_inherit_a_pool(empty_database, tmp_path):
+    """The system checks run before the test processes fork."""
+    (tmp_path / "parallel.py").write_text(PARALLEL_TESTS)
+    settings = "DATABASES['default']['OPTIONS'] = {'pool': {'timeout': 10}}"
+    (tmp_path / "site_settings.py").write_text(f"from examples.django_shop.settings import *\n{settings}")
+    command = ["-c", MANAGE, "test", "parallel", "--parallel=2"]  # not under the fork server
+    done = finished(Path(sys.executable), command, folder=tmp_path, env=_environment(empty_database.dsn))
+    assert done.code == 0, done.stderr
+    assert "Ran 2 tests" in done.stderr
+
+
+def test_a_check_reports_the_change_of_driver(manage, tmp_path):
+    """Django picks psycopg 3 whenever it is installed, and never imports psycopg2 then."""
+    (tmp_path / "psycopg2.py").touch()
+    assert "(seapost.W004) psycopg2 is installed, but Django uses psycopg 3" in manage("dbname=unused", "check")
 
 
 def test_a_data_migration_appends(database, manage, tmp_path):

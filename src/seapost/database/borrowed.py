@@ -1,11 +1,20 @@
-"""Builds a connection string from another library's connection parameters."""
+"""What Seapost reads from another library's connection."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from typing import Final
 
 from psycopg import conninfo, pq
+
+SEARCH_PATH: Final = """array(
+    select name
+    from unnest(string_to_array(current_setting('search_path'), ',')) with ordinality as path (entry, position),
+        replace(btrim(entry, ' "'), '$user', current_user::text) as name
+    where name = 'seapost' or name = any(current_schemas(false))
+    order by position)"""
+"""An SQL expression: the session's effective search path once Seapost is installed. `$user` may name our schema."""
 
 
 def dsn_from_parameters(parameters: Mapping[str, object], *, role: str | None = None) -> str:

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from django.apps import AppConfig
 from django.core.checks import Tags, register
+from django.db import connections
 from django.db.models.signals import post_migrate, pre_migrate
 
 from seapost.django import checks, deploy, project
@@ -16,10 +17,13 @@ class SeapostConfig(AppConfig):
 
     name = "seapost.django"
     label = "seapost"
+    database_name: str | None = None
+    """As configured, before a test runner replaces it."""
 
     def ready(self) -> None:
         """Import the routes in every process, because they name the producer of appended events."""
         project.discover()
+        self.database_name = connections.settings[project.options().database]["NAME"]  # pyright: ignore[reportIndexIssue]
         register(checks.check_project, "seapost")
         register(checks.check_database, Tags.database)
         pre_migrate.connect(deploy.before_migrate, sender=self)

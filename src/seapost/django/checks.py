@@ -6,6 +6,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from importlib.util import find_spec
+from typing import Final
 
 import psycopg
 from django.core import checks
@@ -13,9 +15,12 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import connections
 
 from seapost import runtime
+from seapost.database.borrowed import SEARCH_PATH
 from seapost.database.installer import check_schema
 from seapost.django import project
 from seapost.model.errors import SchemaMissing, SeapostError
+
+_STATE: Final = f"select {SEARCH_PATH}, to_regnamespace('seapost') is not null"
 
 
 def check_project(**_: object) -> list[checks.CheckMessage]:
@@ -25,7 +30,17 @@ def check_project(**_: object) -> list[checks.CheckMessage]:
     except (ImproperlyConfigured, SeapostError) as error:
         return [checks.Error(str(error), id="seapost.E001")]
     found = project.discover()
-    return [*_duplicates(found), *_routes(found, settings), *_transactions(found)]
+    return [*_duplicates(found), *_routes(found, settings), *_transactions(found), *_driver()]
+
+
+def _driver() -> Iterator[checks.CheckMessage]:
+    if find_spec("psycopg2") is not None:
+        yield checks.Warning(
+            "psycopg2 is installed, but Django uses psycopg 3, which Seapost requires and Django prefers.",
+            hint="Check raw SQL that passes a tuple to IN, and code that imports psycopg2's errors or adapters. "
+            "Then uninstall psycopg2, or add this check to SILENCED_SYSTEM_CHECKS.",
+            id="seapost.W004",
+        )
 
 
 def _duplicates(found: project.Discovered) -> Iterator[checks.CheckMessage]:
@@ -62,18 +77,19 @@ def check_database(*, databases: Sequence[str] | None = None, **_: object) -> li
     connection = connections[project.options().database]
     if connection.alias not in (databases or ()) or connection.vendor != "postgresql":
         return []
-    with connection.cursor() as cursor:
-        cursor.execute("select current_user, current_setting('search_path'), to_regnamespace('seapost') is not null")
-        user, search_path, is_installed = cursor.fetchone()
-    if "seapost" in (one.strip(' "').replace("$user", user) for one in search_path.split(",")):
-        message = "The schema seapost is on the search_path, so Django would treat it as its own."
-        hint = "Set OPTIONS['options'] to '-c search_path=public' in DATABASES."
-        return [checks.Error(message, hint=hint, id="seapost.E004")]
-    if not is_installed:  # Django reports the unapplied migration
-        return []
+    # Django's connection would open its pool, which the processes of `test --parallel` would then inherit.
+    with psycopg.connect(project.dsn(), autocommit=True) as own:
+        path, is_installed = own.execute(_STATE).fetchall()[0]
+        if "seapost" in path:
+            message = "The schema seapost is on the search_path, so Django would treat it as its own."
+            hint = "Set OPTIONS['options'] to '-c search_path=public' in DATABASES."
+            return [checks.Error(message, hint=hint, id="seapost.E004")]
+        return _schema(own) if is_installed else []  # Django reports the unapplied migration
+
+
+def _schema(connection: psycopg.Connection) -> list[checks.CheckMessage]:
     try:
-        with psycopg.connect(project.dsn()) as own:
-            check_schema(own)
+        check_schema(connection)
     except SchemaMissing:
         return [checks.Warning("Seapost's schema is out of date.", hint="Run manage.py migrate.", id="seapost.W003")]
     except (SeapostError, psycopg.errors.InsufficientPrivilege) as error:

@@ -63,8 +63,11 @@ def after_migrate(
         return
     if project.is_testing():
         if plan is None:
-            from seapost.testing.reset import delete_all_rows  # noqa: PLC0415 - not loaded in production
+            from seapost.django.testing import uses_test_database  # noqa: PLC0415 - not loaded in production
+            from seapost.testing.reset import delete_all_rows  # noqa: PLC0415 - as above
 
+            if not uses_test_database():
+                return
             delete_all_rows(project.dsn())
     elif plan is None or not options.apply_routes or any(backwards for _, backwards in plan):
         return
