@@ -39,11 +39,11 @@ def main() -> int:
         parser.error("ORBIT_TOKEN must be set")
     with contextlib.closing(open_store(options.db)) as store:
         try:
-            asyncio.run(Receiver(store, options.until_idle).run(options, token))
+            abandoned = asyncio.run(Receiver(store, options.until_idle).run(options, token))
         except OrbitSdkError as error:
             print(f"result_inbox: {error}", file=sys.stderr)
             return 1
-    return 0
+    return 1 if abandoned else 0
 
 
 class Receiver:
@@ -62,8 +62,8 @@ class Receiver:
         print(json.dumps({"event_id": event.event_id, "sequence": event.sequence, "new": is_new}), flush=True)
         self._last_at = time.monotonic()
 
-    async def run(self, options: argparse.Namespace, token: str) -> None:
-        """Consume until stopped."""
+    async def run(self, options: argparse.Namespace, token: str) -> int:
+        """Consume until stopped; return how many events were abandoned."""
         consumer = AsyncEventConsumer(
             options.base_url, token, options.subscription, self.handle, capacity=options.capacity
         )
@@ -75,7 +75,7 @@ class Receiver:
             if os.environ.get(FAILPOINT_VARIABLE) == "after_ack_sent":
                 helpers.append(group.create_task(_after_first_ack(consumer)))
             try:
-                await consumer.run()
+                return await consumer.run()
             finally:
                 for helper in helpers:
                     helper.cancel()

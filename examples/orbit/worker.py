@@ -46,13 +46,12 @@ def main() -> int:
         parser.error("ORBIT_TOKEN must be set")
     try:
         submit(options, token)
-        work(options, token)
+        return 1 if work(options, token) else 0
     except (OrbitSdkError, ValueError) as error:
         print(f"worker: {error}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
         return 130
-    return 0
 
 
 def submit(options: argparse.Namespace, token: str) -> None:
@@ -69,8 +68,8 @@ def submit(options: argparse.Namespace, token: str) -> None:
                 raise outcome
 
 
-def work(options: argparse.Namespace, token: str) -> None:
-    """Run tasks until `--count` is reached or a signal arrives. The runner waits while the server is down."""
+def work(options: argparse.Namespace, token: str) -> int:
+    """Run tasks until `--count` is reached or a signal arrives; return how many were abandoned."""
     runner = TaskRunner(
         options.base_url,
         token,
@@ -86,7 +85,7 @@ def work(options: argparse.Namespace, token: str) -> None:
             raise TaskFailed(result, retryable=options.retryable, effect=options.effect)
         return result
 
-    runner.run()
+    return runner.run()
 
 
 if __name__ == "__main__":

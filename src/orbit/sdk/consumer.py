@@ -69,9 +69,10 @@ class AsyncEventConsumer(BaseConsumer):
         self._socket: AsyncSocket | None = None
         self._tasks: set[asyncio.Task[None]] = set()
 
-    async def run(self) -> None:
-        """Consume until `stop()` is called. Raises if the server rejects the token, subscription or protocol.
+    async def run(self) -> int:
+        """Consume until `stop()`, and return the number of events abandoned without a confirmed ACK; normally 0.
 
+        Raises if the server rejects the token, subscription or protocol.
         HistoryExpired is raised after running handlers and their ACKs finish. Events are never skipped automatically.
         """
         self._begin()
@@ -85,16 +86,16 @@ class AsyncEventConsumer(BaseConsumer):
             await self._let_handlers_end()
             raise
         finally:
-            self._is_closed = True
+            self._close()
             for task in (serving, *self._tasks):
                 task.cancel()
             await asyncio.wait({serving, *self._tasks}, timeout=CANCEL_SECONDS)
             self._core.ended()
             self._ended.set()
-        self._raise_end()
+        return self._result()
 
     async def stop(self, *, grace: float = GRACE_SECONDS) -> None:
-        """Stop pulling, give running handlers `grace` seconds to finish, send their ACKs and close with code 1000.
+        """Start no more handlers, give running ones `grace` seconds to finish, send their ACKs and close with 1000.
 
         Waits for shutdown, unless called from an event handler.
         """
@@ -179,8 +180,6 @@ class AsyncEventConsumer(BaseConsumer):
                 for reply in replies:
                     await socket.send(reply)
                 self._places.set()
-                if self._core.draining:
-                    self._nudge.set()
             raise ended_by(self._core.problem)
         except SocketClosed as error:
             raise closing(error, self._core.problem) from error
@@ -200,6 +199,8 @@ class AsyncEventConsumer(BaseConsumer):
                 self._places.clear()
                 for request in self._core.requests():
                     await socket.send(request)
+                if self._core.draining:
+                    self._nudge.set()
 
     async def _work(self) -> None:
         """Run one handler after another."""
@@ -219,7 +220,7 @@ class AsyncEventConsumer(BaseConsumer):
                 self._nudge.set()
 
     async def _handle(self, event: ReceivedEvent) -> None:
-        if not is_pending("handler", result := self._handler(event)):
+        if not is_pending("handler", result := self._start_handler(event)):
             raise TypeError("handler must return an awaitable; use EventConsumer for a synchronous function")
         await complete("handler", result)
         if self._is_closed:  # it suppressed its cancellation, so returning does not show that its work is done
@@ -262,7 +263,7 @@ class EventConsumer(BaseConsumer):
         self._errors: queue.SimpleQueue[Exception | None] = queue.SimpleQueue()
         self._loop = CallbackLoop(self._exit_with)
 
-    def run(self) -> None:
+    def run(self) -> int:
         """As `AsyncEventConsumer.run`; blocks."""
         self._begin()
         self._inside.add(threading.get_ident())
@@ -277,14 +278,14 @@ class EventConsumer(BaseConsumer):
             self._let_handlers_end()
             raise
         finally:
-            self._is_closed = True
+            self._close()
             for _ in range(self._capacity):
                 self._events.put(None)
             self._errors.put(None)
             self._core.ended()
             self._loop.close()
             self._ended.set()
-        self._raise_end()
+        return self._result()
 
     def stop(self, *, grace: float = GRACE_SECONDS) -> None:
         """As `AsyncEventConsumer.stop`. Does not wait when called from an event handler or a signal handler."""
@@ -377,7 +378,7 @@ class EventConsumer(BaseConsumer):
         self._inside.add(threading.get_ident())
         while (event := self._events.get()) is not None:
             try:
-                self._loop.complete("handler", self._handler(event))
+                self._loop.complete("handler", self._start_handler(event))
             except BaseException as error:  # noqa: BLE001 - the user's code
                 self._reports.add(threading.current_thread())
                 with self._lock:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import copy
 import logging
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Generator
@@ -21,6 +22,10 @@ REPORTS_MAX: Final = 1_000
 """Unfinished calls of `on_error`; further errors are logged instead."""
 
 _log: Final = logging.getLogger("orbit.sdk.consumer")
+
+
+class _NotStarted(Exception):
+    """The event was still queued when the consumer was stopped."""
 
 
 class BaseConsumer(ABC):
@@ -53,6 +58,7 @@ class BaseConsumer(ABC):
         self._exit: BaseException | None = None
         self._has_run = False
         self._is_closed = False
+        self._abandoned = 0
 
     @property
     def stats(self) -> ConsumerStats:
@@ -68,6 +74,11 @@ class BaseConsumer(ABC):
         if self._has_run:
             raise RuntimeError("run() can be called only once; create a new consumer")
         self._has_run = True
+
+    def _start_handler(self, event: ReceivedEvent) -> object:
+        if self._is_closed or self._core.is_stopping:
+            raise _NotStarted
+        return self._handler(event)
 
     def _report(self, event: ReceivedEvent | None, error: Exception) -> None:
         if len(self._reports) < REPORTS_MAX:
@@ -90,6 +101,9 @@ class BaseConsumer(ABC):
 
     def _handler_raised(self, event: ReceivedEvent, error: BaseException) -> None:
         """Report a failure; SystemExit and the like end `run` instead."""
+        if isinstance(error, _NotStarted):
+            return
+        event = copy.copy(event)  # the handler may have changed its snapshot
         if isinstance(error, asyncio.CancelledError | CancelledError):
             if not self._is_closed:
                 self._core.report(event, RuntimeError(f"the handler was cancelled: {error}"))
@@ -102,7 +116,14 @@ class BaseConsumer(ABC):
         self._exit = error
         self._core.stop(0)
 
-    def _raise_end(self) -> None:
+    def _close(self) -> None:
+        self._is_closed = True
+        self._abandoned = self._core.unconfirmed
+        if self._abandoned:
+            _log.warning("stopping with %d unconfirmed events; they may be delivered again", self._abandoned)
+
+    def _result(self) -> int:
         if self._exit is not None:
             raise self._exit
         self._core.raise_end()
+        return self._abandoned

@@ -185,6 +185,7 @@ class Consumption:
             place.newest = event
             return None
         if self.draining:
+            self._failed.append(event.proof)
             return None
         self._running[event.event_id] = _Place(event, event)
         return event
@@ -222,7 +223,7 @@ class Consumption:
         return self._ack(self._running.pop(event.event_id).newest.proof)
 
     def failed(self, event: ReceivedEvent) -> None:
-        """The handler raised: no ACK, and a NACK with the newest proof."""
+        """The handler raised or was not started: no ACK, and a NACK with the newest proof."""
         if (place := self._running.pop(event.event_id, None)) is not None:
             self._failed.append(place.newest.proof)
 
@@ -264,6 +265,16 @@ class Consumption:
             self.stop(GRACE_SECONDS)
 
     @property
+    def is_stopping(self) -> bool:
+        """Queued events must not start. Those received before the history expired are still handled."""
+        return self.draining and self._end is None
+
+    @property
+    def unconfirmed(self) -> int:
+        """Events whose handler has not ended or whose ACK has no answer."""
+        return len(self._running) + len(self._unanswered)
+
+    @property
     def is_running(self) -> bool:
         """A handler runs."""
         return bool(self._running)
@@ -280,8 +291,8 @@ class Consumption:
 
     @property
     def finished_draining(self) -> bool:
-        """Nothing is left to be done: no handler runs and every ACK has its answer, or the grace is over."""
-        return self.draining and (self.overdue or not (self._running or self._unanswered))
+        """Nothing is left to be done: no handler runs, no ACK or NACK is outstanding, or the grace is over."""
+        return self.draining and (self.overdue or not (self.unconfirmed or (self._failed and self.is_connected)))
 
     def raise_end(self) -> None:
         """Raise why the consumer ended by itself, if it did (WSS-15)."""

@@ -53,6 +53,15 @@ class Reporter:
                 lease_seconds = 0.0
             pause = min(max(lease_seconds / 3, HEARTBEAT_SECONDS_MIN), HEARTBEAT_SECONDS_MAX)
 
+    async def can_give_back(self, claim: TaskClaim) -> bool:
+        """Whether the task is known to have another attempt. Giving back its last one would fail it for good."""
+        try:
+            async with asyncio.timeout(HEARTBEAT_SECONDS_MIN):
+                return await self._client.send(tasks.attempts_left(claim)) > 0
+        except (OrbitSdkError, TimeoutError) as error:
+            _log.info("cannot read the attempts of task %s: %s", claim.task_id, error)
+            return False
+
     async def confirm(self, result: TaskResult) -> Receipt:
         """Confirm a result together with all that arrive while a request is in flight. Raises OrbitApiError."""
         self._waiting.append(result)

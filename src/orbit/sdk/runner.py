@@ -109,6 +109,8 @@ class TaskRunner:
         self._handlers: dict[str, TaskHandler] = {}
         self._threads = HandlerThreads()
         self._attempts: set[asyncio.Task[None]] = set()
+        self._unconfirmed: set[TaskClaim] = set()
+        self._is_claiming = False
         self._wake = asyncio.Event()
         self._deadline: float | None = None
         self._error: BaseException | None = None
@@ -130,16 +132,20 @@ class TaskRunner:
 
         return register
 
-    def run(self) -> None:
-        """Work until stopped. In the main thread SIGINT or SIGTERM stops gracefully, and a second signal at once."""
+    def run(self) -> int:
+        """Work until stopped, and return the number of tasks abandoned without a confirmed result; normally 0.
+
+        An unanswered claim counts as one. In the main thread SIGINT or SIGTERM stops gracefully, and a second
+        signal at once.
+        """
         with ExitStack() as stack:
             if threading.current_thread() is threading.main_thread():
                 for number in (signal.SIGINT, signal.SIGTERM):
                     stack.callback(signal.signal, number, signal.signal(number, self._signalled))
-            asyncio.run(self.run_async())
+            return asyncio.run(self.run_async())
 
-    async def run_async(self) -> None:
-        """Work on the current event loop until stopped, without handling signals.
+    async def run_async(self) -> int:
+        """Like `run`, on the current event loop and without handling signals.
 
         Raises OrbitApiError, after the grace period for running tasks, if the server rejects the token or a queue.
         """
@@ -159,12 +165,13 @@ class TaskRunner:
                             break
                     await asyncio.sleep(TICK_SECONDS)
             finally:
-                await self._close(claiming)
+                abandoned = await self._close(claiming)
         if self._error is not None:
             raise self._error
+        return abandoned
 
     def stop(self, *, grace: float | None = None) -> None:
-        """Claim no more and give running tasks `grace` seconds. Returns at once; safe in any thread or handler."""
+        """Start no more tasks and give running ones `grace` seconds. Returns at once; safe in any thread."""
         deadline = time.monotonic() + (self._grace_seconds if grace is None else grace)
         self._deadline = deadline if self._deadline is None else min(deadline, self._deadline)
 
@@ -181,17 +188,21 @@ class TaskRunner:
         if not task.cancelled() and (error := task.exception()) is not None:
             self._stop_with(error)
 
-    async def _close(self, claiming: asyncio.Task[None]) -> None:
+    async def _close(self, claiming: asyncio.Task[None]) -> int:
         self._is_closed = True
-        if self._attempts:
-            _log.warning("stopping with %d unconfirmed tasks; their leases will expire", len(self._attempts))
+        abandoned = sorted(claim.task_id for claim in self._unconfirmed)
+        if abandoned:
+            _log.warning("stopping with %d unconfirmed tasks; their leases will expire: %s", len(abandoned), abandoned)
+        if unanswered := int(self._is_claiming):
+            _log.warning("stopping with an unanswered claim; the leases of any tasks it took will expire")
         for task in (claiming, *self._attempts):
             task.cancel()
         self._threads.close()
         await asyncio.wait({claiming, *self._attempts}, timeout=CANCEL_SECONDS)
+        return len(abandoned) + unanswered
 
     async def _keep_claiming(self, client: AsyncWorker) -> None:
-        """Claim from the queues in turn. Tasks of a claim that was in flight at `stop()` still run."""
+        """Claim from the queues in turn."""
         reporter, backoff = Reporter(client), Backoff(most=RETRY_SECONDS_MAX)
         queues, empty = deque(self._handlers), 0
         while self._deadline is None and self._tasks_left:
@@ -202,7 +213,7 @@ class TaskRunner:
                 continue
             queues.rotate()
             try:
-                claims = await _claim(client, queues[0], free)
+                claims = await self._claim(client, queues[0], free)
             except OrbitSdkError as error:
                 if is_terminal(error):
                     raise
@@ -212,10 +223,23 @@ class TaskRunner:
             backoff.reset()
             empty = 0 if claims else empty + 1
             self._tasks_left -= len(claims)
+            self._unconfirmed.update(claims)
             for claim in claims:
                 attempt = asyncio.create_task(self._attempt(reporter, self._handlers[queues[0]], claim))
                 self._attempts.add(attempt)
                 attempt.add_done_callback(self._finished)
+
+    async def _claim(self, client: AsyncWorker, queue: str, most: int) -> list[TaskClaim]:
+        """A disabled queue counts as empty, so that the runner resumes when an operator enables it."""
+        self._is_claiming = True
+        try:
+            return await client.claim(queue, max=most)
+        except OrbitApiError as error:
+            if error.code != ErrorCode.QUEUE_DISABLED:
+                raise
+            return []
+        finally:
+            self._is_claiming = False
 
     async def _pause(self, seconds: float) -> None:
         """Wait until a task finishes or the time is over."""
@@ -227,7 +251,7 @@ class TaskRunner:
 
     async def _attempt(self, reporter: Reporter, handler: TaskHandler, claim: TaskClaim) -> None:
         lease = asyncio.create_task(reporter.keep_lease(claim))
-        working = asyncio.create_task(self._result_of(handler, claim, lease))
+        working = asyncio.create_task(self._run_or_give_back(reporter, handler, claim, lease))
         try:
             result = await working
             if self._is_closed:  # the handler was cancelled, so its return does not show that the work is done
@@ -238,11 +262,21 @@ class TaskRunner:
             return
         finally:
             lease.cancel()
+            self._unconfirmed.discard(claim)
         if self._on_receipt is not None:
             try:
                 await complete("on_receipt", self._on_receipt(receipt))
             except Exception:  # noqa: BLE001 - the user's code
                 _log.exception("on_receipt failed")
+
+    async def _run_or_give_back(
+        self, reporter: Reporter, handler: TaskHandler, claim: TaskClaim, lease: asyncio.Task[None]
+    ) -> TaskResult:
+        if self._deadline is not None:
+            if await reporter.can_give_back(claim):
+                return TaskResult(claim, outcome="failed", retryable=True, result={"error": "WorkerStopped"})
+            _log.info("starting task %s despite the stop: this may be its last attempt", claim.task_id)
+        return await self._result_of(handler, claim, lease)
 
     async def _result_of(self, handler: TaskHandler, claim: TaskClaim, lease: asyncio.Task[None]) -> TaskResult:
         """Run a handler; whatever it returns or raises affects this task only."""
@@ -267,13 +301,3 @@ class TaskRunner:
         if (working := asyncio.current_task()) is not None:
             lease.add_done_callback(lambda _: working.cancel("the attempt has lost its lease"))
         return await complete("handler", returned)
-
-
-async def _claim(client: AsyncWorker, queue: str, most: int) -> list[TaskClaim]:
-    """A disabled queue counts as empty, so that the runner resumes when an operator enables it."""
-    try:
-        return await client.claim(queue, max=most)
-    except OrbitApiError as error:
-        if error.code != ErrorCode.QUEUE_DISABLED:
-            raise
-        return []

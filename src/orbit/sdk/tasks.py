@@ -10,7 +10,7 @@ from orbit.model.exact_json import DEPTH_AROUND_INPUT, raw_elements, raw_members
 from orbit.model.limits import WORKER_CLAIM_MAX
 from orbit.sdk.addresses import segment
 from orbit.sdk.answers import RawAnswer, reading
-from orbit.sdk.requests import Call, body_of, keyed, with_member
+from orbit.sdk.requests import Call, body_of, get, keyed, with_member
 from orbit.sdk.values import Receipt, Task, TaskClaim
 from orbit.wire.answers import AttemptLease
 
@@ -84,3 +84,8 @@ def confirm(
     call = Call("POST", f"{ATTEMPTS}/{segment(claim.attempt_id)}/result", reading(Receipt), body=body_of(members))
     text = text_of(result) if result is not None else result_text
     return call if text is None else with_member(call, "result", text)
+
+
+def attempts_left(claim: TaskClaim) -> Call[int]:
+    """How many attempts the task has after this one. Needs `tasks:read`."""
+    return get(f"/v1/tasks/{segment(claim.task_id)}", lambda body: reading(Task)(body).max_attempts - claim.number)

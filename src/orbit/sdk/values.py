@@ -196,6 +196,16 @@ class ReceivedEvent(_InMemoryOnly):
         """The exact text that the producer of the result sent; `null` when there is none."""
         return raw_members(self.snapshot_text)["result"]
 
+    def __copy__(self) -> ReceivedEvent:
+        """The event as it was delivered, without any changes made to `snapshot`."""
+        fresh = object.__new__(type(self))
+        for name in ReceivedEvent.__slots__:
+            setattr(fresh, name, None if name == "_snapshot" else getattr(self, name))
+        return fresh
+
+    def __deepcopy__(self, _memo: object) -> ReceivedEvent:
+        return self.__copy__()
+
     def __repr__(self) -> str:
         """Which delivery of which event; neither the secret nor the result."""
         return (

@@ -134,7 +134,7 @@ if name.startswith("sub_"):
     EventConsumer(url, token, name, handler).run()
 runner = TaskRunner(url, token, concurrency=2, grace_seconds=600)
 runner.task(name)(handler)
-runner.run()
+sys.exit(runner.run())
 """
 
 
@@ -154,14 +154,14 @@ def start(orbit_server, orbit_scene):
 
 
 def test_ctrl_c_stops_a_worker_gracefully_and_a_second_signal_at_once(start, runner_for, orbit_scene):
-    """The hung thread does not keep the process alive."""
+    """The hung thread does not keep the process alive, and `run` counts its task as abandoned."""
     runner_for(print, [1, 0, 1])
     process = start(QUEUE)
     process.send_signal(signal.SIGINT)
     process.stdin.close()
     eventually(lambda: states(orbit_scene)[0] == "succeeded")
     process.terminate()
-    assert process.wait(30) == 0
+    assert process.wait(30) == 1
     assert states(orbit_scene) == ["succeeded", "running", "queued"]
 
 

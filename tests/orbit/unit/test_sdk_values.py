@@ -60,7 +60,7 @@ def test_a_secret_is_in_no_repr_no_log_and_no_pickle(caplog: pytest.LogCaptureFi
             pickle.dumps(value)
         with pytest.raises(TypeError):
             json.dumps(value)
-    assert copy.deepcopy(event) is event
+    assert copy.deepcopy(event).proof == event.proof
 
 
 def test_the_released_list_reader_validates_each_item():
