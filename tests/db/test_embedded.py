@@ -14,9 +14,11 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from seapost.database import embedded
+from seapost.database import embedded, postmaster
 from seapost.database.embedded import EmbeddedServer
 from seapost.model.errors import InvalidSetting, UnsupportedDatabase
+from seapost.upkeep.archive import drill
+from tests.kit.commands import orbit
 from tests.kit.database import open_directory
 
 
@@ -79,6 +81,77 @@ def test_a_running_server_is_adopted(directory: Path) -> None:
         second.start()
         assert second.process_id == first.process_id
         assert second.dsn("other").replace("other", "postgres") == first.dsn()
+
+
+def test_leaving_a_block_spares_a_server_that_is_in_use(directory: Path) -> None:
+    """As when a second `orbit dev` in the same directory fails to get its port."""
+    with EmbeddedServer(directory / "data", durable=False) as first:
+        with EmbeddedServer(directory / "data", durable=False):
+            pass
+        assert _setting(first.dsn(), "TimeZone") == "UTC"
+    assert first.process_id is None
+
+
+@pytest.mark.parametrize("has_proc", [True, False])
+def test_stale_lock_files_get_no_process_signalled(
+    directory: Path, monkeypatch: pytest.MonkeyPatch, *, has_proc: bool
+) -> None:
+    """The recorded ID is that of the original's server in a copied directory, and of another program after a reboot."""
+    if not has_proc:
+        if not Path("/bin/ps").exists():
+            pytest.skip("ps is not installed")
+        monkeypatch.setattr(postmaster, "PROCESSES", directory / "no-proc")
+    data, copied = directory / "the data", directory / "copy"
+    with EmbeddedServer(data, durable=False) as original:
+        locks = {path.name: path.read_text() for path in (data / "postmaster.pid", *data.glob(".s.*.lock"))}
+        original.stop()
+        subprocess.run(["cp", "-pR", data, copied], check=True)
+        original.start()
+        shutil.copy(data / "postmaster.pid", copied)
+        with pytest.raises(UnsupportedDatabase, match="not running"):
+            EmbeddedServer(copied).dsn()
+        with EmbeddedServer(copied, durable=False) as copy:
+            assert _setting(copy.dsn(), "data_directory") == str(copied)
+        assert _setting(original.dsn(), "data_directory") == str(data)
+    owner = data.stat().st_uid
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, cwd=data, user=owner if os.geteuid() == 0 else None) as other:
+        for name, text in locks.items():
+            (data / name).write_text(f"{other.pid}\n" + text.partition("\n")[2])
+            os.chown(data / name, owner, -1)
+        original.stop()
+        with original:
+            assert original.process_id not in {None, other.pid}
+        assert other.poll() is None
+
+
+@pytest.mark.parametrize("names", [["notes.txt"], ["PG_VERSION", "postgresql.conf", "postmaster.pid"]])
+def test_a_directory_with_other_contents_is_left_alone(directory: Path, names: list[str]) -> None:
+    """Neither a user's files nor another cluster get our settings or a new owner."""
+    data = directory / "data"
+    data.mkdir()
+    for name in names:
+        (data / name).write_text("18\n")
+    with pytest.raises(InvalidSetting, match="neither empty"):
+        EmbeddedServer(data).start()
+    assert (sorted(path.name for path in data.iterdir()), data.stat().st_uid) == (names, os.geteuid())
+
+
+def test_a_drill_clears_away_only_abandoned_servers(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A drill in another PID namespace looks dead by its name, and so does a folder that merely has such a name."""
+    monkeypatch.setattr("tempfile.tempdir", str(directory))
+    with subprocess.Popen(["true"]) as gone:
+        running, unrelated = (directory / f"{drill.FOLDER}{gone.pid}-{name}" for name in "ab")
+    (unrelated / "data" / "notes").mkdir(parents=True)
+    with EmbeddedServer(running / "data", durable=False) as server, drill.throw_away_server():
+        assert _setting(server.dsn(), "TimeZone") == "UTC"
+    assert (unrelated / "data" / "notes").exists()
+
+
+def test_orbit_dev_keeps_an_unrelated_token_file(directory: Path) -> None:
+    """`--directory` may name a directory that the user keeps other things in."""
+    (directory / "token").write_text("for another service")
+    finished = orbit("dev", "--directory", ".", "--port", "0", folder=directory)
+    assert (finished.code, (directory / "token").read_text()) == (8, "for another service")
 
 
 def test_a_long_path_still_has_a_socket(directory: Path) -> None:

@@ -107,7 +107,8 @@ def _create_data_directory() -> None:
     folder.mkdir(exist_ok=True)
     if not (folder / ".gitignore").exists():
         (folder / ".gitignore").write_text("*\n")
-    DEV_DIRECTORY.unlink(missing_ok=True)  # a link to a temporary directory that was cleaned up
+    if DEV_DIRECTORY.is_symlink() and not DEV_DIRECTORY.exists():  # its temporary directory was cleaned up
+        DEV_DIRECTORY.unlink()
     if is_reachable(folder):
         DEV_DIRECTORY.mkdir(mode=0o700)
     else:

@@ -12,6 +12,7 @@ from typing import Annotated
 import typer
 
 from orbit.access.development import prepare
+from orbit.access.token import digest_of
 from orbit.cli.commands.console import PORT
 from orbit.cli.databases import changed
 from orbit.cli.exit_codes import ExitCode
@@ -56,16 +57,19 @@ def dev(
     if not directory.exists():
         directory.mkdir(parents=True)
         (directory / ".gitignore").write_text("*\n", encoding="utf-8")
-    data = directory / "postgres"
+    data, file = directory / "postgres", directory / "token"
+    saved = file.read_text(encoding="utf-8", errors="replace").strip() if file.exists() else ""
+    if saved and digest_of(saved) is None:
+        raise InvalidSetting(
+            f"--directory: {file} holds something other than an Orbit token; choose another directory."
+        )
     if not data.exists() and not is_reachable(directory):
         data.unlink(missing_ok=True)  # a link to a temporary directory that was cleaned up
         data.symlink_to(tempfile.mkdtemp(prefix="orbit-dev-"))  # under root, PostgreSQL runs as another user
     with interruptible(), EmbeddedServer(data.resolve()) as postgres:
         dsn = postgres.dsn()
         migrations.up(dsn)
-        file = directory / "token"
         file.touch(mode=0o600)
-        saved = file.read_text(encoding="utf-8").strip()
         token = asyncio.run(changed(dsn, lambda database: prepare(database, queue or ["default"], saved)))
         file.write_text(token, encoding="utf-8")
         output = Output(as_json=as_json)

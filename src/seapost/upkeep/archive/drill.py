@@ -198,16 +198,24 @@ def throw_away_server() -> Generator[str]:
 
 
 def _clear_away() -> None:
-    """Stop the servers of drills whose process is gone, and remove their folders."""
+    """Stop the servers of drills whose process is gone, and remove their folders.
+
+    A name proves little: the folder may be another user's, or its process may run in another PID namespace.
+    """
     for directory in Path(tempfile.gettempdir()).glob(f"{FOLDER}*-*"):
         owner = directory.name.removeprefix(FOLDER).partition("-")[0]
         if not owner.isdigit() or _is_alive(int(owner)):
             continue
-        with suppress(SeapostError):
-            server = EmbeddedServer(directory / "data", durable=False)
-            server.start()  # adopts one that still runs; only then can it be stopped
-            server.stop(immediate=True)
-        shutil.rmtree(directory, ignore_errors=True)
+        with suppress(SeapostError, OSError):
+            data = directory / "data"
+            if directory.lstat().st_uid != os.geteuid() or directory.is_symlink() or data.is_symlink():
+                continue
+            if list(directory.iterdir()) != [data]:
+                continue
+            with EmbeddedServer(data, durable=False) as server:
+                pass  # leaving stops the server, unless a living process holds its lock
+            if server.process_id is None:
+                shutil.rmtree(directory, ignore_errors=True)
 
 
 def _is_alive(process_id: int) -> bool:
