@@ -11,6 +11,7 @@ import socket
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
+from dataclasses import dataclass, field
 from datetime import timedelta
 from threading import Event
 from typing import Any, Final
@@ -28,11 +29,21 @@ from oceanway.installation.layout import WORKS, Database, Kind, process_of
 from oceanway.installation.settings import Settings
 from oceanway.works.loop import Pace, WorkLoop, run_loops
 from seapost.database import SyncPool, open_sync_pool
+from seapost.dispatcher import Dispatcher
+from seapost.inbox import Receiving
 from seapost.runtime.http import HttpServer
 from seapost.runtime.signals import stop_orders
 
 POOL_WAIT_SECONDS: Final = 10.0
 _PURGE: Final = Pace(batch=1_000, idle_seconds_min=60, idle_seconds_max=60)
+
+
+@dataclass(slots=True)
+class _Pipeline:
+    """The parts that can abandon work at a stop."""
+
+    receivings: list[Receiving] = field(default_factory=list[Receiving])
+    dispatchers: list[Dispatcher] = field(default_factory=list[Dispatcher])
 
 
 def wait_for_databases(settings: Settings, wait_seconds: float) -> None:
@@ -49,14 +60,24 @@ async def run(
     ready: Callable[[], None],
     metrics_port: int | None,
     services: Mapping[str, socket.socket] | None = None,
-) -> None:
-    """Serve the API until SIGTERM or SIGINT. With the `services`' listeners, run the pipeline too."""
-    stopped = asyncio.Event()
+) -> bool:
+    """Serve the API until SIGTERM or SIGINT. With the `services`' listeners, run the pipeline too.
+
+    Returns:
+        Whether the pipeline finished its running deliveries.
+    """
+    stopped, pipeline = asyncio.Event(), _Pipeline()
+
+    def stop_all() -> None:
+        stopped.set()
+        for receiving in pipeline.receivings:
+            receiving.stop()
+
     with stop_orders() as orders:
-        orders.passed_to(stopped.set)
-        # Parts stop in reverse order: the API, workers, dispatchers, then the services that they call.
+        orders.passed_to(stop_all)
+        # Workers and dispatchers take no more work once `stopped` is set. The services that they call stop last.
         async with AsyncExitStack() as stack:
-            loops = await _start_pipeline(stack, settings, services, stopped) if services else []
+            loops = await _start_pipeline(stack, settings, services, stopped, pipeline) if services else []
             app, own = stack.enter_context(_open_api(settings))
             loops += own
             if metrics_port is not None or not services:  # services in this process already show its metrics
@@ -69,16 +90,23 @@ async def run(
             gc.freeze()  # full collections would otherwise pause every part to scan the loaded code
             ready()
             await stopped.wait()
+    return all(one.is_drained for one in pipeline.dispatchers) and not any(one.abandoned for one in pipeline.receivings)
 
 
 async def _start_pipeline(
-    stack: AsyncExitStack, settings: Settings, services: Mapping[str, socket.socket], stopped: asyncio.Event
+    stack: AsyncExitStack,
+    settings: Settings,
+    services: Mapping[str, socket.socket],
+    stopped: asyncio.Event,
+    pipeline: _Pipeline,
 ) -> list[WorkLoop]:
     for owner, listener in services.items():
         app = await stack.enter_async_context(serving.application(settings, owner))
+        pipeline.receivings += app.receivings
         await stack.enter_async_context(HttpServer(app, drain_seconds=settings.serve.drain_seconds).running(listener))
     for database in Database:
         dispatcher = await stack.enter_async_context(dispatching.dispatcher(settings, database))
+        pipeline.dispatchers.append(dispatcher)
         await stack.enter_async_context(_background(dispatcher.run(), dispatcher.stop, stopped))
     return [loop for name in (*WORKS, working.EXPIRY) for loop in stack.enter_context(working.loops(settings, name))]
 
@@ -122,11 +150,17 @@ async def _work(loops: Sequence[WorkLoop], stop: Event) -> None:
 async def _background(
     work: Coroutine[Any, Any, object], stop: Callable[[], None], stopped: asyncio.Event
 ) -> AsyncGenerator[None]:
-    """Run a part during the block. If it ends early, the whole process stops with its error."""
-    task = asyncio.create_task(work)
+    """Run a part until `stopped` is set or the block ends. If it ends early, the whole process stops with its error."""
+
+    async def stop_when_asked() -> None:
+        await stopped.wait()
+        stop()
+
+    task, stopping = asyncio.create_task(work), asyncio.create_task(stop_when_asked())
     task.add_done_callback(lambda _: stopped.set())
     try:
         yield
     finally:
-        stop()
+        stopped.set()
+        await stopping
         await task

@@ -69,8 +69,10 @@ def up(
             lines = [f"OceanWay is ready at {url}", f"API key: see {credentials}"]
             output.emit(document, *lines, *([f"Console: {link}"] if link else []))
 
-        asyncio.run(hosting.run(settings, listener, metrics_port=metrics_port, ready=ready, services=services))
-    return ExitCode.DONE
+        is_drained = asyncio.run(
+            hosting.run(settings, listener, metrics_port=metrics_port, ready=ready, services=services)
+        )
+    return ExitCode.DONE if is_drained else ExitCode.NOT_DRAINED
 
 
 def api(
