@@ -1,11 +1,13 @@
 """Database defaults that break a client which does not set its own parameters."""
 
+from contextlib import contextmanager
+
+import psycopg
 from psycopg import sql
 
 # name: (the database's default, what our connections must show)
 TRANSACTION_PARAMETERS = {
     "default_transaction_isolation": ("serializable", "read committed"),
-    "default_transaction_read_only": ("on", "off"),
     "default_transaction_deferrable": ("on", "off"),
     "synchronous_commit": ("off", "on"),
     "DateStyle": ("German, DMY", "ISO, DMY"),
@@ -29,6 +31,19 @@ def set_defaults(connection, **values):
         connection.execute(sql.SQL("alter database {} set {} = {}").format(*names, value))
 
 
+@contextmanager
+def frozen(dsn, role=None):
+    """Make new sessions of a database, or of one role in it, read-only. Open sessions are left alone."""
+    with psycopg.connect(dsn, autocommit=True) as admin:
+        scope = sql.SQL("database {1}" if role is None else "role {0} in database {1}")
+        target = scope.format(sql.Identifier(role or ""), sql.Identifier(admin.info.dbname))
+        admin.execute(sql.SQL("alter {} set default_transaction_read_only = on").format(target))
+        try:
+            yield
+        finally:
+            admin.execute(sql.SQL("alter {} reset default_transaction_read_only").format(target))
+
+
 def set_unusual_defaults(connection):
     """Set every default of `TRANSACTION_PARAMETERS`."""
     set_defaults(connection, **{name: default for name, (default, _) in TRANSACTION_PARAMETERS.items()})
@@ -44,4 +59,3 @@ def assert_overridden(connection):
     shown = {name: show(connection, name) for name in TRANSACTION_PARAMETERS}
     assert shown == {name: wanted for name, (_, wanted) in TRANSACTION_PARAMETERS.items()}
     assert show(connection, "transaction_isolation") == "read committed"
-    assert show(connection, "transaction_read_only") == "off"

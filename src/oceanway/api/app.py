@@ -10,7 +10,7 @@ from starlette.exceptions import HTTPException
 from oceanway.api.keys import find_key
 from oceanway.api.problems import MEDIA_TYPE, REJECTIONS, problem, problem_of
 from oceanway.api.routes import router
-from seapost.database import SyncPool
+from seapost.database import SyncPool, is_read_only
 from seapost.server import TITLES, Refusal
 
 
@@ -19,7 +19,8 @@ def create_app(pool: SyncPool) -> FastAPI:
     app = FastAPI(title="OceanWay", version="1", docs_url=None, redoc_url=None, redirect_slashes=False)
     app.state.pool = pool
     app.include_router(router)
-    for kind in (*REJECTIONS, HTTPException, RequestValidationError, Refusal, psycopg.OperationalError, Exception):
+    outages = (psycopg.OperationalError, psycopg.errors.ReadOnlySqlTransaction)
+    for kind in (*REJECTIONS, HTTPException, RequestValidationError, Refusal, *outages, Exception):
         app.add_exception_handler(kind, _respond)
 
     @app.get("/livez", include_in_schema=False)
@@ -30,6 +31,8 @@ def create_app(pool: SyncPool) -> FastAPI:
     def ready() -> dict[str, str]:
         with pool.connection() as connection:
             find_key(connection, "")
+            if is_read_only(connection):
+                raise psycopg.errors.ReadOnlySqlTransaction
         return {"status": "ok"}
 
     return app
@@ -48,6 +51,8 @@ async def _respond(_request: Request, error: Exception) -> Response:
             found = problem(422, f"{field}: {first['msg'].removeprefix('Value error, ')}")
         case psycopg.OperationalError():  # includes deadlocks, timeouts and an exhausted pool
             found, headers = problem(503, "The database is busy or unreachable."), {"retry-after": "1"}
+        case psycopg.errors.ReadOnlySqlTransaction():
+            found, headers = problem(503, "The database is read-only."), {"retry-after": "1"}
         case _:
             found = problem_of(error) if isinstance(error, REJECTIONS) else problem(500)
     return Response(found.model_dump_json(exclude_none=True), found.status, headers, MEDIA_TYPE)

@@ -147,7 +147,7 @@ class Forwarder:
         failure = None
         try:
             self._forward(runs)
-        except psycopg.OperationalError:
+        except (psycopg.OperationalError, psycopg.errors.ReadOnlySqlTransaction):
             raise
         except Exception as error:  # noqa: BLE001 - one bad run must not hold up the others
             if len(runs) > 1:

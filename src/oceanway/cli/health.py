@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 import psycopg
 from starlette.responses import Response
 
+from seapost.database import is_read_only
 from seapost.server import problem
 
 if TYPE_CHECKING:
@@ -46,15 +47,15 @@ class Health:
     async def is_ready(self) -> bool:
         """Requests share one probe, so a silent server occupies one thread."""
         if self._probe is None or self._probe.done():
-            self._probe = asyncio.create_task(asyncio.to_thread(self._reaches_database))
+            self._probe = asyncio.create_task(asyncio.to_thread(self._is_writable))
         done, _ = await asyncio.wait([self._probe], timeout=READY_SECONDS_MAX)
         return any(probe.result() for probe in done)
 
-    def _reaches_database(self) -> bool:
+    def _is_writable(self) -> bool:
         try:
             with self._pool.connection(timeout=READY_SECONDS_MAX) as connection:
                 self._pool.check_connection(connection)
-                return True
+                return not is_read_only(connection)
         except psycopg.Error:
             return False
 

@@ -6,13 +6,15 @@ import fcntl
 import json
 import socket
 import tempfile
+import time
 from collections.abc import Generator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
+from itertools import count
 from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
-from psycopg import conninfo
+from psycopg import conninfo, errors
 
 from oceanway.api.keys import create_key, list_keys
 from oceanway.cli import installing
@@ -22,10 +24,12 @@ from oceanway.installation.layout import SERVED, Database, Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
 from seapost.database import EmbeddedServer, connect
 from seapost.errors import InvalidSetting
+from seapost.runtime.cli import write_stderr
 from seapost.runtime.http import listen, url_of
 
 BEGIN: Final = "# `oceanway up` rewrites this block at every start. Add your own settings below it.\n"
 END: Final = "# End of the generated block.\n"
+FROZEN_RETRY_SECONDS: Final = 2.0
 SERVER_SETTINGS: Final = {"shared_buffers": "32MB", "jit": "off"}
 
 
@@ -49,8 +53,19 @@ def open_installation(file: Path, dsn: str | None, prefix: str) -> Generator[tup
             databases = _table("databases", {one: server.dsn(f"{prefix}_{one}") for one in Database})
             addresses = _table("addresses", {owner: url_of(listener) for owner, listener in services.items()})
             _replace(file, _with_block(text, databases + addresses))
-        list(installing.prepare(file, server=dsn, prefix=prefix))
+        _prepare_when_writable(file, dsn, prefix)
         yield load_settings(file if file.exists() else None), services
+
+
+def _prepare_when_writable(file: Path, dsn: str | None, prefix: str) -> None:
+    """Setup always writes, so it waits for the end of a write freeze."""
+    for attempt in count():
+        with suppress(errors.ReadOnlySqlTransaction):
+            list(installing.prepare(file, server=dsn, prefix=prefix))
+            return
+        if not attempt:
+            write_stderr("oceanway: a database is read-only; waiting until it accepts writes")
+        time.sleep(FROZEN_RETRY_SECONDS)
 
 
 def save_credentials(settings: Settings, file: Path, url: str) -> None:

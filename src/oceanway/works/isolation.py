@@ -59,5 +59,7 @@ def isolating(prepare: Callable[[Sequence[ItemT]], Sequence[object]]) -> Callabl
 
 
 def is_connection_lost(error: Exception) -> bool:
-    """Whether the database is unreachable or shutting down, as opposed to refusing one statement."""
+    """Whether the database is unreachable, shutting down or read-only, as opposed to refusing one statement."""
+    if isinstance(error, psycopg.errors.ReadOnlySqlTransaction):
+        return True
     return isinstance(error, psycopg.OperationalError) and (error.sqlstate or "08").startswith(("08", "57P"))

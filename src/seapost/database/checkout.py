@@ -1,11 +1,16 @@
-"""The pool classes: what happens when a connection is opened, taken and returned. None of it costs a round trip."""
+"""The pool classes: what happens when a connection is opened, taken and returned.
+
+The only round trip is the check for a write freeze, which a pool makes at most once per `FREEZE_CHECK_SECONDS`.
+"""
 
 from __future__ import annotations
 
+import asyncio
+import math
 import os
 import select
 import time
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from threading import Lock
 from typing import TYPE_CHECKING, Any, Final
 
@@ -13,7 +18,8 @@ import psycopg
 from psycopg import AsyncConnection, BaseConnection, Connection
 from psycopg_pool import AsyncConnectionPool, ConnectionPool
 
-from seapost.database.parameters import is_read_only
+from seapost.database.cutting import cut_when_cancelled
+from seapost.database.parameters import FROZEN, is_read_only
 from seapost.database.sessions import AsyncSession, Session, SessionOptions, SessionState, connect, connect_async
 from seapost.database.slots import ConnectionLimitReached, Slots
 from seapost.model.errors import SeapostError
@@ -23,17 +29,25 @@ if TYPE_CHECKING:
 
 READ_ONLY_SECONDS_MAX: Final = 1.0
 """Age at which a read-only connection is replaced. Until a writable host is found, reads work and writes fail fast."""
+FREEZE_CHECK_SECONDS: Final = 2.0
 GROWTH_MARGIN: Final = 2
 """The last connections are left to psycopg's serial growth, which runs concurrently with ours."""
 
 
 class Connector:
-    """Opens the connections of one pool; psycopg calls it through a connection class."""
+    """Opens the connections of one pool; psycopg calls it through a connection class.
+
+    Attributes:
+        checked_at: when the pool last looked for a write freeze.
+        frozen_at: when it last found one. Older connections can still write, so they are replaced.
+    """
 
     def __init__(self, dsn: str, options: SessionOptions, *, autocommit: bool = False) -> None:
         self.slots = Slots(dsn)
         self.options = options
         self.growing = Lock()
+        self.checked_at = time.monotonic()
+        self.frozen_at = -math.inf
         self._autocommit = autocommit
 
     def sync_class(self) -> type[Connection]:
@@ -91,8 +105,23 @@ class _Supervised:
         if not self.connector.slots.mark(connection, in_use=True) or _has_input(connection):
             return False
         if self.connector.options.behind_pooler or not is_read_only(connection):
-            return True
+            return connection.opened_at > self.connector.frozen_at
         return time.monotonic() - connection.opened_at < READ_ONLY_SECONDS_MAX
+
+    def _is_freeze_check_due(self, connection: BaseConnection[Any]) -> bool:
+        """Never behind a pooler, where reconnecting would not open a new server session."""
+        connector, now = self.connector, time.monotonic()
+        if connector is None or now - connector.checked_at < FREEZE_CHECK_SECONDS:
+            return False
+        if connector.options.behind_pooler or is_read_only(connection):
+            return False
+        connector.checked_at = now
+        return True
+
+    def _passed_freeze_check(self, connection: BaseConnection[Any], *, is_frozen: bool) -> bool:
+        if is_frozen and self.connector is not None:
+            self.connector.frozen_at = time.monotonic()
+        return not (is_frozen or connection.closed)
 
     def _check_in(self, connection: BaseConnection[Any]) -> bool:
         slots = connection.slots if isinstance(connection, SessionState) else None
@@ -139,10 +168,31 @@ class AsyncPool(AsyncConnectionPool[AsyncConnection], _Supervised):
                     await self.resize(size_min, self.max_size)
         while True:  # psycopg's own `check` sleeps between connections, for seconds after a restart
             connection = await super().getconn(deadline - time.monotonic())
-            if self._check_out(connection):
+            is_usable = False
+            try:
+                is_usable = self._check_out(connection) and await self._is_current(connection, deadline)
+            finally:
+                if not is_usable:
+                    await connection.close()
+                    await super().putconn(connection)
+            if is_usable:
                 return connection
-            await connection.close()
-            await super().putconn(connection)
+
+    async def _is_current(self, connection: AsyncConnection, deadline: float) -> bool:
+        if not self._is_freeze_check_due(connection):
+            return True
+        autocommit, is_frozen = connection.autocommit, False
+        await connection.set_autocommit(True)
+        try:
+            with suppress(psycopg.Error):  # a lost connection is replaced; the catalog may be closed to this role
+                async with asyncio.timeout(deadline - time.monotonic()):
+                    cursor = await cut_when_cancelled(connection, connection.execute(FROZEN, prepare=False))
+                is_frozen = cursor.rowcount > 0
+        except TimeoutError:
+            return False
+        if not connection.closed:
+            await connection.set_autocommit(autocommit)
+        return self._passed_freeze_check(connection, is_frozen=is_frozen)
 
     async def putconn(self, conn: AsyncConnection) -> None:
         """Return a connection."""
@@ -172,10 +222,25 @@ class SyncPool(ConnectionPool[Connection], _Supervised):
                     self.resize(size_min, self.max_size)
         while True:
             connection = super().getconn(deadline - time.monotonic())
-            if self._check_out(connection):
+            is_usable = False
+            try:
+                is_usable = self._check_out(connection) and self._is_current(connection)
+            finally:
+                if not is_usable:
+                    connection.close()
+                    super().putconn(connection)
+            if is_usable:
                 return connection
-            connection.close()
-            super().putconn(connection)
+
+    def _is_current(self, connection: Connection) -> bool:
+        if not self._is_freeze_check_due(connection):
+            return True
+        autocommit, connection.autocommit, is_frozen = connection.autocommit, True, False
+        with suppress(psycopg.Error):
+            is_frozen = connection.execute(FROZEN, prepare=False).rowcount > 0
+        if not connection.closed:
+            connection.autocommit = autocommit
+        return self._passed_freeze_check(connection, is_frozen=is_frozen)
 
     def putconn(self, conn: Connection) -> None:
         """Return a connection."""

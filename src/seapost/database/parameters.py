@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 TIMEOUT_SECONDS_MAX: Final = 86_400
 ISOLATION: Final = "default_transaction_isolation"
 READ_ONLY: Final = "default_transaction_read_only"
+"""Never overridden: administrators set it to freeze writes or to fence a demoted primary."""
 
 _TRANSACTION_TIMEOUT_SINCE: Final = 170_000
 _REQUIRED: Final = {
@@ -37,14 +38,24 @@ _RAISED: Final = {"synchronous_commit": ("off", "on"), "client_min_messages": ("
 _TRACKED_BY_POOLER: Final = ("DateStyle", "standard_conforming_strings")
 """PgBouncer stores these per client and applies them to whichever server connection it assigns."""
 
-# A server-wide read-only setting is how operators fence a demoted primary, so it is never overridden.
-_READ_ONLY_DEFAULT: Final = f"""
-from pg_catalog.pg_settings
-where name = '{READ_ONLY}' and setting = 'on' and source in ('database', 'user', 'database user', 'global')"""
 READ_DEFAULTS: Final = sql.SQL(
     "select name, pg_catalog.current_setting(name) from pg_catalog.unnest({}::pg_catalog.text[]) as name"
-    " union all select name, setting {}"
-).format([*_REQUIRED, *_RAISED], sql.SQL(_READ_ONLY_DEFAULT))
+).format([*_REQUIRED, *_RAISED])
+FROZEN: Final = """
+select where case when (
+    select pg_catalog.split_part(item, '=', 2)
+    from pg_catalog.pg_db_role_setting as s, pg_catalog.unnest(s.setconfig) as item
+    where pg_catalog.starts_with(item, 'default_transaction_read_only=')
+      and s.setrole in (0, (select oid from pg_catalog.pg_roles where rolname = session_user))
+      and s.setdatabase in (0, (select oid from pg_catalog.pg_database where datname = pg_catalog.current_database()))
+    order by s.setrole desc, s.setdatabase desc limit 1
+)::boolean then (
+    select source not in ('client', 'session') from pg_catalog.pg_settings where name = 'default_transaction_read_only'
+) end"""
+"""Returns a row if a database or role default would make this session read-only, were it opened again.
+
+Defaults apply at login only. Connection options beat the role's default, which beats the database's.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,8 +104,6 @@ def session_setup(
     set_if = sql.SQL("select pg_catalog.set_config({}, {}, false) {}")
     has_value = sql.SQL("where pg_catalog.current_setting({}) = {}")
     script = [set_if.format(name, strong, has_value.format(name, weak)) for name, (weak, strong) in _RAISED.items()]
-    if info.parameter_status(READ_ONLY) != "off":
-        script.append(set_if.format(READ_ONLY, "off", sql.SQL(_READ_ONLY_DEFAULT)))
     if pin_search_path:  # through an undeclared pooler, it would break the next client of the server connection
         is_direct = sql.SQL("where pg_catalog.pg_backend_pid() = {}").format(info.backend_pid)
         script.append(set_if.format("search_path", "pg_catalog, pg_temp", is_direct))
@@ -110,8 +119,6 @@ def pooler_setup(defaults: Mapping[str, str]) -> tuple[sql.Composed | None, sql.
     """
     wrong = {name: value for name, value in _REQUIRED.items() if defaults[name].partition(",")[0] != value}
     wrong |= {name: strong for name, (weak, strong) in _RAISED.items() if defaults[name] == weak}
-    if READ_ONLY in defaults:
-        wrong[READ_ONLY] = "off"
     tracked = {name: wrong.pop(name) for name in _TRACKED_BY_POOLER if name in wrong}
     return _set(tracked) if tracked else None, _set(wrong, local=True) if wrong else None
 

@@ -158,8 +158,7 @@ async def connect_async(dsn: str, options: SessionOptions = _DEFAULT, *, autocom
 def _other_hosts(connection: BaseConnection[Any], dsn: str, options: SessionOptions) -> list[str]:
     """Connection strings that may find a writable host, if this one is not.
 
-    `read-write` alone would reject a primary on which the role is read-only by default; `primary` alone would accept a
-    fenced one.
+    A frozen primary is still better than a standby: its reads are current, and writes will resume there.
     """
     if options.behind_pooler or not parameters.is_read_only(connection) or "target_session_attrs" in dsn:
         return []
@@ -178,7 +177,6 @@ def _open(dsn: str, options: SessionOptions, *, autocommit: bool) -> Session:
             session.isolation_level = IsolationLevel.READ_COMMITTED
             with session.transaction():
                 defaults = dict(session.execute(parameters.READ_DEFAULTS).fetchall())
-            session.read_only = False if parameters.READ_ONLY in defaults else None
         else:
             defaults = None
         for script in _setup(session, options, defaults):
@@ -202,7 +200,6 @@ async def _open_async(dsn: str, options: SessionOptions, *, autocommit: bool) ->
             await session.set_isolation_level(IsolationLevel.READ_COMMITTED)
             async with session.transaction():
                 defaults = dict(await (await session.execute(parameters.READ_DEFAULTS)).fetchall())
-            await session.set_read_only(False if parameters.READ_ONLY in defaults else None)
         else:
             defaults = None
         for script in _setup(session, options, defaults):

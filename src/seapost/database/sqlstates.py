@@ -19,6 +19,10 @@ _UNAVAILABLE: Final = frozenset({"25006", "25P03", "25P04"})
 """Read-only transaction, idle-in-transaction timeout, transaction timeout: no `OperationalError` in psycopg."""
 
 
+class DatabaseReadOnly(psycopg.errors.ReadOnlySqlTransaction):
+    """A transaction was read-only from its start: writes are frozen, or the server is a standby."""
+
+
 def _subclasses(base: type[SeapostError]) -> Iterator[type[SeapostError]]:
     for child in base.__subclasses__():
         yield child

@@ -112,7 +112,7 @@ async def test_a_standby_is_skipped_for_a_primary_that_is_read_only_by_default(o
     own_server.embedded.restart(immediate=False)
     try:
         with connect(own_server.dsn()) as alone, connect(dsn) as chosen:
-            assert (show(alone, "in_hot_standby"), show(chosen, "transaction_read_only")) == ("on", "off")
+            assert (show(alone, "in_hot_standby"), show(chosen, "in_hot_standby")) == ("on", "off")
         async with await connect_async(dsn) as chosen:
             assert chosen.info.parameter_status("in_hot_standby") == "off"
     finally:

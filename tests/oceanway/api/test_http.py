@@ -2,13 +2,19 @@
 
 import json
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from decimal import Decimal
 
 import jsonschema
+import psycopg
 import pytest
 
 from oceanway.api.keys import Scope, revoke_key
 from oceanway.client import Client, NotFound
 from oceanway.installation.layout import Database
+from seapost.database import checkout
+from tests.kit.eventually import eventually
+from tests.kit.server_defaults import frozen
 
 RUN = {"id": "r", "account": "acme", "price_book": "mini", "reserve": "0.1"}
 
@@ -26,6 +32,27 @@ def test_every_operation_needs_its_documented_scope(api, http, tenant):
             keys = ("unknown", revoked, lacking[operation["description"].split("`")[-2]])
             answers = [http.request(method, path, json={}, headers={"authorization": f"Bearer {key}"}) for key in keys]
             assert [answer.status_code for answer in answers] == [401, 401, 403], path
+
+
+def test_a_write_freeze_refuses_runs_and_fails_none(api, client, http, monkeypatch):
+    """The API answers 503 while billing is frozen. A run that meets a frozen service is billed afterwards."""
+    monkeypatch.setattr(checkout, "FREEZE_CHECK_SECONDS", 0)
+    monkeypatch.setattr(checkout, "READ_ONLY_SECONDS_MAX", 0.3)
+    with frozen(api.pipeline.databases[Database.BILLING].dsn):
+        answers = [http.get("/readyz"), http.post("/v1/runs", json=RUN), http.get("/v1/accounts/acme")]
+        assert [answer.status_code for answer in answers] == [503, 503, 200]
+    eventually(lambda: http.post("/v1/runs", json=RUN).is_success)
+    client.close_run("r", usage={"input_tokens": 1000})
+    with frozen(api.pipeline.databases[Database.CORE].dsn), pytest.raises(psycopg.errors.ReadOnlySqlTransaction):
+        api.forwarder.step(1000)
+
+    def is_forwarded():
+        with suppress(psycopg.errors.ReadOnlySqlTransaction):
+            return api.forwarder.step(1000) == 0
+
+    eventually(is_forwarded)
+    api.settle()
+    assert client.account("acme").available == Decimal("0.99985")
 
 
 def test_tenants_are_isolated(api, client, http, tenant):

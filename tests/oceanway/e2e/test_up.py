@@ -1,16 +1,19 @@
 """`oceanway up` as a process. The tutorial covers its first start."""
 
+import asyncio
 import json
 import random
 import re
 from argparse import Namespace
 from contextlib import ExitStack
+from unittest.mock import Mock
 
 import httpx
+import psycopg
 import pytest
 
 from benchmarks import usage_import
-from oceanway.cli import local
+from oceanway.cli import hosting, local
 from seapost.model.errors import InvalidSetting
 
 SEED = 1
@@ -39,6 +42,25 @@ def test_an_import_is_exact_although_both_processes_are_killed(tmp_path, monkeyp
         ):
             pass
         assert installation.processes.end(["up"]) == {"up": 0}
+
+
+def test_setup_waits_for_the_end_of_a_write_freeze(tmp_path, monkeypatch, capsys):
+    """It says so once, however long the freeze lasts."""
+    results = [psycopg.errors.ReadOnlySqlTransaction] * 2 + [[]]
+    monkeypatch.setattr(local.installing, "prepare", prepare := Mock(side_effect=results))
+    monkeypatch.setattr(local, "FROZEN_RETRY_SECONDS", 0)
+    local._prepare_when_writable(tmp_path, None, "oceanway")
+    assert (prepare.call_count, capsys.readouterr().err.count("read-only")) == (3, 1)
+
+
+async def test_a_part_is_stopped_once_and_before_the_api_has_drained():
+    """The block stands for the API's shutdown. A second call would make a dispatcher abandon its deliveries."""
+    stopped, ended = asyncio.Event(), asyncio.Event()
+    stop = Mock(side_effect=ended.set)
+    async with hosting._background(ended.wait(), stop, stopped):
+        stopped.set()
+        await asyncio.wait_for(ended.wait(), 10)
+    assert stop.call_count == 1
 
 
 def test_a_dsn_must_match_the_settings_file(tmp_path):

@@ -91,7 +91,7 @@ select s.name,  -- our sessions override these two, but the application's sessio
 from pg_settings as s
 where s.name in ('fsync', 'full_page_writes', 'synchronous_commit', 'autovacuum', 'track_counts', 'jit',
                  'max_locks_per_transaction', 'max_connections', 'max_prepared_transactions',
-                 'session_replication_role', 'default_transaction_isolation')"""
+                 'session_replication_role', 'default_transaction_isolation', 'default_transaction_read_only')"""
 
 SNAPSHOTS: Final = """
 select h.holder, h.seconds

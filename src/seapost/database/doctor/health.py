@@ -47,6 +47,11 @@ _WRONG: Final[Mapping[str, tuple[frozenset[str], FindingKind, str]]] = {
         FindingKind.WARNING,
         "Seapost's connections use read committed instead, for handlers too",
     ),
+    "default_transaction_read_only": (
+        frozenset({"on"}),
+        FindingKind.WARNING,
+        "writes are frozen; nothing is appended, delivered or applied",
+    ),
 }
 
 

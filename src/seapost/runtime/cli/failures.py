@@ -97,6 +97,9 @@ def _database_failure(error: psycopg.Error) -> Failure:
             return Failure(
                 ExitCode.SCHEMA, kind, f"The schema does not match this release: {text}; run `seapost migrate`."
             )
+        case psycopg.errors.ReadOnlySqlTransaction():
+            message = f"The database is read-only: {text}. Lift the write freeze, or connect to the primary."
+            return Failure(ExitCode.FAILED, kind, message)
         case psycopg.OperationalError():
             return Failure(ExitCode.UNREACHABLE, kind, f"The database cannot be reached: {text}.")
         case _:

@@ -11,6 +11,10 @@ as $$
 begin
     perform seapost.delivery_set_register_v1(p_candidate, p_source_release, p_actor);
 exception when sqlstate 'SP004' then  -- raised only after all arguments were validated
+    if exists (select from seapost.delivery_set_copy as c where c.definition_digest = sha256(p_candidate)) then
+        perform seapost.durability_barrier();  -- without an INSERT, so that an application can start during a write freeze
+        return;
+    end if;
     insert into seapost.delivery_set_copy (definition_digest, registered_at, source_release, candidate)
     values (sha256(p_candidate), seapost.clock_now(), p_source_release, p_candidate)
     on conflict do nothing;

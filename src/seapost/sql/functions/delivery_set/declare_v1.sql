@@ -15,6 +15,11 @@ begin
     if p_declaration is null or octet_length(p_declaration) > 67108864 or json_typeof(p_declaration::json) <> 'array' then
         raise exception using errcode = 'SP013', message = 'p_declaration must be a JSON array of at most 64 MiB';
     end if;
+    if exists (select from seapost.route_declaration as d
+               where d.application = p_application and d.declaration = p_declaration) then
+        perform seapost.durability_barrier();  -- without an INSERT, so that an application can start during a write freeze
+        return;
+    end if;
     insert into seapost.route_declaration as d (application, declaration, changed_at)
     values (p_application, p_declaration, seapost.clock_now())
     on conflict (application) do update set declaration = excluded.declaration, changed_at = excluded.changed_at

@@ -1,0 +1,112 @@
+"""A database or role default of `default_transaction_read_only` stops our writes until it is lifted."""
+
+import asyncio
+from contextlib import AsyncExitStack, ExitStack
+
+import httpx
+import psycopg
+import pytest
+from psycopg.conninfo import make_conninfo
+
+import seapost
+from oceanway.cli.health import Health
+from oceanway.works.isolation import isolated
+from orbit.cli.main import run as run_orbit
+from seapost.cli.main import run as run_seapost
+from seapost.database import checkout
+from seapost.database.pool import open_pool, open_sync_pool
+from seapost.runtime import Worker, apply_routes, migrate
+from seapost.runtime.cli import ExitCode
+from tests.kit.eventually import eventually, eventually_async
+from tests.kit.server_defaults import frozen, show
+from tests.orbit.kit.database import new_orbit_database
+from tests.orbit.kit.server import serving
+
+
+class Placed(seapost.Event, type="freeze.placed@1"):
+    """An order."""
+
+    n: int
+
+
+@pytest.fixture(autouse=True)
+def _short_delays(monkeypatch):
+    monkeypatch.setattr(checkout, "READ_ONLY_SECONDS_MAX", 0.3)
+    monkeypatch.setattr(checkout, "FREEZE_CHECK_SECONDS", 0)
+
+
+def mode(pool):
+    """Whether the pool's next transaction is read-only, and its backend."""
+    with pool.connection() as connection, connection.transaction():
+        return show(connection, "transaction_read_only"), connection.info.backend_pid
+
+
+@pytest.mark.parametrize("by_role", [False, True])
+async def test_pools_replace_connections_at_both_ends_of_a_freeze(empty_database, by_role):
+    """A connection string that opts out keeps its connection. Behind a pooler the freeze is not overridden either."""
+    dsn = empty_database.dsn
+    exempt_dsn = make_conninfo(dsn, options="-c default_transaction_read_only=off")
+    role = empty_database.connect().info.user if by_role else None
+    with open_sync_pool(dsn, part="a", size_min=2) as pool, open_sync_pool(exempt_dsn, part="b", size_max=1) as exempt:
+        async with open_pool(dsn, part="c") as other:
+            pool.wait()
+            await other.wait()
+            before = mode(exempt)
+            with frozen(dsn, role), open_sync_pool(dsn, part="d", behind_pooler=True) as pooled:
+                assert [mode(one)[0] for one in (pool, pool, pooled)] == ["on"] * 3
+                assert mode(exempt) == before
+                assert not await Health(pool).is_ready()
+                with pytest.raises(psycopg.errors.ReadOnlySqlTransaction):
+                    async with other.connection() as connection:
+                        await connection.execute("create table written ()")
+            eventually(lambda: mode(pool)[0] == "off")
+
+
+async def test_a_worker_started_during_a_freeze_waits_for_its_end(database, capsys):
+    """The usual start-up calls change nothing and succeed, as do commands that only read."""
+    shop, inbox, billed = seapost.Application("shop"), seapost.Inbox("billing"), []
+    shop.route(Placed, "billing")
+    inbox.consumer(Placed)(lambda _transaction, event: billed.append(event.n))
+    migrate(database.dsn)
+    apply_routes(shop, database.dsn)
+    with psycopg.connect(database.dsn) as connection:
+        seapost.append(connection, Placed(n=1))
+    worker = Worker(inbox, dsn=database.dsn)
+    async with AsyncExitStack() as stack:
+        with frozen(database.dsn):
+            migrate(database.dsn)
+            apply_routes(shop, database.dsn)
+            await stack.enter_async_context(worker)
+            await eventually_async(lambda: "ReadOnly" in str(worker.problems()))
+            for command, code in (("status", ExitCode.DONE), ("doctor", ExitCode.PARTIAL)):  # views are not compared
+                assert await asyncio.to_thread(run_seapost, [command, "--json", "--dsn", database.dsn]) == code
+            assert "writes are frozen" in capsys.readouterr().out
+            assert billed == []
+        await eventually_async(lambda: billed == [1] and not worker.problems())
+
+
+@pytest.mark.req("orbit:OPS-05")
+def test_orbit_is_not_ready_during_a_freeze(database_server):
+    """This holds for a running server and for one that starts meanwhile."""
+    dsn = new_orbit_database(database_server).dsn
+
+    def statuses(*servers):
+        return {httpx.get(f"{server.base_url}/readyz", trust_env=False).status_code for server in servers}
+
+    with serving(dsn) as earlier, ExitStack() as stack:
+        eventually(lambda: statuses(earlier) == {200})
+        with frozen(dsn):
+            later = stack.enter_context(serving(dsn))
+            eventually(lambda: statuses(earlier, later) == {503})
+            assert run_orbit(["migrate", "status", "--dsn", dsn]) == 0
+        eventually(lambda: statuses(earlier, later) == {200})
+
+
+def test_oceanway_blames_no_work_item_for_a_freeze():
+    """Postponing an item counts against it."""
+
+    def write(_items):
+        raise psycopg.errors.ReadOnlySqlTransaction
+
+    with pytest.raises(psycopg.errors.ReadOnlySqlTransaction):
+        isolated([1, 2], write, lambda _item, reason: reason)
