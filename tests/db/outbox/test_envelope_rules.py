@@ -249,11 +249,11 @@ def test_the_usual_envelope_is_known_at_a_glance(
 
 @pytest.mark.req("REF-01")
 def test_an_envelope_has_at_most_a_mebibyte(shared_kernel: Kernel) -> None:
-    """The limit is a check of the table itself: one byte more is refused."""
+    """One byte more is refused."""
     room = 1_048_576 - len(builders.envelope(payload={"x": ""}))
     with shared_kernel.connection.transaction(force_rollback=True):
         assert shared_kernel.append(builders.envelope(payload={"x": "y" * room})) == 1
-    with refused("23514"):
+    with refused("SP006", "it has 1048577 bytes, and the limit is 1048576 bytes"):
         shared_kernel.append(builders.envelope(payload={"x": "y" * (room + 1)}))
 
 
@@ -267,10 +267,11 @@ def _members(count):
     [
         ("9007199254740991", "9007199254740992", "payload.x contains an integer"),
         ("[-1e+21]", "[-999999999999999900000]", "payload.x contains an integer"),
+        ("1.7976931348623157e+308", "1e+309", "payload.x contains a number outside the range"),
         ("[" * 62 + "1" + "]" * 62, "[" * 63 + "]" * 63, "payload.x makes the envelope more than 64 levels"),
         (_members(99_983), _members(99_984), "more than 100000 values"),
     ],
-    ids=["integer", "exponent", "depth", "values"],
+    ids=["integer", "exponent", "double", "depth", "values"],
 )
 def test_append_has_the_limits_of_the_consumer(shared_kernel, inside, outside, words):
     """The database accepts the last value that a consumer opens, and rejects the first that it does not."""
@@ -283,3 +284,56 @@ def test_append_has_the_limits_of_the_consumer(shared_kernel, inside, outside, w
         open_envelope(bad)
     with refused("SP006", words):
         shared_kernel.append(bad)
+
+
+def _with_value(text):
+    return builders.envelope(payload={"x": "VALUE"}).replace(b'"VALUE"', text.encode())
+
+
+BEYOND_LIMITS = {
+    "bytes": ('"' + "y" * 2**20 + '"', "the limit is 1048576 bytes"),
+    "parser stack": ("[" * 400_000 + "]" * 400_000, "more than 64 levels"),
+    "function stack": ("[" * 3_000 + "]" * 3_000, "more than 64 levels"),
+    "values": ("[" + "0," * 500_000 + "0]", "more than 100000 values"),
+    "nested values": ("[" * 60 + "0," * 500_000 + "1e+21" + "]" * 60, "more than 100000 values"),
+    "overflow": ("-1e+400", "outside the range of double precision"),
+    "underflow": ("1e-400", "outside the range of double precision"),
+    "numeric overflow": ("1e+999999", "outside the range of double precision"),
+}
+
+
+def _refused_before_writing(kernel, words, statement, *values):
+    with kernel.connection.transaction(force_rollback=True):
+        kernel.connection.execute("set local statement_timeout = '15s'")
+        with refused("SP006", words), kernel.connection.transaction():
+            kernel.connection.execute(statement, values)
+        assert kernel.value("select pg_current_xact_id_if_assigned()") is None
+
+
+@pytest.mark.req("REF-02")
+@pytest.mark.parametrize("limit", BEYOND_LIMITS)
+def test_append_names_the_limit_before_it_writes(shared_kernel, limit):
+    """Neither the good envelope before it nor a revision counter is written, so the transaction gets no ID."""
+    value, words = BEYOND_LIMITS[limit]
+    envelopes = [builders.envelope(), _with_value(value)]
+    _refused_before_writing(shared_kernel, words, "select seapost.outbox_append_v1(%b)", envelopes[1:])
+    _refused_before_writing(shared_kernel, words, "select seapost.outbox_append_v2(%b, null, true)", envelopes)
+
+
+@pytest.mark.req("REF-02")
+@pytest.mark.parametrize("limit", ["bytes", "parser stack", "numeric overflow"])
+@pytest.mark.parametrize("call", ["v1(%b)", "v2(%b, null, array[now() + interval '1 hour'])"])
+def test_prepared_append_names_a_limit_that_it_cannot_store(shared_kernel, call, limit):
+    """A client library that missed a limit gets SP006 too."""
+    value, words = BEYOND_LIMITS[limit]
+    _refused_before_writing(shared_kernel, words, f"select seapost.outbox_append_prepared_{call}", [_with_value(value)])
+
+
+def test_a_stored_event_beyond_a_limit_can_be_repeated(lean_kernel):
+    """Release 0.1.0 stored such events. The repetition lets no new event in unchecked."""
+    stored, new = _with_value("9007199254740992"), _with_value("9007199254740992")
+    lean_kernel.connection.execute("select seapost.outbox_append_prepared_v1(%b)", [[stored]])
+    assert lean_kernel.append(stored) == 0
+    with refused("SP006", "contains an integer"):
+        lean_kernel.append(stored, new)
+    assert lean_kernel.count("outbox_events") == 1

@@ -20,6 +20,9 @@ declare
     v_expected int;
     v_destinations text[];
 begin
+    if pg_column_size(p_envelopes) > 1048576 then  -- PL/pgSQL has decompressed the array
+        perform seapost.outbox_explain_envelopes(array(select e from unnest(p_envelopes) as e where octet_length(e) > 1048576));
+    end if;
     select v.definition_id, exists (select from seapost.destination_setting as f where f.fair_lanes > 1),
            exists (select from seapost.backpressure_limit as b where b.action <> 'off'),
            array(select f.destination from seapost.destination_setting as f where f.ordered)

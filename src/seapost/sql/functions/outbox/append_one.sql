@@ -32,6 +32,9 @@ declare
     v_digest bytea;
     v_owing int;
 begin
+    if octet_length(p_envelope) > 1048576 then
+        return false;
+    end if;
     begin
         v_document := convert_from(p_envelope, 'UTF8')::jsonb;
         v_aggregate := v_document -> 'aggregate';
@@ -47,7 +50,7 @@ begin
             and length(v_aggregate ->> 'id') between 1 and 200 and v_revision between 1 and 9007199254740991, false) then
             return false;
         end if;
-    exception when data_exception or untranslatable_character or character_not_in_repertoire then
+    exception when data_exception or statement_too_complex then
         return false;
     end;
     select v.definition_id, s.mandatory_count, exists (select from seapost.destination_setting as f where f.fair_lanes > 1 or f.ordered),

@@ -11,22 +11,38 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
 declare
-    -- Storing first bounds the array and each envelope, and proves that they are JSON. An error below undoes it.
-    v_new constant int := seapost.outbox_append_prepared_v2(p_envelopes,
-        case when p_next_revision then array_fill(4, array[coalesce(cardinality(p_envelopes), 0)]) end, p_not_before);
     v_lean constant boolean := (select g.level = 'lean' from seapost.guard_level as g);
+    v_generated constant int[] := case when p_next_revision then array_fill(4, array[coalesce(cardinality(p_envelopes), 0)]) end;
     v_envelope bytea;
     v_document jsonb;
 begin
-    if v_new = 0 then
-        return 0;
+    if cardinality(p_envelopes) <= 10000 and array_ndims(p_envelopes) = 1 then  -- outbox_append_prepared_v2 reports the others
+        begin
+            foreach v_envelope in array p_envelopes loop
+                if octet_length(v_envelope) > 1048576 then
+                    v_document := null;
+                    perform seapost.outbox_explain_envelopes(array[v_envelope]);
+                end if;
+                v_document := convert_from(v_envelope, 'UTF8')::jsonb;
+                perform seapost.outbox_check_limits(v_envelope, v_document);
+                if v_lean then  -- at level strict, guard_event_strict does it
+                    perform seapost.outbox_check_envelope(v_envelope, v_document);
+                end if;
+            end loop;
+        exception
+        when data_exception or statement_too_complex then
+            perform seapost.outbox_explain_envelopes(array[v_envelope]);
+            raise exception using errcode = 'SP006', message = 'invalid envelope', detail = sqlerrm;
+        when sqlstate 'SP006' then
+            -- Repeating an append succeeds even if the stored events break a rule, as those of release 0.1.0 may.
+            if v_document is not null and (select seapost.outbox_is_known(h.event_id)
+                                           from seapost.outbox_envelope_headers(array[v_envelope]) as h) then
+                if seapost.outbox_append_prepared_v2(p_envelopes, v_generated, p_not_before) = 0 then
+                    return 0;
+                end if;
+            end if;
+            raise;
+        end;
     end if;
-    foreach v_envelope in array p_envelopes loop
-        v_document := convert_from(v_envelope, 'UTF8')::jsonb;
-        perform seapost.outbox_check_limits(v_envelope, v_document);
-        if v_lean then  -- at level strict, guard_event_strict has done it
-            perform seapost.outbox_check_envelope(v_envelope, v_document);
-        end if;
-    end loop;
-    return v_new;
+    return seapost.outbox_append_prepared_v2(p_envelopes, v_generated, p_not_before);
 end $$;

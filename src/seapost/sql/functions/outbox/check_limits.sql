@@ -1,5 +1,6 @@
 -- Purpose: rejects an envelope beyond the limits of a consumer's JSON reader: 64 levels, 100000 values, and integers up to
--- 2^53-1 (REF-02; from 1e21 on, the canonical form has an exponent and is no integer literal).
+-- 2^53-1 (REF-02; from 1e21 on, the canonical form has an exponent and is no integer literal), other numbers in the range
+-- of double precision. Takes linear time.
 -- Locks: none.
 -- Errors: SP006 invalid envelope.
 create or replace function seapost.outbox_check_limits(p_envelope bytea, p_document jsonb)
@@ -9,7 +10,9 @@ set search_path = pg_catalog, pg_temp
 as $$
 declare
     c_too_deep constant jsonpath := 'strict $.**{63} ? (@.type() == "object" || @.type() == "array")';
-    c_too_large constant jsonpath := 'strict $.** ? (@.type() == "number") ? (@.abs() > 9007199254740991 && @.abs() < 1e21)';
+    c_unusual constant jsonpath := 'strict $.** ? (@.type() == "number").abs() ? (@ > 9007199254740991 || @ < 5e-324 && @ > 0)';
+    c_too_large constant jsonpath := 'strict $.** ? (@.type() == "number").abs() ? (@ > 9007199254740991 && @ < 1e21)';
+    c_no_double constant jsonpath := 'strict $.** ? (@.type() == "number").abs() ? (@ > 1.7976931348623157e308 || @ < 5e-324 && @ > 0)';
     v_payload constant jsonb := p_document -> 'payload';
     v_broken jsonpath;
     v_rule text;
@@ -19,11 +22,18 @@ begin
     elsif v_payload @? c_too_deep then
         v_broken := c_too_deep;
         v_rule := 'makes the envelope more than 64 levels deep';
-    elsif v_payload @? c_too_large then
-        v_broken := c_too_large;
-        v_rule := 'contains an integer outside -(2^53-1) to 2^53-1; send it as a string';
-    elsif octet_length(p_envelope) > 200000 then  -- a value takes at least two bytes
-        if (select count(*) from jsonb_path_query(p_document, 'strict $.**{1 to last}')) > 100000 then
+    elsif v_payload @? c_unusual then
+        if v_payload @? c_too_large then
+            v_broken := c_too_large;
+            v_rule := 'contains an integer outside -(2^53-1) to 2^53-1; send it as a string';
+        elsif v_payload @? c_no_double then
+            v_broken := c_no_double;
+            v_rule := 'contains a number outside the range of double precision; send it as a string';
+        end if;
+    end if;
+    if v_rule is null and octet_length(p_envelope) > 200000 then  -- a value takes at least two bytes
+        -- jsonb_path_query takes quadratic time to return its rows, and without type() the array would copy every subtree.
+        if jsonb_array_length(jsonb_path_query_array(p_document, 'strict $.**{1 to last}.type()')) > 100000 then
             v_rule := 'makes the envelope hold more than 100000 values';
         end if;
     end if;

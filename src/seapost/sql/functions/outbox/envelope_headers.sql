@@ -29,7 +29,7 @@ begin
           and h.event_type is not null and h.schema_version is not null
           and h.kind is not null and length(h.key) between 1 and 200 and h.revision between 1 and 9007199254740991
           and h.moment like '____-__-__T__:__:__.______Z';
-    exception when data_exception or untranslatable_character or character_not_in_repertoire then
+    exception when data_exception or statement_too_complex then
         perform seapost.outbox_explain_envelopes(p_envelopes);
         raise exception using errcode = 'SP006', message = 'invalid envelope', detail = sqlerrm;
     end;
