@@ -1,9 +1,8 @@
-"""Today's code migrates what release 0.1.0 stored, and finishes the work that it left in flight.
+"""Today's code migrates what each release stored, and finishes the work that it left in flight.
 
-Every lease and retry delay in the bundles has expired, and nothing else in them expires.
+Every lease and retry delay in the bundles has expired. `test_stored_features.py` covers what was added in 0.2.0.
 """
 
-from contextlib import contextmanager
 from decimal import Decimal
 
 import pytest
@@ -12,7 +11,8 @@ from oceanway.contracts.facts.admission import RunAdmissionManifest
 from oceanway.contracts.facts.execution import AttemptExecutionManifest
 from oceanway.contracts.facts.gateway import AttemptRouteBinding
 from orbit.sdk import EventConnection, TaskClaim, Worker
-from tests.compat.installation import restored
+from tests.compat import RELEASES
+from tests.compat.installation import restored, unchanged
 from tests.kit.eventually import eventually
 from tests.kit.oceanway.lives import Attempt, Life
 from tests.kit.orbit.server import serving
@@ -24,29 +24,19 @@ BILLING = """select e.aggregate_id, d.status, d.attempt_count
 from seapost.outbox_deliveries as d join seapost.outbox_events as e using (event_id)
 where d.destination = 'billing' order by 1"""
 CHARGED = """select substr(billing_reservation_id, length('reservation-') + 1), sum(amount)
-from billing.ledger_entry where kind = 'settle' group by 1"""
+from billing.ledger_entry where kind = 'settle' and starts_with(billing_reservation_id, 'reservation-') group by 1"""
 
 
-@contextmanager
-def unchanged(site, databases, relations):
-    """Check that the block keeps every row of these relations; it may add columns."""
-
-    def read(database, relation):
-        return [row for (row,) in site.rows(database, f"select to_jsonb(r) from {relation} as r")]  # noqa: S608
-
-    before = {(database, relation): read(database, relation) for database in databases for relation in relations}
-    assert any(before.values())
-    yield
-    for place, rows in before.items():
-        now = read(*place)
-        assert len(now) == len(rows), place
-        assert [row for row in rows if not any(row.items() <= one.items() for one in now)] == [], place
+@pytest.fixture(scope="module", params=RELEASES)
+def release(request):
+    """The version that wrote the bundle."""
+    return request.param
 
 
 @pytest.fixture(scope="module")
-def shop():
+def shop(release):
     """The Seapost bundle, migrated with its own settings file."""
-    with restored("seapost") as site:
+    with restored("seapost", release) as site:
         with unchanged(site, ("outbox", "consumer"), FACTS):
             site.run("seapost migrate --post")
             site.run("seapost migrate --post --consumer")
@@ -66,7 +56,7 @@ def test_seapost_finishes_deliveries_in_every_state(shop):
     ]
     assert shop.rows("consumer", "select from invoices where order_id = 'unacknowledged'")
     shop.run("python shop.py new")
-    port = free_port()
+    port, finished = free_port(), {"acknowledged": 15, "quarantined": 1}
     over_http = {
         "SEAPOST_DESTINATIONS_BILLING_URL": f"http://127.0.0.1:{port}",
         "SEAPOST_DESTINATIONS_BILLING_ALLOW_NETWORKS": "127.0.0.0/8",
@@ -76,7 +66,7 @@ def test_seapost_finishes_deliveries_in_every_state(shop):
         receiver.logged("server.started")
         with shop.start("dispatch --app shop:orders.inbox", **over_http) as dispatcher:
             try:
-                eventually(lambda: shop.deliveries("outbox") == {"acknowledged": 15, "quarantined": 1})
+                eventually(lambda: shop.deliveries("outbox", "billing", "views") == finished)
             except AssertionError as error:
                 error.add_note("".join([f"{shop.rows('outbox', BILLING)}\n", *dispatcher.stderr, *receiver.stderr]))
                 raise
@@ -87,20 +77,20 @@ def test_seapost_finishes_deliveries_in_every_state(shop):
     assert shop.rows("outbox", "select * from seapost.audit_places") == []
 
 
-def test_seapost_verifies_and_restores_the_archive(shop):
+def test_seapost_verifies_and_restores_the_archive(shop, release):
     """The archive matches its registration, and restores to the envelopes that the outbox holds."""
     shop.run("seapost archive verify archives --registered")
     shop.run(f"seapost archive drill archives --to-dsn {shop.dsn('postgres')}")
 
-    archived = "select event_id, event_envelope from seapost.outbox_events order by 1 limit 2"
-    assert shop.rows("postgres", archived) == shop.rows("outbox", archived)
-    assert shop.deliveries("postgres") == {"acknowledged": 4}
+    envelopes = "select event_id, event_envelope from seapost.outbox_events"
+    assert set(shop.rows("postgres", envelopes)) < set(shop.rows("outbox", envelopes))
+    assert shop.deliveries("postgres") == {"acknowledged": {"0.1.0": 4, "0.2.0": 8}[release]}
 
 
-def test_orbit_finishes_tasks_and_delivers_unacknowledged_results():
+def test_orbit_finishes_tasks_and_delivers_unacknowledged_results(release):
     """Token, subscription and receipts stay valid, and every result but the acknowledged one is delivered."""
     states = "select state, count(*) from orbit.event_deliveries group by 1"
-    with restored("orbit") as site:
+    with restored("orbit", release) as site:
         with unchanged(site, ["postgres"], ("orbit.tasks", "orbit.events", "orbit.event_deliveries")):
             site.run("orbit migrate up")
         assert dict(site.rows("postgres", states)) == {"ACKED": 1, "LEASED": 1, "PENDING": 1}
@@ -142,9 +132,9 @@ def _finish_open_run(site, pipeline):
     life.close()
 
 
-def test_oceanway_settles_runs_from_every_stage():
+def test_oceanway_settles_runs_from_every_stage(release):
     """Each run is charged once, 0.02 for each token, and the upgrade keeps keys and passwords."""
-    with restored("oceanway") as site:
+    with restored("oceanway", release) as site:
         secrets = {path: path.read_bytes() for path in (site.folder / ".oceanway").rglob("*") if path.is_file()}
         with unchanged(site, OCEANWAY, FACTS):
             site.run("oceanway init")

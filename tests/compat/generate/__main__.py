@@ -1,16 +1,32 @@
-"""`python -m tests.compat.generate RELEASE [PART...]`: run the writers in an export of a release. Needs git."""
+"""`python -m tests.compat.generate RELEASE [PART...]`: run the writers in an export of a release.
+
+Needs git, and faketime for the stored data.
+"""
 
 import os
 import shutil
 import subprocess
 import sys
 import tempfile
+import tomllib
+from datetime import UTC, datetime
 from pathlib import Path
 
 from tests.compat import RELEASES
 
 PARTS = ("surface", "seapost_data", "orbit_data", "oceanway_data")
 COMPAT = Path(__file__).resolve().parents[1]
+WRITTEN_AT = datetime(2025, 2, 1, tzinfo=UTC)
+SLEEP = "import select, time\ntime.sleep = lambda seconds: select.select([], [], [], seconds)\n"
+"""A `sitecustomize` module: `time.sleep` fails with EINVAL under libfaketime 0.9.10."""
+
+
+def _backdated():
+    """Variables that set the clock back, so that the stored leases have expired on every machine."""
+    library = subprocess.check_output(["faketime", "-m", "now", "printenv", "LD_PRELOAD"], text=True).strip()
+    offset = f"-{(datetime.now(UTC) - WRITTEN_AT).days}d"
+    switches = dict.fromkeys(["DONT_FAKE_MONOTONIC", "FAKETIME_DISABLE_SHM", "NO_FAKE_STAT"], "1")
+    return {"LD_PRELOAD": library, "FAKETIME": offset, **switches}
 
 
 def main(release="", *parts):
@@ -24,16 +40,20 @@ def main(release="", *parts):
         subprocess.run(["tar", "-xm"], input=tree, cwd=export, check=True)
         shutil.copytree(COMPAT, Path(export, "tests", "compat"), dirs_exist_ok=True)
         # The release reads its version from package metadata, and must not find that of the installed package.
-        metadata = Path(export, "src", f"seapost-{release}.dist-info", "METADATA")
+        version = tomllib.loads(Path(export, "pyproject.toml").read_text(encoding="utf-8"))["project"]["version"]
+        metadata = Path(export, "src", f"seapost-{version}.dist-info", "METADATA")
         metadata.parent.mkdir()
-        metadata.write_text(f"Name: seapost\nVersion: {release}\n", encoding="utf-8")
-        released = {"cwd": export, "env": {**os.environ, "PYTHONPATH": f"{export}/src"}, "text": True}
-        imported = subprocess.check_output([sys.executable, "-c", "import orbit; print(orbit.__file__)"], **released)
+        metadata.write_text(f"Name: seapost\nVersion: {version}\n", encoding="utf-8")
+        Path(export, "src", "sitecustomize.py").write_text(SLEEP, encoding="utf-8")
+        env = {**os.environ, "PYTHONPATH": f"{export}/src", "LOGNAME": "ada"}
+        probe = [sys.executable, "-c", "import orbit; print(orbit.__file__)"]
+        imported = subprocess.check_output(probe, cwd=export, env=env, text=True)
         assert imported.startswith(export), f"{imported} hides the released code"
         for part in parts or PARTS:
             folder = COMPAT / ("surface" if part == "surface" else "stored") / release
             folder.mkdir(exist_ok=True)
-            subprocess.check_call([sys.executable, "-m", f"tests.compat.generate.{part}", folder], **released)
+            writer = [sys.executable, "-m", f"tests.compat.generate.{part}", folder]
+            subprocess.check_call(writer, cwd=export, env=env if part == "surface" else env | _backdated())
 
 
 if __name__ == "__main__":

@@ -1,6 +1,8 @@
 """Writes `stored/RELEASE/oceanway.tar.xz`: five databases with runs at each stage, settings, keys and passwords."""
 
 import sys
+from contextlib import nullcontext
+from importlib import import_module
 from pathlib import Path
 from unittest import mock
 
@@ -31,10 +33,11 @@ def _execute(site, pipeline, name, tokens):
     life.close()
 
 
-def write(site):
-    """Leave one run at each stage."""
+def write(site, release):
+    """Leave one run at each stage, and from 0.2.0 on a tenant of the API."""
+    api = None if release == "0.1.0" else import_module(f"{__package__}.oceanway_api_data")
     site.run("oceanway init --server user=postgres")  # host and port come from PGHOST and PGPORT
-    with site.pipeline() as pipeline:
+    with site.pipeline() as pipeline, api.tenant(site, pipeline) if api else nullcontext():
         _execute(site, pipeline, "settled", "100")
         _start(site, pipeline, "open")
         pipeline.settle()
@@ -55,5 +58,5 @@ def write(site):
 
 if __name__ == "__main__":
     with empty() as installation:
-        write(installation)
+        write(installation, Path(sys.argv[1]).name)
         installation.save(Path(sys.argv[1], "oceanway.tar.xz"))

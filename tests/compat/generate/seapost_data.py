@@ -3,6 +3,7 @@
 import shutil
 import sys
 from datetime import UTC, datetime
+from importlib import import_module
 from pathlib import Path
 
 import psycopg
@@ -17,8 +18,13 @@ TERMINATE = """select pg_terminate_backend(pid, 10000) from pg_stat_activity
 where datname = 'outbox' and backend_type = 'client backend' and pid <> pg_backend_pid()"""
 
 
-def write(site):
-    """Leave one order in each state."""
+def _deliveries(site):
+    return site.deliveries("outbox", "billing", "views")
+
+
+def write(site, release):
+    """Leave one order in each state, and from 0.2.0 on the parcels of a second application."""
+    tracking = None if release == "0.1.0" else import_module(f"{__package__}.tracking_data")
     shutil.copy(Path(__file__).with_name("shop.py"), site.folder)
     site.run("seapost init")
     with (site.folder / "seapost.toml").open("a", encoding="utf-8") as file:
@@ -28,14 +34,16 @@ def write(site):
     site.run("seapost routes apply shop:application --consumer")
     site.run("seapost routes apply shop:application")
     site.run("seapost projection register shop:orders --consumer")
+    if tracking:
+        tracking.write_history(site)
 
     site.run("python shop.py archived-1 archived-2")
     with site.start(DISPATCH):
-        eventually(lambda: site.deliveries("outbox") == {"acknowledged": 4})
+        eventually(lambda: _deliveries(site) == {"acknowledged": 4})
     site.run("python shop.py retrying quarantined")
     with site.start(DISPATCH, SHOP_OUTAGE="1"):
         expected = {"acknowledged": 6, "pending": 1, "quarantined": 1}
-        eventually(lambda: site.deliveries("outbox") == expected and site.rows("outbox", RETRYING))
+        eventually(lambda: _deliveries(site) == expected and site.rows("outbox", RETRYING))
     site.run(f"seapost archive run --to archives --before {datetime.now(UTC):%Y-%m-%dT%H:%M:%S}")
 
     # The dispatcher is killed after the consumers have committed, while this lock blocks its acknowledgements.
@@ -50,9 +58,11 @@ def write(site):
     site.run("python shop.py leased")
     site.rows("outbox", "select from seapost.delivery_claim_v1('billing', 1, 'crashed', '1 second')")
     site.run("python shop.py pending")
+    if tracking:
+        tracking.write_backlog(site)
 
 
 if __name__ == "__main__":
     with empty() as installation:
-        write(installation)
+        write(installation, Path(sys.argv[1]).name)
         installation.save(Path(sys.argv[1], "seapost.tar.xz"))
