@@ -32,9 +32,6 @@ declare
     v_digest bytea;
     v_owing int;
 begin
-    if octet_length(p_envelope) > 1048576 then
-        return false;
-    end if;
     begin
         v_document := convert_from(p_envelope, 'UTF8')::jsonb;
         v_aggregate := v_document -> 'aggregate';
@@ -46,7 +43,7 @@ begin
         v_occurred_at := v_document ->> 'occurredAt';
         -- The spelling of a UUID of version 7, as in outbox_envelope_headers.
         if not coalesce(v_event_id::text = v_text and substr(v_text, 15, 1) = '7' and substr(v_text, 20, 1) in ('8', '9', 'a', 'b')
-            and v_document ->> 'occurredAt' like '____-__-__T__:__:__.______Z' and v_aggregate ->> 'kind' is not null
+            and v_document ->> 'occurredAt' like '____-__-__T__:__:__.______Z' and v_aggregate ->> 'kind' is not null and octet_length(p_envelope) <= 1048576
             and length(v_aggregate ->> 'id') between 1 and 200 and v_revision between 1 and 9007199254740991, false) then
             return false;
         end if;

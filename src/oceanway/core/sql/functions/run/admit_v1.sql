@@ -27,8 +27,7 @@ begin
     loop
         if core.run_write(v_item.manifest, v_item.run_event, v_item.wallet_event) then
             v_new := v_new || v_item.run_id;
-            v_envelopes := v_envelopes || v_item.run_event;  -- one element at a time, or PL/pgSQL copies the array
-            v_envelopes := v_envelopes || v_item.wallet_event;
+            v_envelopes := v_envelopes || v_item.run_event || v_item.wallet_event;
         end if;
     end loop;
     if cardinality(v_envelopes) > 0 then
