@@ -7,7 +7,7 @@ from typing import Final
 import psycopg
 from psycopg_pool import PoolClosed, PoolTimeout, TooManyRequests
 
-from seapost.database.sqlstates import driver_error, sqlstate_of
+from seapost.database.sqlstates import DatabaseReadOnly, driver_error, sqlstate_of
 from seapost.model.errors import Reject, Retry, SwitchUnderWay
 from seapost.model.outcome import NON_RETRYABLE_CODES, RETRYABLE_CODES, ErrorCode, NonRetryable, Outcome, Retryable
 
@@ -18,6 +18,8 @@ class NotOpened(Exception):
 
 UNREACHABLE: Final = (PoolTimeout, PoolClosed, TooManyRequests, NotOpened)
 """No connection was to be had: says nothing about any event, and trying the next one would wait as long."""
+
+READ_ONLY_RETRY_SECONDS: Final = 1.0
 
 _TIMEOUTS: Final = frozenset({"57014", "55P03", "25P03", "25P04"})
 _LOCK_CONFLICTS: Final = frozenset({"55P03", "40P01", "40001"})
@@ -80,6 +82,8 @@ def outcome_of(error: BaseException, reference: str) -> Outcome:
             return NonRetryable(non_retryable, reference)
         case HandlerTimedOut():
             return Retryable(ErrorCode.TIMEOUT, reference)
+        case DatabaseReadOnly():
+            return Retryable(ErrorCode.DEFERRED, reference, READ_ONLY_RETRY_SECONDS)
         case TooManyRequests() | SwitchUnderWay():
             return Retryable(ErrorCode.CAPACITY_PROTECTED, reference)
         case psycopg.Error():

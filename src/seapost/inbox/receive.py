@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 from typing import Self
 
-from seapost.database.parameters import is_read_only
 from seapost.database.pool import AsyncPool, SyncPool
 from seapost.inbox.answers import DEFERRED, Answers
 from seapost.inbox.backlog import Call
@@ -24,6 +23,7 @@ from seapost.inbox.scheduler import Scheduler
 from seapost.inbox.workers import Workers
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome
+from seapost.store.handler_transaction import is_read_only
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.transport.deadline import IS_STOPPING
@@ -96,7 +96,7 @@ class Receiving:
         if not self._scheduler.is_saturated:  # else handlers hold every connection, which shows that they work
             await self._directory.refresh()
             async with self.pool.connection() as connection:
-                if is_read_only(connection):
+                if await is_read_only(connection):
                     raise SeapostError(f"The database of the inbox {self.inbox.name} is read-only.")
 
     async def receive(self, request: DeliveryRequest) -> list[Outcome]:

@@ -23,6 +23,7 @@ from typing import Final
 
 from psycopg_pool import PoolClosed, PoolTimeout
 
+from seapost.database.sqlstates import DatabaseReadOnly
 from seapost.inbox.answers import DEFERRED, Answers
 from seapost.inbox.backlog import Backlog, Call, Pending
 from seapost.inbox.deciding import DecidingInbox
@@ -43,6 +44,8 @@ JOIN_SECONDS: Final = 0.5
 """How long a redelivery waits for the transaction that an earlier call left running."""
 REDUCED_SECONDS: Final = 5.0
 SUSPECTS_MAX: Final = 10_000
+READ_ONLY_TRIES: Final = 16
+"""After a write freeze, an adapter's pool may still hold read-only connections. Each try discards one."""
 
 
 class Scheduler:
@@ -255,7 +258,9 @@ class Scheduler:
         try:
             if error is None or not is_lock_conflict(error):  # that wait says nothing about the handler's speed
                 running.measure()
-            if running.transaction.is_waiting and isinstance(error, UNREACHABLE):
+            if isinstance(error, DatabaseReadOnly) or (
+                running.transaction.is_waiting and isinstance(error, UNREACHABLE)
+            ):
                 self._not_opened(running, error)
             else:
                 self._settle(running, error)
@@ -290,6 +295,8 @@ class Scheduler:
         self._open_failures += 1
         if self._running:
             self._limit, self._reduced_at = len(self._running), monotonic()
+        elif isinstance(error, DatabaseReadOnly) and self._open_failures % READ_ONLY_TRIES:
+            return
         elif self._open_failures > 1 or not isinstance(error, NotOpened):  # one stale connection is no outage
             self._limit = self._launcher.concurrency
             self._fail_backlog(error)

@@ -18,6 +18,7 @@ from time import monotonic
 from typing import Any, Final
 from uuid import UUID
 
+from seapost.database.sqlstates import DatabaseReadOnly, driver_error, sqlstate_of
 from seapost.database.statement_monitor import Scope, StatementMonitor
 from seapost.inbox.examine import Accepted
 from seapost.inbox.failures import (
@@ -138,7 +139,11 @@ class HandlerTransaction:
     async def _begin(self, guard: Guard, *, short_locks: bool) -> list[int]:
         """Lock the events; the positions of the new ones."""
         events = [(item.delivery.event_id, item.delivery.digest) for item in self.items]
-        known, self.committed_at = await guard.begin(self._inbox.key, events, short_locks=short_locks)
+        try:
+            known, self.committed_at = await guard.begin(self._inbox.key, events, short_locks=short_locks)
+        except DatabaseReadOnly:
+            self._monitor.discard = True  # the session would stay read-only after a write freeze
+            raise
         self.known = known
         if self.is_marked_idle and self.link is not None:
             await mark_idle(self.link.connection, self._inbox.destination)
@@ -177,7 +182,12 @@ class HandlerTransaction:
     async def _apply_unguarded(self) -> None:
         """A third-party adapter gives no access to its connection: one event, with its receipt written first."""
         receipts = [new_receipt(self._inbox, item) for item in self.items[:1]]
-        self.known, self.committed_at = await _resolved(self._opened.receive(self._inbox.name, receipts))
+        try:
+            self.known, self.committed_at = await _resolved(self._opened.receive(self._inbox.name, receipts))
+        except Exception as error:
+            if sqlstate_of(driver_error(error) or error) == DatabaseReadOnly.sqlstate:
+                raise DatabaseReadOnly("the inbox's database is read-only") from error
+            raise
         if receipts and not self.known:
             self.isolate, self.isolate_reason = 0, "its adapter does not expose the connection"
             await self._handle(0)

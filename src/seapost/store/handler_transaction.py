@@ -13,6 +13,7 @@ from uuid import UUID
 
 from psycopg import AsyncConnection, Connection
 
+from seapost.database.sqlstates import DatabaseReadOnly
 from seapost.database.statement_monitor import OWN_STATEMENT
 from seapost.store.arrays import ByteaArray, TextArray, UuidArray, columns
 from seapost.store.calls import call, call_async
@@ -22,8 +23,9 @@ from seapost.store.other_drivers import AsyncpgConnection, translated_cause
 AnyConnection = Connection[Any] | AsyncConnection[Any] | AsyncpgConnection
 
 _VALUES: Final = "array(select coalesce(pg_catalog.current_setting(n, true), '') from unnest(%b::text[]) as n)"
+_IS_READ_ONLY: Final = "pg_catalog.current_setting('transaction_read_only')::boolean"
 _BEGIN: Final = (  # offset 0: the values are read before the function changes lock_timeout
-    f"select pg_catalog.now(), p.found, r.* from (select {_VALUES} as found offset 0) as p"  # noqa: S608 - constants
+    f"select pg_catalog.now(), p.found, {_IS_READ_ONLY}, r.* from (select {_VALUES} as found offset 0) as p"  # noqa: S608 - constants
     " left join seapost.inbox_begin_v1(%b, %b, %b, %b) as r on true"
 )
 _FINISH: Final = f"select {_VALUES}, seapost.inbox_finish_v1(%b, %b, %b, %b, %b)"
@@ -48,12 +50,23 @@ async def begin(
     lock_timeout: str | None,
     parameters: Sequence[str],
 ) -> tuple[dict[UUID, KnownReceipt], datetime, list[str]]:
-    """Lock the events and block COMMIT; return the known receipts, `committed_at` and the values of `parameters`."""
+    """Lock the events and block COMMIT; return the known receipts, `committed_at` and the values of `parameters`.
+
+    Raises:
+        DatabaseReadOnly: no receipt could be written, so no handler may run.
+    """
     event_ids, digests = columns(events, 2)
     rows = await _fetch(
         connection, _BEGIN, TextArray(parameters), consumer, UuidArray(event_ids), ByteaArray(digests), lock_timeout
     )
-    return {row[2]: KnownReceipt(*row[2:]) for row in rows if row[2] is not None}, rows[0][0], rows[0][1]
+    if rows[0][2]:
+        raise DatabaseReadOnly("the inbox's database is read-only")
+    return {row[3]: KnownReceipt(*row[3:]) for row in rows if row[3] is not None}, rows[0][0], rows[0][1]
+
+
+async def is_read_only(connection: AnyConnection) -> bool:
+    """Ask the server: a pooler reports the parameters of the first server session that it opened."""
+    return (await _fetch(connection, f"select {_IS_READ_ONLY}"))[0][0]
 
 
 async def finish(
