@@ -18,10 +18,11 @@ class Selection:
     """The deliveries of a job. All filters must match. None matches everything; an empty list matches nothing.
 
     Attributes:
-        destination: required, except for `redeliver`. It is the only filter of `retire`.
+        destination: required, except for `redeliver`. As the only filter of `retire`, it must have no active route.
         event_ids: at most 10,000.
-        reasons: quarantine reasons, for `redeliver`.
-        since, until: the time of quarantine for `redeliver`, otherwise the time in the event ID. `until` is exclusive.
+        reasons: quarantine reasons, for `redeliver` and `retire`.
+        since, until: the time of quarantine for `redeliver` and `retire`, otherwise the time in the event ID. `until`
+            is exclusive.
         undelivered: makes `replay` skip events that the destination has acknowledged.
     """
 

@@ -119,7 +119,7 @@ async def test_bad_input_is_named_and_writes_nothing(database, lean_kernel):
         ("skip", {}, "p_kind must be"),
         ("replay", {}, "needs a destination"),
         ("redeliver", {"destination": "biling"}, "no delivery set routes to destination biling"),
-        ("retire", {"destination": BILLING, "event_ids": [uuid4()]}, "cannot select by eventIds"),
+        ("retire", {"destination": BILLING, "undelivered": True}, "cannot select by undelivered"),
         ("redeliver", {"reasons": "schema_invalid"}, "reasons must be a list"),
         ("redeliver", {"event_ids": ["7"]}, "only UUIDs"),
         ("redeliver", {"event_ids": [uuid4() for _ in range(10_001)]}, "at most 10000"),

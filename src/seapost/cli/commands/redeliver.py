@@ -33,6 +33,9 @@ EventsOption = Annotated[list[UUID] | None, typer.Option("--event", metavar="ID"
 TypesOption = Annotated[
     list[str] | None, typer.Option("--type", metavar="TYPE", help="Only this type, such as order.placed@1. Repeatable.")
 ]
+ReasonsOption = Annotated[
+    list[str] | None, typer.Option("--reason", metavar="REASON", help="Only this reason. Repeatable.")
+]
 SinceOption = Annotated[
     datetime | None,
     typer.Option("--since", metavar="TIME", parser=_time, help="From this time on (ISO 8601, UTC by default)."),
@@ -63,9 +66,7 @@ class _Request:
 
 def redeliver(
     destination: OnlyOption = None,
-    reasons: Annotated[
-        list[str] | None, typer.Option("--reason", metavar="REASON", help="Only this reason. Repeatable.")
-    ] = None,
+    reasons: ReasonsOption = None,
     event_ids: EventsOption = None,
     event_types: TypesOption = None,
     since: SinceOption = None,
@@ -173,12 +174,25 @@ def retire(
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
+    reasons: ReasonsOption = None,
+    event_ids: EventsOption = None,
+    event_types: TypesOption = None,
+    since: SinceOption = None,
+    until: UntilOption = None,
 ) -> ExitCode:
-    """End the backlog of a destination that no longer has a route.
+    """Give up selected deliveries, or the whole backlog of a destination that no longer has a route.
 
-    Its waiting and quarantined deliveries become `retired`, which never counts as delivered.
+    They become `retired`, which frees their keys and never counts as delivered. --reason, --since and --until select
+    only quarantined deliveries; the times are those of quarantine.
     """
-    selection = Selection(destination=destination)
+    selection = Selection(
+        destination=destination,
+        reasons=reasons or None,
+        event_ids=event_ids or None,
+        event_types=event_types or None,
+        since=since,
+        until=until,
+    )
     request = _Request(case, key, dry_run, yes, authorization, batch_size)
     return _execute(client(dsn, config, actor), "retire", selection, request, Output(as_json=as_json))
 

@@ -74,7 +74,13 @@ begin
     where coalesce(p_selection -> 'eventTypes' ? e.event_type, true) and case p_kind
         when 'redeliver' then t.state = 'quarantined' and s.settled_at >= v_since and s.settled_at < v_until
             and coalesce(p_selection -> 'reasons' ? s.reason, true)
-        when 'retire' then t.state in ('queued', 'quarantined')
+        when 'retire' then t.state in ('queued', 'quarantined') and (p_selection - 'destination' = '{}'
+            -- The destination may be live, so a selection covers nothing that was queued after the preview.
+            or not exists (select from seapost.event as n where n.event_id = s.event_id and n.created_at > p_as_of offset 0)
+            and not exists (select from seapost.delivery_generation as g
+                            where g.event_id = s.event_id and g.destination = s.destination and g.created_at > p_as_of offset 0)
+            and (not p_selection ?| '{reasons,since,until}' or t.state = 'quarantined' and s.settled_at <= p_as_of
+                and s.settled_at >= v_since and s.settled_at < v_until and coalesce(p_selection -> 'reasons' ? s.reason, true)))
         else s.event_id >= v_low and s.event_id < v_high and (m.member_id is not null or p_kind = 'reconcile' and s.member_id is not null
             or split_part(e.event_type, '@', 1) = any (v_names)) end
     order by s.event_id, s.destination;

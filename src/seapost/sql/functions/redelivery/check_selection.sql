@@ -12,7 +12,7 @@ declare
     v_common constant jsonb := '{"destination": "string", "eventIds": "array", "eventTypes": "array", "since": "string", "until": "string"}';
     v_allowed constant jsonb := case p_kind
         when 'redeliver' then v_common || '{"reasons": "array"}' when 'replay' then v_common || '{"undelivered": "boolean"}'
-        when 'reconcile' then v_common when 'retire' then '{"destination": "string"}' end;
+        when 'reconcile' then v_common when 'retire' then v_common || '{"reasons": "array"}' end;
     v_is_routed boolean;  -- null: in no delivery set
     v_problem text;
 begin
@@ -35,9 +35,9 @@ begin
         when (p_selection ->> 'since')::timestamptz >= (p_selection ->> 'until')::timestamptz then 'since must be before until' end;
     if v_problem is not null then
         raise exception using errcode = 'SP013', message = v_problem;
-    elsif p_kind = 'retire' and v_is_routed then
+    elsif p_kind = 'retire' and v_is_routed and p_selection - 'destination' = '{}' then
         raise exception using errcode = 'SP071',
-            message = format('the active delivery set still routes to %s; remove its routes first', v_destination);
+            message = format('the active delivery set still routes to %s; remove its routes first, or select deliveries', v_destination);
     elsif p_kind in ('replay', 'reconcile') and not v_is_routed then
         raise exception using errcode = 'SP071',
             message = format('the active delivery set does not route to %s; apply its routes first', v_destination);

@@ -1,4 +1,4 @@
--- Purpose: removes the waiting deliveries of these events from the queue of a destination that is being retired, and returns
+-- Purpose: removes the waiting deliveries of these events from a destination's queue, for a retirement, and returns
 -- their event IDs. Leased deliveries stay.
 -- Locks: the rows deleted.
 -- Errors: none.

@@ -36,7 +36,10 @@ begin
         return array(
             (select distinct q.event_id from seapost.delivery_quarantine as q where q.event_id > p_after order by 1 limit p_limit)
             union
-            (select distinct w.event_id from seapost.delivery_queue as w where p_kind = 'retire' and w.event_id > p_after order by 1 limit p_limit)
+            (select distinct w.event_id from seapost.delivery_queue as w where p_kind = 'retire' and w.event_id > p_after
+               and (p_selection = jsonb_build_object('destination', w.destination) or not exists (  -- do not follow new appends
+                   select from seapost.event as e where e.event_id = w.event_id and e.created_at > p_as_of offset 0))
+             order by 1 limit p_limit)
             order by 1 limit p_limit);
     end if;
     v_high := seapost.archive_border(greatest(coalesce(p_selection ->> 'until', '9999-12-31')::timestamptz, 'epoch'));

@@ -1,7 +1,7 @@
 -- Purpose: runs one batch of a job and moves its cursor from `p_after` to `p_last` in the same transaction. It does nothing if
 -- the cursor has moved. The job's selection is applied to `p_event_ids` again, so the caller can only narrow it. `p_envelopes`
--- are the purged events among them, in any order. A null `p_last` finishes the job, except that a retirement with deliveries
--- left starts another pass.
+-- are the purged events among them, in any order. A null `p_last` finishes the job, except that the retirement of a whole
+-- destination starts another pass if deliveries are left. That of a selection keeps its cursor until the batch's leases have ended.
 -- Locks: the advisory locks "retention hold", shared, and "redelivery"; the job's row; its authorization's row, shared; for a
 -- retirement the advisory lock "delivery set", shared, and the queue rows.
 -- Errors: SP012 wrong isolation level, SP013 invalid argument, SP070 not authorized, SP071 the routes do not allow the job, or
@@ -18,6 +18,7 @@ declare
     v_job seapost.redelivery_job;
     v_destination text;
     v_count bigint;
+    v_is_whole boolean;
 begin
     if current_setting('transaction_isolation') <> 'read committed' then
         raise exception using errcode = 'SP012', message = 'redelivery must run in a READ COMMITTED transaction';
@@ -32,6 +33,7 @@ begin
         return;
     end if;
     v_destination := v_job.selection ->> 'destination';
+    v_is_whole := v_job.selection - 'destination' = '{}';
     perform seapost.redelivery_check_authorization(v_job.authorization_id, p_operator, v_job.case_id, v_destination);
     if v_job.kind = 'retire' then
         perform pg_advisory_xact_lock_shared(seapost.delivery_set_lock_key());
@@ -40,8 +42,13 @@ begin
     if p_last is not null then
         v_count := case v_job.kind when 'retire' then seapost.redelivery_retire(v_job, p_event_ids)
             else seapost.redelivery_open(v_job, p_event_ids, p_envelopes) end;
+        if v_job.kind = 'retire' and not v_is_whole
+           and exists (select from seapost.redelivery_candidates_v1(v_job.kind, v_job.selection, v_job.as_of, p_event_ids)) then
+            perform seapost.delivery_recover_v1(10000);
+            p_last := p_after;
+        end if;
         update seapost.redelivery_job as j set last_event_id = p_last, processed = j.processed + v_count where j.job_id = p_job_id;
-    elsif v_job.kind = 'retire' and (exists (select from seapost.delivery_queue as w where w.destination = v_destination)
+    elsif v_job.kind = 'retire' and v_is_whole and (exists (select from seapost.delivery_queue as w where w.destination = v_destination)
             or exists (select from seapost.outbox_quarantine as q where q.destination = v_destination)) then
         perform seapost.delivery_recover_v1(10000);  -- the destination's dispatcher may be gone permanently
         update seapost.redelivery_job as j set last_event_id = default where j.job_id = p_job_id;

@@ -1,0 +1,156 @@
+"""Selected deliveries of a live destination can be retired."""
+
+import json
+from datetime import timedelta
+from uuid import UUID
+
+import pytest
+
+from seapost.cli.main import run
+from seapost.runtime import Operator, RedeliveryOptions, Selection
+from seapost.upkeep.redelivery import resume_redelivery
+from tests.kit import builders, old_events
+from tests.kit.builders import BILLING, PLACED, SEARCH, SHIPPED
+from tests.kit.clock import Clock
+from tests.kit.kernel import Kernel
+from tests.kit.ordering import blocked, revisions, set_ordered, take
+from tests.kit.redelivery import SMALL, Jobs, archive_all, claimed, purge, quarantined
+
+pytestmark = pytest.mark.req("RTY-06", "RTY-07")
+STEP = "select seapost.redelivery_step_v1(%s, 'ada', %s, %s, %s, '{}')"
+
+
+def append(kernel, names):
+    """Append revisions by their short names, and return the event IDs."""
+    envelopes = revisions(names)
+    kernel.append(*envelopes)
+    return [UUID(json.loads(one)["eventId"]) for one in envelopes]
+
+
+@pytest.mark.req("KEY-02")
+async def test_retiring_a_delivery_frees_only_its_key(each_guard_database, kernel):
+    """Quarantined, retrying and blocked deliveries can be retired, and the others continue in order."""
+    set_ordered(kernel)
+    a1, _, b1, b2, _, _, _ = append(kernel, "a1 a2 b1 b2 b3 c1 c2")
+    first, second, third = take(kernel, "a1 b1 c1")
+    kernel.quarantine(first, third)
+    kernel.retry(second, delay=timedelta(days=1))
+    jobs = Operator(each_guard_database.dsn, actor="ada").redelivery
+    preview = await jobs.preview("retire", Selection(destination=BILLING, event_ids=[a1, b1, b2]))
+    assert preview.groups == {(BILLING, PLACED, "queued"): 2, (BILLING, PLACED, "schema_invalid"): 1}
+    take(kernel, "")
+    assert (await jobs.run(preview, key="k", case="INC-1", options=RedeliveryOptions(2, 0))).state == "finished"
+    kernel.acknowledge(*take(kernel, "a2 b3"))
+    assert {(kernel.status(one), kernel.published_at(one)) for one in (a1, b1, b2)} == {("retired", None)}
+    assert ([key for key, *_ in blocked(kernel)], kernel.defects()) == (["order/c"], [])
+
+
+def test_the_command_selects_like_redelivery(database, lean_kernel, capsys):
+    """Each filter narrows the selection, a dry run changes nothing, and each job is audited."""
+    kernel, clock = lean_kernel, Clock(lean_kernel.connection)
+    quarantined(kernel, 1, code="handler_rejected")
+    middle = clock.advance(60).isoformat()
+    quarantined(kernel, 2)
+    [shipped], [named, kept] = kernel.append_new(SHIPPED), kernel.append_new(PLACED, 2)
+
+    def retire(flags):
+        assert run(["destination", "retire", BILLING, *flags.split(), "--json", "--dsn", database.dsn]) == 0
+        return json.loads(capsys.readouterr().out)["preview"]["total"]
+
+    totals = {
+        f"--until {middle}": 1,
+        f"--since {middle}": 2,
+        "--reason handler_rejected": 1,
+        f"--type {PLACED} --reason schema_invalid": 2,
+        f"--type {PLACED}": 5,
+        f"--event {named}": 1,
+    }
+    assert {flags: retire(f"{flags} --dry-run") for flags in totals} == totals
+    for flags in (f"--event {named}", f"--type {SHIPPED}", "--reason schema_invalid"):
+        assert run(["destination", "retire", BILLING, *flags.split(), "--case=C", "--yes", "--dsn", database.dsn]) == 0
+    assert (claimed(kernel), claimed(kernel, SEARCH), kernel.count("outbox_quarantine")) == ([kept], [shipped], 1)
+    assert kernel.value("select count(*) from seapost.audit_records where action = 'redelivery.finish'") == 3
+
+
+async def test_a_selection_covers_only_what_was_previewed(database, lean_kernel):
+    """Later appends, redeliveries and quarantines are left alone."""
+    kernel, jobs, clock = lean_kernel, await Jobs.open(database), Clock(lean_kernel.connection)
+    doomed, fixed = quarantined(kernel, 2)
+    [failing] = kernel.append_new()
+    by_reason = await jobs.preview("retire", destination=BILLING, reasons=["schema_invalid"])
+    by_type = await jobs.preview("retire", destination=BILLING, event_types=[PLACED])
+    clock.advance(1)
+    kernel.quarantine(kernel.claim_one())
+    await jobs.run(event_ids=[fixed])
+    [late] = kernel.append_new()
+    await jobs.start(by_reason)
+    assert (kernel.status(doomed), kernel.status(failing)) == ("retired", "quarantined")
+    await jobs.start(by_type)
+    assert (kernel.status(failing), claimed(kernel)) == ("retired", sorted([fixed, late]))
+    scope = (json.dumps(by_type.selection.to_json()), by_type.as_of)
+    assert kernel.rows("select 1 from seapost.redelivery_candidates_v1('retire', %s, %s, %s)", *scope, [late]) == []
+    assert late not in kernel.value("select seapost.redelivery_page_v1('retire', %s, %s, %s, 9)", *scope, UUID(int=0))
+
+
+async def test_a_selection_waits_for_its_leases(database, lean_kernel):
+    """An attempt that succeeds stays delivered. The others are retired when they fail or expire."""
+    kernel, jobs, clock = lean_kernel, await Jobs.open(database), Clock(lean_kernel.connection)
+    kernel.append_new(PLACED, 3)
+    answered, failed, abandoned = claims = kernel.claim()
+    event_ids = [one.fence.event_id for one in claims]
+    job = await jobs.start(await jobs.preview("retire", destination=BILLING, event_ids=event_ids), key="k")
+    assert (job.state, job.processed) == ("running", 0)
+    kernel.acknowledge(answered)
+    kernel.retry(failed)
+    clock.advance(60)
+    for _ in range(2):  # the first call may stop after recovering the lease
+        job = await resume_redelivery(jobs.connection, "k", actor="ada", options=SMALL)
+    assert (job.state, kernel.acknowledge(abandoned)[0][2]) == ("finished", "stale")
+    assert [kernel.status(one) for one in event_ids] == ["acknowledged", "retired", "retired"]
+
+
+@pytest.mark.req("KEY-03")
+async def test_a_claim_during_a_retirement_does_not_strand_the_key(database, lean_kernel, sessions):
+    """The claim chooses the delivery that is being retired. A batch also ignores events outside its selection."""
+    kernel, jobs = lean_kernel, await Jobs.open(database)
+    set_ordered(kernel)
+    event_ids = append(kernel, "a1 a2")
+    operator, dispatcher = sessions(database)
+    dispatcher.execute("select from seapost.delivery_ready for update")
+    job = await jobs.start(await jobs.preview("retire", destination=BILLING, event_ids=event_ids[:1]))
+    assert (job.state, job.processed) == ("running", 0)
+    dispatcher.rollback()
+    operator.execute(STEP, (job.job_id, job.last_event_id, max(event_ids), event_ids))
+    claim = dispatcher.start_call(lambda connection: Kernel(connection).claim())
+    dispatcher.wait_until_blocked(by=operator)
+    operator.commit()
+    assert claim.result() == []
+    dispatcher.commit()
+    take(kernel, "a2")
+
+
+async def test_a_retired_delivery_is_not_delivered_after_a_purge_either(database, lean_kernel, tmp_path):
+    """Reconciliation does not take it for received or bring it back; a replay of undelivered events does."""
+    kernel, jobs, clock = lean_kernel, await Jobs.open(database), Clock(lean_kernel.connection)
+    kernel.append(*old_events.envelopes(clock.now, 1, PLACED))
+    kernel.quarantine(claim := kernel.claim_one())
+    assert await jobs.run("retire", destination=BILLING, event_ids=[claim.fence.event_id]) == 1
+    assert kernel.value("select state from seapost.outbox_event_summaries") == "retired"
+    archive_all(database, kernel, clock, tmp_path)
+    assert purge(database).left == 1
+    preview = await jobs.preview("reconcile", destination=BILLING)
+    assert (preview.total, preview.skipped) == (0, {"retired": 1})
+    assert await jobs.run("replay", destination=BILLING, undelivered=True) == 1
+
+
+@pytest.mark.req("ORD-05")
+async def test_a_retired_delivery_leaves_a_live_projection_incomplete(database):
+    """The proof counts it as it did in quarantine."""
+    kernel, jobs = Kernel(database.connect(autocommit=True)), await Jobs.open(database)
+    target = {"state": "required", "projectionName": "totals", "projectionVersion": "1"}
+    member = builders.member(PLACED, BILLING, projectionTarget=target, expectedReceiptType="ProjectionAppliedReceipt")
+    definition = builders.canonical(builders.definition_document("1", [member]))
+    kernel.register(definition)
+    kernel.activate("1", definition)
+    assert await jobs.run("retire", destination=BILLING, event_ids=kernel.append_new()) == 1
+    assert kernel.value("select seapost.completeness_quarantined('totals', 'key')") == 1
