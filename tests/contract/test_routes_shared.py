@@ -213,7 +213,8 @@ async def test_a_backlog_reaches_a_webhook_under_a_new_name(database):
     same, renamed = (app("shop", placed=seapost.Destination(name, webhook=True)) for name in ("partner", "hook"))
     [warning] = (await routes.deploy(jobs.connection, same, **ENTRY)).warnings
     assert "retire partner" in warning
-    assert (await routes.deploy(jobs.connection, renamed, **ENTRY)).warnings == []
+    [warning] = (await routes.deploy(jobs.connection, renamed, **ENTRY)).warnings
+    assert "partner to hook" in warning
     assert await jobs.run("replay", destination="hook", undelivered=True) == 1
     assert await jobs.run("retire", destination="partner") == 1
     assert (await run_until_idle_async(database, FakeConsumer("hook", webhook=True))).acknowledged == 1

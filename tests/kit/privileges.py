@@ -10,6 +10,7 @@ OPERATIONS = {
     "destination_activity",
     "live_dispatchers",
     "outbox_event_summaries",
+    "revision_counters",
     "archive_files",
     "outbox_quarantine_history",
     "outbox_redeliveries",

@@ -13,7 +13,7 @@ from typing import Final
 
 ROOT: Final = Path(__file__).resolve().parents[2]
 SOURCE: Final = ROOT / "src"
-FILES: Final = ("sql.toml", "python.toml", "upkeep.toml", "ordering.toml", "nats.toml", "orbit.toml", "oceanway.toml")
+FILES: Final = sorted(path.name for path in Path(__file__).parent.glob("*.toml"))
 
 
 class StaleMutant(Exception):

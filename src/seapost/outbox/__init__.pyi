@@ -1,4 +1,5 @@
 from .append import EventOptions
+from .renames import Rename
 from .routes import RoutePlan
 
-__all__ = ["EventOptions", "RoutePlan"]
+__all__ = ["EventOptions", "Rename", "RoutePlan"]

@@ -140,8 +140,25 @@ def of_others(
     return {pair for pair in events if pair not in own or pair in others}, members
 
 
+def inherited(stored: Mapping[str, Declaration], application: Application) -> Declaration:
+    """The application's declaration, with the schemas that its events had in other applications of their producer."""
+    producers = {(one.event_type, one.event_schema_version): application.producer_of(one) for one in application.events}
+    others = {
+        pair: event
+        for name in sorted(stored)
+        for pair, event in stored[name].items()
+        if event.producer is not None and event.producer == producers.get(pair)
+    }
+    return others | stored.get(application.name, {})
+
+
+def type_name(event_type: str) -> str:
+    """An event type without its version."""
+    return event_type.partition("@")[0]
+
+
 def _names(pairs: set[Pair]) -> set[str]:
-    return {kind.partition("@")[0] for kind, _ in pairs}
+    return {type_name(kind) for kind, _ in pairs}
 
 
 def _destinations(members: Sequence[DeliverySetMember]) -> dict[Pair, list[str]]:

@@ -16,8 +16,9 @@ from psycopg.pq import TransactionStatus
 from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember, derive
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
 from seapost.model.errors import ContractError
-from seapost.outbox import declarations
+from seapost.outbox import declarations, renames
 from seapost.outbox.declarations import BreakingChange, Declaration
+from seapost.outbox.renames import Rename
 from seapost.store import delivery_set as store
 from seapost.store import destination as settings_store
 
@@ -44,6 +45,7 @@ class RoutePlan:
         kept: routes of other applications, which `definition` includes.
         breaking: incompatible changes of event classes since they were applied.
         unchecked: active events that lack a recorded or a current JSON Schema.
+        renames: changes that look like a renamed application, producer, destination or consumer.
     """
 
     definition: DeliverySetDefinition
@@ -57,6 +59,7 @@ class RoutePlan:
     kept: tuple[DeliverySetMember, ...] = ()
     breaking: tuple[BreakingChange, ...] = ()
     unchecked: tuple[tuple[str, str], ...] = ()
+    renames: tuple[Rename, ...] = ()
 
     @property
     def changes(self) -> bool:
@@ -66,8 +69,8 @@ class RoutePlan:
 
     @property
     def warnings(self) -> list[str]:
-        """Deliveries that can stall after this change, and the remedy."""
-        version, found = self.definition.delivery_set_version, list[str]()
+        """Deliveries that can stall or lose their order after this change, and the remedy."""
+        version, found = self.definition.delivery_set_version, [str(one) for one in self.renames]
         if version == self.active_version:
             return found
         if others := sorted({one.destination for one in self.kept if one.mandatory and not _own_receipt(one)}):
@@ -107,7 +110,7 @@ async def plan(
             pass it for a database that lacks the earlier versions.
         exclusive: remove the routes of all other applications instead of keeping them.
     """
-    found, _ = await _plan(connection, application, version, exclusive=exclusive, accept=False)
+    found, _, _ = await _plan(connection, application, version, exclusive=exclusive, accept=False)
     return found
 
 
@@ -118,8 +121,8 @@ async def _plan(
     *,
     exclusive: bool,
     accept: bool,
-) -> tuple[RoutePlan, dict[str, Declaration]]:
-    """The plan, and the declarations to record with it."""
+) -> tuple[RoutePlan, dict[str, Declaration], dict[str, Declaration]]:
+    """The plan, the recorded declarations, and those to record with it."""
     registered = await store.versions(connection)
     active = next((version for version in registered if version.status == "active"), None)
     usable = [version for version in registered if version.status != "retired"]
@@ -127,7 +130,7 @@ async def _plan(
     stored = {name: declarations.loads(text) for name, text in (await store.declarations(connection)).items()}
     if active and current and not stored:
         stored = declarations.inferred(current, active.source_release)
-    own = stored.get(application.name, {})
+    own = declarations.inherited(stored, application)
     declaration, breaking = declarations.revised(own, application, accept_breaking=accept)
     alone = application.definition("1")  # checks the receipt types, which are unknown for other applications
     own_events = {event.key() for event in alone.applicable_events}
@@ -144,6 +147,8 @@ async def _plan(
     new_members = set(definition.members)
     old_events = {event.key() for event in current.applicable_events} if current else set[tuple[str, str]]()
     new_events = {event.key() for event in definition.applicable_events}
+    retired = (member for one in registered if one.status == "retired" for member in _read(one).members)
+    renamed = renames.of_routes(old_members, new_members, retired)
     found = RoutePlan(
         definition=definition,
         active_version=active.delivery_set_version if active else None,
@@ -156,9 +161,10 @@ async def _plan(
         kept=tuple(kept),
         breaking=tuple(breaking),
         unchecked=tuple(sorted((own_events & old_events) - declarations.comparable(own, application))),
+        renames=tuple(sorted(renamed | renames.of_application(stored, application, exclusive=exclusive))),
     )
     others = {name: declarations.withdrawn(one) if exclusive else one for name, one in stored.items()}
-    return found, {**others, application.name: declaration}
+    return found, stored, {**others, application.name: declaration}
 
 
 async def deploy(
@@ -180,10 +186,12 @@ async def deploy(
     Args:
         version, exclusive: see `plan`.
         activate: if false, only register the delivery set.
-        accept_breaking: make the current classes the baseline, so that later plans stop reporting their changes.
+        accept_breaking: make the current classes the baseline, so that later plans stop reporting their changes, and
+            apply a rename that would be refused.
 
     Raises:
-        ContractError: the producer name of an aggregate that feeds a projection has changed.
+        ContractError: a new producer name would restart revisions or stall a projection, or a renamed destination or
+            consumer would overtake or strand a backlog.
         DeliverySetConflict, IllegalTransition: as `apply`.
     """
     is_outermost = connection.info.transaction_status is TransactionStatus.IDLE
@@ -191,9 +199,13 @@ async def deploy(
         if is_outermost:  # the plan must see what the previous holder of the lock committed
             _ = await connection.execute("set transaction isolation level read committed")
         await store.lock(connection)
-        found, declared = await _plan(connection, application, version, exclusive=exclusive, accept=accept_breaking)
+        found, stored, declared = await _plan(
+            connection, application, version, exclusive=exclusive, accept=accept_breaking
+        )
         if not accept_breaking:
-            _require_same_aggregates(found, application)
+            projected = _projected_kinds(found, application)
+            _require_same_aggregates(found, application, projected)
+            await renames.require_same_revisions(connection, stored, application, projected)
         await register(connection, found.definition, source_release=source_release, actor=actor)
         if activate:
             for name, one in sorted(declared.items()):
@@ -201,15 +213,20 @@ async def deploy(
             if found.changes:
                 lanes = application.fair_lanes
                 await apply(connection, found.definition, source_release=source_release, actor=actor, fair_lanes=lanes)
+            if not accept_breaking:
+                await renames.require_safe_backlog(connection, found.renames, found.removed)
             for name, ordered in found.ordered.items():
                 _ = await settings_store.set_ordered(connection, destination=name, ordered=ordered, actor=actor)
     return found
 
 
-def _require_same_aggregates(found: RoutePlan, application: Application) -> None:
-    """Under a new producer name, a projection would wait for ever for the first revisions of each aggregate."""
+def _projected_kinds(found: RoutePlan, application: Application) -> set[str]:
     projected = {one.event_key() for one in found.definition.members if one.projection_target.state == "required"}
-    kinds = {application.events.get(*pair).aggregate_kind for pair in projected if pair in application.events}
+    return {application.events.get(*pair).aggregate_kind for pair in projected if pair in application.events}
+
+
+def _require_same_aggregates(found: RoutePlan, application: Application, kinds: set[str]) -> None:
+    """Under a new producer name, a projection would wait for ever for the first revisions of each aggregate."""
     for change in found.breaking:
         kind = application.events.get(change.event_type, change.schema_version).aggregate_kind
         if change.pointer == declarations.PRODUCER_POINTER and kind in kinds:

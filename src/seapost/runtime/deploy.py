@@ -59,6 +59,9 @@ def apply_routes(
 
     Returns:
         What changed, including the routes that were `added` and `removed`. Its `warnings` are also logged.
+
+    Raises:
+        ContractError: a rename would restart revisions, or overtake or strand a backlog. The routes stay as they were.
     """
     with ThreadPoolExecutor(1) as thread:  # the caller's thread may be running an event loop
         return thread.submit(asyncio.run, apply_routes_async(application, dsn, settings=settings, actor=actor)).result()

@@ -28,6 +28,15 @@ class RegisteredVersion:
     candidate: bytes
 
 
+@dataclass(frozen=True, slots=True)
+class QueueState:
+    """A destination's settings, and whether it has a pending, delayed, leased or quarantined delivery."""
+
+    is_ordered: bool
+    is_paused: bool
+    has_backlog: bool
+
+
 async def register(connection: Connection, *, candidate: bytes, source_release: str, actor: str) -> int:
     """Insert the definition or compare it with the one stored under its version (SET-17).
 
@@ -96,6 +105,35 @@ async def declarations(connection: Connection) -> dict[str, str]:
     """The recorded declarations by application."""
     rows = await call_async(connection, "select application, declaration from seapost.route_declarations")
     return {row[0]: row[1] for row in rows}
+
+
+async def has_counters(connection: Connection, *, producer: str, aggregate_kind: str) -> bool:
+    """Whether the database has assigned a revision to any such aggregate."""
+    query = "select exists (select from seapost.revision_counters where producer = %s and aggregate_kind = %s)"
+    [(found,)] = await call_async(connection, query, (producer, aggregate_kind))
+    return found
+
+
+async def has_events(connection: Connection, *, aggregate_kind: str) -> bool:
+    """Whether the database has an event of this aggregate kind, or an archive that may."""
+    [(found,)] = await call_async(
+        connection,
+        "select exists (select from seapost.archives)"
+        " or exists (select from seapost.outbox_event_summaries where aggregate_kind = %s)",
+        (aggregate_kind,),
+    )
+    return found
+
+
+async def queue_state(connection: Connection, destination: str) -> QueueState:
+    """The state of a destination that has a route in some registered delivery set."""
+    [row] = await call_async(
+        connection,
+        "select ordered, paused_at is not null, pending + scheduled + leased + quarantined > 0"
+        " from seapost.destination_status where destination = %s",
+        (destination,),
+    )
+    return QueueState(*row)
 
 
 async def members(connection: Connection) -> dict[int, Member]:

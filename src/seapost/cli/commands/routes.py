@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable
+from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated
 
@@ -56,7 +57,7 @@ def plan(
     version: VersionOption = None,
     consumer: ConsumerOption = False,
     check: Annotated[
-        bool, typer.Option("--check", help="Exit with 7 if there are changes to apply or breaking changes to an event.")
+        bool, typer.Option("--check", help="Exit with 7 if there are changes to apply, breaking changes or renames.")
     ] = False,
     dsn: DsnOption = None,
     config: ConfigOption = None,
@@ -74,7 +75,7 @@ def plan(
     found = asyncio.run(look())
     unchecked = [f"{kind}: not checked; its JSON Schema is unrecorded or unavailable" for kind, _ in found.unchecked]
     Output(as_json=as_json).emit(_plan_document(found), *_plan_blocks(found), *_breaking(found), *unchecked)
-    return ExitCode.CHECK_FAILED if check and (found.changes or found.breaking) else ExitCode.DONE
+    return ExitCode.CHECK_FAILED if check and (found.changes or found.breaking or found.renames) else ExitCode.DONE
 
 
 @app.command()
@@ -104,7 +105,7 @@ def apply(
     as_json: JsonOption = False,
     exclusive: ExclusiveOption = False,
     accept_breaking: Annotated[
-        bool, typer.Option("--accept-breaking", help="Accept breaking changes to events, and stop reporting them.")
+        bool, typer.Option("--accept-breaking", help="Accept breaking changes and renames, and stop reporting them.")
     ] = False,
 ) -> ExitCode:
     """Register the declared routes as a delivery set and activate it for new events."""
@@ -304,6 +305,7 @@ def _plan_document(found: RoutePlan) -> dict[str, object]:
         "eventsRemoved": [list(pair) for pair in found.events_removed],
         "kept": [member.to_json() for member in found.kept],
         "warnings": found.warnings,
+        "renames": [asdict(one) for one in found.renames],
         "unchecked": [list(pair) for pair in found.unchecked],
         "breaking": [
             {
@@ -321,7 +323,7 @@ def _plan_document(found: RoutePlan) -> dict[str, object]:
 
 def _plan_blocks(found: RoutePlan) -> list[Fields | str | Table]:
     if not found.changes:
-        return [f"delivery set {found.active_version} matches the declared routes"]
+        return [f"delivery set {found.active_version} matches the declared routes", *found.warnings]
     rows = [("+", *_row(member)) for member in found.added] + [("-", *_row(member)) for member in found.removed]
     version, active = found.definition.delivery_set_version, found.active_version
     blocks: list[Fields | str | Table] = (
