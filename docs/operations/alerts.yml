@@ -68,6 +68,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Deliveries to {{ $labels.destination }} are quarantined. Run seapost quarantine list.
+      - alert: SeapostReceiptsLost
+        expr: max by (job, destination) (seapost_destination_receipts_lost) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A consumer has lost receipts. Run seapost destination reconcile {{ $labels.destination }}.
       - alert: SeapostInvalidReceipts
         expr: sum by (job, destination) (increase(seapost_settles_invalid_total[15m])) > 0
         labels: {severity: critical}

@@ -79,6 +79,7 @@ def test_the_backup_guide_keeps_every_delivery(folder, database, monkeypatch):
             [(programs,)] = connection.execute("select setting from pg_config where name = 'BINDIR'")
         monkeypatch.setenv("PATH", programs, prepend=os.pathsep)
         with PageRun(BACKUP, folder, database.dsn, {"NEW_SERVER": server.dsn(), "NEW_DSN": server.dsn("shop")}) as run:
-            run.run()
+            run.run("Back up")
+            run.run("Restore a dump")
         assert run_until_idle(TestDatabase("shop", server.dsn("shop")), billing).acknowledged == 2
     assert sorted(event.cents for event in billing.events(Placed)) == [1, 2, 3]

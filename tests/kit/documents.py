@@ -64,6 +64,7 @@ class Block:
     order: str
     language: str
     text: str
+    section: str
 
 
 def blocks_of(page: Path) -> list[Block]:
@@ -73,7 +74,9 @@ def blocks_of(page: Path) -> list[Block]:
     for match in _BLOCK.finditer(content):
         indent = len(match["indent"])
         text = "".join(line[indent:] for line in match["text"].splitlines(keepends=True))
-        found.append(Block(content.count("\n", 0, match.start()) + 1, match["order"], match["language"], text))
+        above = content[: match.start()]
+        section = above.rpartition("\n## ")[2].partition("\n")[0]
+        found.append(Block(above.count("\n") + 1, match["order"], match["language"], text, section))
     return found
 
 
@@ -113,9 +116,11 @@ class PageRun:
     ) -> None:
         self._background.__exit__(kind, error, trace)
 
-    def run(self) -> None:
-        """Run every block; a failure names page and line."""
-        for block in blocks_of(self.page):
+    def run(self, section: str | None = None) -> None:
+        """Run every block, or those under one second-level heading; a failure names page and line."""
+        blocks = [block for block in blocks_of(self.page) if section in {None, block.section}]
+        assert blocks or section is None, f"no block is run under {section}"
+        for block in blocks:
             try:
                 self._run(block)
             except Exception as error:

@@ -41,6 +41,7 @@ OPERATIONS = {
     "completeness_snapshots",
 }
 RETENTION = {"legal_holds", "retained_events", "retention_runs", "retention_settings"}
+RECONCILIATION = {"reconcile_events_v1", "reconcile_receipts_v1", "reconcile_state_v1"}
 
 SELECT: dict[str, set[str]] = {
     "producer": READS_FOR_ALL | DEFINITIONS,
@@ -83,6 +84,8 @@ EXECUTE: dict[str, set[str]] = {
         "dispatcher_report_v1",
         "dispatcher_sleep_v1",
         "dispatcher_wake_v1",
+        "reconcile_latest_receipts_v1",
+        "reconcile_require_v1",
         "retention_status_v1",
     },
     "consumer": {
@@ -114,6 +117,8 @@ EXECUTE: dict[str, set[str]] = {
         "projection_wait_v1",
     },
     "operator": {
+        *RECONCILIATION,
+        "reconcile_waive_v1",
         "destination_failure_v1",
         "inbox_lookup_v1",
         "outbox_search_v1",
@@ -165,6 +170,7 @@ EXECUTE: dict[str, set[str]] = {
         "retention_status_v1",
     },
     "auditor": {
+        *RECONCILIATION,
         "destination_failure_v1",
         "inbox_lookup_v1",
         "outbox_search_v1",
@@ -231,6 +237,7 @@ INVOKER_FUNCTIONS = {
     "archive_restore_redeliveries",
     "guard_until_ended",
     "retention_keep_redeliveries",
+    *(f"reconcile_{name}" for name in ("begin", "finish", "prune", "release")),
     "redelivery_acknowledge",
     "redelivery_check_authorization",
     "redelivery_check_selection",

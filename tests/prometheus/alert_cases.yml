@@ -63,6 +63,10 @@ seapost:
     series: seapost_deliveries_quarantined_unacknowledged
     firing: ["0x29 1"]
     silent: ["0x30", "1x29 0"]
+  SeapostReceiptsLost:
+    series: seapost_destination_receipts_lost
+    firing: ["0x29 1"]
+    silent: ["0x30", "1x29 0"]
   SeapostInvalidReceipts:
     series: seapost_settles_invalid_total
     firing: ["0x29 1"]

@@ -11,18 +11,29 @@ from seapost.dispatcher.context import Context
 from seapost.dispatcher.deliver import Deliverer
 from seapost.dispatcher.intake import Intake
 from seapost.dispatcher.lane import Lane
+from seapost.dispatcher.receipt_check import CheckedDelivery
 from seapost.dispatcher.renew import Leases
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.dispatcher.wake import Sleeper, Wake
+from seapost.transport.lookup import ReceiptLookup
 from seapost.transport.protocol import Transport
 
 
 @dataclass(frozen=True, slots=True)
 class Destination:
-    """A destination's settings and transport. The caller must close the transport."""
+    """A destination's settings and transport. The caller must close the transport.
+
+    Attributes:
+        lookup: asks the consumer for a receipt, to detect a restore. By default the transport's `has_receipt`, if any.
+    """
 
     settings: DestinationSettings
     transport: Transport
+    lookup: ReceiptLookup | None = None
+
+    def __post_init__(self) -> None:
+        """Keep the transport's lookup, also if the transport is wrapped later."""
+        object.__setattr__(self, "lookup", self.lookup or getattr(self.transport, "has_receipt", None))
 
 
 class DestinationLoops:
@@ -47,8 +58,12 @@ class DestinationLoops:
             on_answer=self._wake.nudge,
         )
         self._claimer = Claimer(context, settings)
-        intake = Intake(context, settings, claimer=self._claimer, wake=self._wake, breaker=self.breaker)
-        deliverer = Deliverer(context, settings, destination.transport, leases)
+        transport, lookup = destination.transport, destination.lookup
+        checked = None if lookup is None else CheckedDelivery(context, settings.name, transport, lookup)
+        intake = Intake(
+            context, settings, claimer=self._claimer, wake=self._wake, breaker=self.breaker, checked=checked
+        )
+        deliverer = Deliverer(context, settings, checked or transport, leases)
         self.lanes: Iterable[Lane] = [
             Lane(context, settings, number, intake=intake, deliverer=deliverer, breaker=self.breaker, wake=self._wake)
             for number in range(1, settings.lanes + 1)

@@ -19,6 +19,7 @@ from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.pulse import Pulse
 from seapost.dispatcher.rate import TokenBucket
+from seapost.dispatcher.receipt_check import CheckedDelivery
 from seapost.dispatcher.session import backoff_seconds
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.dispatcher.sizing import ClaimSize
@@ -35,13 +36,21 @@ class Intake:
     """Hands out batches of one destination until the order to stop."""
 
     def __init__(
-        self, context: Context, settings: DestinationSettings, *, claimer: Claimer, wake: Wake, breaker: Breaker
+        self,
+        context: Context,
+        settings: DestinationSettings,
+        *,
+        claimer: Claimer,
+        wake: Wake,
+        breaker: Breaker,
+        checked: CheckedDelivery | None = None,
     ) -> None:
         self._context = context
         self._settings = settings
         self._claimer = claimer
         self._wake = wake
         self._breaker = breaker
+        self._checked = checked
         self.size = ClaimSize(settings)
         self._bucket = (
             None
@@ -101,6 +110,8 @@ class Intake:
         self._failures = 0
         if batch is None:
             self._breaker.abandoned(epoch)
+            if self._checked is not None:
+                await self._checked.idle()
             await self._wake.rest()
             return None
         batch.epoch = epoch

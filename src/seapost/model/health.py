@@ -9,6 +9,7 @@ from uuid import UUID
 
 Severity = Literal["ok", "warning", "error"]
 DiagnosisCode = Literal[
+    "receipts_lost",
     "paused",
     "no_dispatcher",
     "dispatcher_stuck",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any, Literal
 from uuid import UUID
@@ -70,6 +70,14 @@ def _utc(name: str, moment: datetime | None) -> str | None:
 
 
 @dataclass(frozen=True, slots=True)
+class Problem:
+    """Events that a job leaves out or cannot repair for one reason: their number, and up to 100 of them."""
+
+    count: int
+    event_ids: Sequence[UUID]
+
+
+@dataclass(frozen=True, slots=True)
 class RedeliveryPreview:
     """What a job would change.
 
@@ -79,6 +87,10 @@ class RedeliveryPreview:
         skipped: the number of matching deliveries that are left alone, by cause.
         from_archives: how many of the events must be read from archives.
         conflicts: the first 100 events for which the consumer has a receipt with another digest.
+        problems: what the job leaves out or cannot repair, by reason. It does all that was asked only if this is empty.
+        receipts_lost: whether the destination is waiting for a reconciliation.
+        last_unknown_event_id: the highest of the `unknown_receipt` events. Running the job raises the next revisions.
+        latest_receipt: the consumer's newest receipt, which dispatchers check after the job.
     """
 
     kind: JobKind
@@ -88,6 +100,10 @@ class RedeliveryPreview:
     skipped: Mapping[str, int]
     from_archives: int
     conflicts: Sequence[UUID]
+    problems: Mapping[str, Problem] = field(default_factory=dict[str, Problem])
+    receipts_lost: bool = False
+    last_unknown_event_id: UUID | None = None
+    latest_receipt: Mapping[str, object] = field(default_factory=dict[str, object])
 
     @property
     def total(self) -> int:
@@ -105,6 +121,13 @@ class RedeliveryPreview:
             "skipped": dict(self.skipped),
             "fromArchives": self.from_archives,
             "conflicts": [str(one) for one in self.conflicts],
+            "problems": {
+                reason: {"count": one.count, "eventIds": [str(event_id) for event_id in one.event_ids]}
+                for reason, one in self.problems.items()
+            },
+            "receiptsLost": self.receipts_lost,
+            "lastUnknownEventId": self.last_unknown_event_id and str(self.last_unknown_event_id),
+            "latestReceipt": dict(self.latest_receipt),
         }
 
 

@@ -22,7 +22,7 @@ from seapost.runtime.loading import classify
 from seapost.runtime.monitor import monitoring
 from seapost.runtime.settings import AddressSettings, Settings, resolve_settings
 from seapost.runtime.signals import stop_orders
-from seapost.runtime.transports import Endpoint, factories_of
+from seapost.runtime.transports import Endpoint, factories_of, read_receipt
 from seapost.runtime.workers import opened_inboxes, wait_for_database
 from seapost.server.probe import Probe
 from seapost.telemetry import logging, metrics
@@ -159,7 +159,7 @@ class _Destination:
 
     def __init__(self, name: str, url: str | None, settings: Settings) -> None:
         address = settings.destinations[name].address if name in settings.destinations else AddressSettings()
-        endpoint = Endpoint(name, address.model_copy(update={"url": url or address.url}), settings)
+        endpoint = Endpoint(name, address.model_copy(update={"url": url or address.url}), settings, self._read)
         factories = factories_of(endpoint) if endpoint.url else None
         if factories is None or factories.listener is None:
             raise InvalidSetting(
@@ -178,6 +178,9 @@ class _Destination:
 
     async def is_ready(self) -> bool:
         return await self._probe.failure() is None
+
+    async def _read(self, body: bytes) -> bytes:
+        return await read_receipt(self._inboxes, body)
 
     async def _receive(self, request: DeliveryRequest) -> Sequence[Outcome]:
         inbox = self._inboxes.get((request.destination, request.consumer_name))

@@ -8,6 +8,7 @@ from collections.abc import Collection
 from seapost.database.pool import AsyncPool
 from seapost.dispatcher.session import session
 from seapost.store import backpressure, delivery_set, quarantine, retention, status
+from seapost.telemetry import catalog
 from seapost.telemetry.gauges import Gauges
 from seapost.telemetry.metrics import PROCESS, Metrics
 from seapost.telemetry.sampler import READ_SECONDS_MAX, Sampler
@@ -72,6 +73,7 @@ def _set_queues(gauges: Gauges, queues: list[status.DestinationRecord], consumer
                 unacknowledged=queue.quarantined_unacknowledged,
                 starved_seconds=queue.starved_seconds,
             )
+            gauges.set(catalog.RECEIPTS_LOST, queue.receipts_lost_at is not None, queue.destination)
             # Only a verified receipt acknowledges a delivery, so this is the anti-join without a scan of the history.
             for consumer in consumers[queue.destination]:
                 missing[consumer] += queue.pending + queue.leased + queue.quarantined

@@ -13,6 +13,7 @@ from seapost.runtime.databases import Session, acting
 from seapost.runtime.operating.arguments import check_texts
 from seapost.runtime.operating.connections import Readers
 from seapost.runtime.settings import Settings
+from seapost.store import reconcile
 from seapost.upkeep import redelivery as jobs
 
 __all__ = ["Redelivery", "RedeliveryJob", "RedeliveryOptions", "RedeliveryPreview", "Selection"]
@@ -29,10 +30,15 @@ class Redelivery:
         self._settings = settings
         self._actor = actor
 
-    async def preview(self, kind: JobKind, selection: Selection) -> RedeliveryPreview:
-        """Count what a `redeliver`, `replay`, `reconcile` or `retire` job would change, without changing anything."""
+    async def preview(self, kind: JobKind, selection: Selection, *, shared_consumer: bool = False) -> RedeliveryPreview:
+        """Count what a `redeliver`, `replay`, `reconcile` or `retire` job would change, without changing anything.
+
+        Pass `shared_consumer` to `reconcile` if other databases send the same event types to the consumer.
+        """
         async with acting(self._settings.database) as connection, self._consumer(kind) as consumer:
-            found = await jobs.preview_redelivery(connection, kind, selection, consumer=consumer)
+            found = await jobs.preview_redelivery(
+                connection, kind, selection, consumer=consumer, shared_consumer=shared_consumer
+            )
         # In one database, receipts are restored together with their acknowledgements.
         if kind == "reconcile" and self._settings.is_one_database and found.total and "received" not in found.skipped:
             raise InvalidSetting(
@@ -124,6 +130,12 @@ class Redelivery:
         """Count a job's deliveries by status: queued, acknowledged, quarantined or retired."""
         async with acting(self._settings.database) as connection:
             return await jobs.redelivery_outcomes(connection, key)
+
+    async def is_held(self, destination: str) -> bool:
+        """Whether an ordered destination gets no deliveries because its consumer has lost receipts."""
+        async with self._readers.connection() as connection:
+            state = await reconcile.state(connection, destination)
+        return state.is_ordered and state.is_lost
 
     async def authorize(
         self, operator: str, *, case: str, destination: str | None = None, valid_seconds: int = 3_600

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from importlib.metadata import entry_points
 from importlib.util import find_spec
@@ -12,8 +12,11 @@ from typing import Final, NamedTuple, TypeVar
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 
+from seapost.inbox.read import CONFLICTING, ReceiptReadRequest
+from seapost.inbox.versions import Versions
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.settings import AddressSettings, Settings
+from seapost.transport.lookup import ReceiptReader
 from seapost.transport.nats.address import SCHEMES, Address
 from seapost.transport.nats.messages import Keys
 from seapost.transport.protocol import Listener, Receiver, Transport
@@ -29,11 +32,16 @@ KeyT = TypeVar("KeyT")
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """What a transport or listener is built from: a destination, its address and the settings of the process."""
+    """What a transport or listener is built from: a destination, its address and the settings of the process.
+
+    Attributes:
+        read_receipt: for a listener, answers a dispatcher's request to read a receipt.
+    """
 
     destination: str
     address: AddressSettings
     settings: Settings = field(repr=False)
+    read_receipt: ReceiptReader | None = field(default=None, repr=False)
 
     @property
     def url(self) -> str:
@@ -59,6 +67,16 @@ class Endpoint:
         if (path := self.settings.workload.private_key_file) is None:
             raise InvalidSetting("workload.private_key_file: must be set; `seapost init` creates a key pair.")
         return _key("workload.private_key_file", path, load_private_key)
+
+
+async def read_receipt(inboxes: Mapping[tuple[str, str], Versions], body: bytes) -> bytes:
+    """Answer a read request from these inboxes, by destination and consumer name.
+
+    For a consumer that is not among them, the answer is `conflicting`, which does not count as a lost receipt.
+    """
+    request = ReceiptReadRequest.decode(body)
+    inbox = inboxes.get((request.destination, request.consumer_name))
+    return (CONFLICTING if inbox is None else await inbox.read(request)).canonical()
 
 
 def _public_keys(setting: str, paths: Sequence[Path]) -> list[Ed25519PublicKey]:
@@ -142,7 +160,8 @@ def _nats_listener(endpoint: Endpoint, receive: Receiver, is_ready: Callable[[],
     if address.settings.nats_mode != "receipts":
         raise InvalidSetting(f"destinations.{endpoint.destination}.nats_mode: must be receipts for an inbox.")
     keys = Keys(endpoint.destination, *endpoint.consumer_keys())
-    return NatsListener(address, keys, receive, is_ready, endpoint.settings.receiver.concurrency_max)
+    concurrency = endpoint.settings.receiver.concurrency_max
+    return NatsListener(address, keys, receive, is_ready, concurrency, read=endpoint.read_receipt)
 
 
 _registered: Final[dict[str, Factories]] = dict.fromkeys(SCHEMES, Factories(_nats_transport, _nats_listener))

@@ -15,6 +15,7 @@ import random
 import ssl
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -32,10 +33,11 @@ from seapost.model.errors import AddressRefused, InvalidSetting
 from seapost.runtime.cli.output import write_stderr
 from seapost.runtime.databases import connected, dsn_of
 from seapost.runtime.settings import AddressSettings, DatabaseSettings, DestinationEntry, Settings
-from seapost.runtime.transports import Endpoint, factories_of
+from seapost.runtime.transports import Endpoint, factories_of, read_receipt
 from seapost.transport.address import AddressPolicy
 from seapost.transport.http import HttpLimits, HttpTransport
 from seapost.transport.inprocess import InProcessTransport
+from seapost.transport.lookup import local_lookup
 from seapost.transport.token import TokenSigner, load_private_key
 from seapost.transport.webhook import WebhookTransport
 
@@ -149,7 +151,10 @@ async def opened_destinations(
     settings: Settings, entries: Mapping[str, DestinationEntry], receivings: Sequence[Receiving]
 ) -> AsyncGenerator[list[Destination]]:
     """The destinations with their transports: in-process where an inbox serves one, else by URL scheme."""
-    local = {destination: versions for (destination, _), versions in by_place(receivings).items()}
+    places = by_place(receivings)
+    local = {destination: versions for (destination, _), versions in places.items()}
+    # In one database, receipts are restored together with their acknowledgements.
+    lookup = None if settings.is_one_database else local_lookup(partial(read_receipt, places))
     async with AsyncExitStack() as stack:
         destinations: list[Destination] = []
         for name, entry in entries.items():
@@ -160,7 +165,7 @@ async def opened_destinations(
             else:
                 transport = _http_transport(name, entry, None if entry.address.is_webhook else _signer(settings))
             stack.push_async_callback(transport.aclose)
-            destinations.append(Destination(entry.worker, transport))
+            destinations.append(Destination(entry.worker, transport, lookup if name in local else None))
         yield destinations
 
 

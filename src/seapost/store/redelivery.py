@@ -64,6 +64,12 @@ class RouteRecord:
     consumer_name: str
     projection_name: str | None
     projection_version: str | None
+    is_active: bool = False
+
+    @property
+    def owner(self) -> tuple[str, str | None, str | None]:
+        """The consumer and projection version that keep the route's receipts."""
+        return self.consumer_name, self.projection_name, self.projection_version
 
 
 async def authorize_redelivery(
@@ -184,19 +190,18 @@ async def routes(connection: Connection, destination: str) -> list[RouteRecord]:
         RouteRecord,
         "select member_id, delivery_set_definition_digest as definition_digest, event_type, schema_version,"
         " expected_receipt_type as receipt_type, expected_receipt_schema_version as receipt_version,"
-        " consumer_name, projection_name, projection_version"
+        " consumer_name, projection_name, projection_version, status = 'active' as is_active"
         " from seapost.delivery_set_members where destination = %s and mandatory",
         (destination,),
     )
 
 
-async def compare(consumer: Connection, route: RouteRecord, found: Sequence[Candidate]) -> dict[UUID, str]:
+async def compare(consumer: Connection, route: RouteRecord, digests: Mapping[UUID, bytes]) -> dict[UUID, str]:
     """The events without a matching receipt in the consumer's database, each with the kind of difference."""
-    owner = (route.consumer_name, route.projection_name, route.projection_version)
     rows = await call_async(
         consumer,
         "select * from seapost.inbox_compare_v1(%s, %s, %s, %s::uuid[], %s::bytea[])",
-        (*owner, [one.event_id for one in found], [one.event_digest for one in found]),
+        (*route.owner, list(digests), list(digests.values())),
     )
     return {row[0]: row[1] for row in rows}
 

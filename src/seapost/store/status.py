@@ -108,6 +108,7 @@ class DestinationRecord:
     Attributes:
         blocked: the pending deliveries that wait for their key.
         scheduled: deliveries whose not-before time is still to come. They do not count as pending.
+        receipts_lost_at: when its consumer was found to have lost receipts; None once it is reconciled.
     """
 
     destination: str
@@ -128,6 +129,7 @@ class DestinationRecord:
     scheduled: int = 0
     ordered: bool = False
     paused_at: datetime | None = None
+    receipts_lost_at: datetime | None = None
 
     @property
     def oldest_seconds(self) -> float:
@@ -267,7 +269,7 @@ async def destinations(connection: Connection, names: Sequence[str] = ()) -> lis
         DestinationRecord,
         "select destination, pending, due, oldest_created_at, next_available_at, suspects, leased,"
         " oldest_expiry_at, quarantined, quarantined_unacknowledged, fair_lanes, lanes_due, starved_since,"
-        " blocked, scheduled, ordered, paused_at, seapost.clock_now() as read_at"
+        " blocked, scheduled, ordered, paused_at, receipts_lost_at, seapost.clock_now() as read_at"
         " from seapost.destination_status where %s or destination = any (%s::text[]) order by destination",
         (not names, list(names)),
     )

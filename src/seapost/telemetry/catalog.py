@@ -49,6 +49,12 @@ STARVED: Final = Metric(
     "Longest wait of a due delivery in tenant shards with at most an equal share of the backlog, in seconds.",
     ("destination",),
 )
+RECEIPTS_LOST: Final = Metric(
+    "seapost_destination_receipts_lost",
+    Kind.GAUGE,
+    "1 if the consumer has lost receipts, as after a restore, until `seapost destination reconcile` has run.",
+    ("destination",),
+)
 LEASED: Final = Metric(
     "seapost_deliveries_leased", Kind.GAUGE, "Deliveries currently leased by a dispatcher.", ("destination",)
 )
@@ -175,6 +181,7 @@ METRICS: Final = (
     PENDING,
     OLDEST_PENDING,
     STARVED,
+    RECEIPTS_LOST,
     LEASED,
     QUARANTINED,
     SET_ASIDE,
@@ -221,6 +228,8 @@ class LogEvent(StrEnum):
     LEASES_LOST = "dispatcher.leases_lost"
     HEARTBEAT_FAILED = "dispatcher.heartbeat_failed"
     RECOVER_FAILED = "dispatcher.recover_failed"
+    RECEIPT_CHECK_FAILED = "dispatcher.receipt_check_failed"
+    RECEIPTS_LOST = "dispatcher.receipts_lost"
     RENEW_FAILED = "dispatcher.renew_failed"
     BREAKER_OPENED = "dispatcher.breaker_opened"
     BREAKER_CLOSED = "dispatcher.breaker_closed"

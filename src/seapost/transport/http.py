@@ -32,6 +32,7 @@ from seapost.transport.causes import network_cause
 from seapost.transport.connection import CONNECT_SECONDS_MAX, CheckedTransport
 from seapost.transport.deadline import NOT_SENT, Deadline
 from seapost.transport.headers import ACCEPT_CODES, DELIVERIES_MAX, OPTIONAL_CODES, TIMEOUT, positive_integer
+from seapost.transport.http_lookup import HttpLookup
 from seapost.transport.protocol import DeliveryRequest, pack
 from seapost.transport.request_limit import RequestLimit
 from seapost.transport.retry_after import parse_retry_after
@@ -157,6 +158,7 @@ class HttpTransport:
         self._transport = transport or CheckedTransport(
             policy, connections_max=limits.connections_max, ssl_context=ssl_context, proxy=proxy
         )
+        self.has_receipt = HttpLookup(self._url, signer, self._transport)
 
     async def __aenter__(self) -> Self:
         return self

@@ -26,6 +26,7 @@ from seapost.runtime.cli.output import Output
 from seapost.runtime.databases import Session, acting, looking
 from seapost.runtime.settings import load_settings
 from seapost.store import destination as store
+from seapost.store import reconcile
 
 app = typer.Typer(help="Control delivery to one destination.", no_args_is_help=True)
 
@@ -53,6 +54,9 @@ def pause(
 @app.command()
 def resume(
     destination: DestinationArgument,
+    without_reconcile: Annotated[
+        bool, typer.Option("--without-reconcile", help="Also accept that the consumer has lost receipts.")
+    ] = False,
     actor: ActorOption = None,
     dsn: DsnOption = None,
     config: ConfigOption = None,
@@ -60,12 +64,23 @@ def resume(
 ) -> ExitCode:
     """Resume a paused destination.
 
-    Recorded in the audit log.
+    Recorded in the audit log. Exits with 8 if the destination stays held because its consumer has lost receipts.
     """
-    changed = _run(partial(store.resume, destination=destination, actor=actor_name(actor)), dsn, config)
-    document = {"destination": destination, "paused": False, "changed": changed}
-    Output(as_json=as_json).emit(document, f"{destination}: {'resumed' if changed else 'was not paused'}")
-    return ExitCode.DONE
+
+    async def run(connection: Session) -> tuple[bool, reconcile.State]:
+        name = actor_name(actor)
+        waived = without_reconcile and await reconcile.waive(connection, destination=destination, actor=name)
+        resumed = await store.resume(connection, destination=destination, actor=name)
+        return waived or resumed, await reconcile.state(connection, destination)
+
+    changed, state = _run(run, dsn, config)
+    is_held = state.is_ordered and state.is_lost
+    Output(as_json=as_json).emit(
+        {"destination": destination, "paused": False, "changed": changed} | ({"held": True} if is_held else {}),
+        f"{destination}: {'resumed' if changed else 'was not paused'}",
+        *([f"It stays held until you run `seapost destination reconcile {destination}`."] if is_held else []),
+    )
+    return ExitCode.PARTIAL if is_held else ExitCode.DONE
 
 
 @app.command("retry-now")

@@ -13,6 +13,7 @@ from uuid import UUID, uuid4
 import typer
 
 from seapost.cli.commands.redelivery import AuthorizationOption, BatchOption, OnlyOption, client, report
+from seapost.cli.job_problems import exit_code, problem_lines
 from seapost.model.errors import SeapostError
 from seapost.model.redelivery import JobKind, RedeliveryOptions, RedeliveryPreview, Selection
 from seapost.runtime.cli.exit_codes import ExitCode
@@ -62,6 +63,7 @@ class _Request:
     is_confirmed: bool
     authorization: UUID | None
     batch_size: int
+    is_consumer_shared: bool = False
 
 
 def redeliver(
@@ -150,15 +152,21 @@ def reconcile(
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
+    shared_consumer: Annotated[
+        bool,
+        typer.Option("--shared-consumer", help="Other databases send it the same types: ignore their receipts."),
+    ] = False,
 ) -> ExitCode:
-    """Redeliver acknowledged events that have no receipt in the consumer database, such as after a restore.
+    """Compare the outbox with the receipts in the consumer database after a restore of either, and repair it.
 
-    Exits with 7 if a receipt has another digest than its event, or if --dry-run finds a missing receipt.
+    Redelivers events without a receipt. Without filters, it also releases a held destination, and moves revisions past
+    those of lost events. Exits with 7 if a difference cannot be repaired or --dry-run finds any, and with 8 if
+    something was left out.
     """
     selection = Selection(
         destination=destination, event_ids=event_ids or None, event_types=event_types or None, since=since, until=until
     )
-    request = _Request(case, key, dry_run, yes, authorization, batch_size)
+    request = _Request(case, key, dry_run, yes, authorization, batch_size, shared_consumer)
     return _execute(client(dsn, config, actor), "reconcile", selection, request, Output(as_json=as_json))
 
 
@@ -201,12 +209,12 @@ def _execute(jobs: Redelivery, kind: JobKind, selection: Selection, request: _Re
     if request.case is None and not request.is_dry_run:
         raise typer.BadParameter("--case is required unless you pass --dry-run.")
     with output.progress("previewing"):
-        preview = asyncio.run(jobs.preview(kind, selection))
-    is_empty = preview.total == 0 and request.key is None and kind != "retire"
+        preview = asyncio.run(jobs.preview(kind, selection, shared_consumer=request.is_consumer_shared))
+    has_work = bool(preview.total or preview.receipts_lost or preview.last_unknown_event_id)
+    is_empty = not has_work and request.key is None and kind != "retire"
     if request.case is None or request.is_dry_run or is_empty:
         output.emit({"preview": preview.to_json(), "job": None}, *_describe(preview))
-        differs = kind == "reconcile" and (preview.total or preview.conflicts)
-        return ExitCode.CHECK_FAILED if differs else ExitCode.DONE
+        return ExitCode.CHECK_FAILED if kind == "reconcile" and has_work else exit_code(preview.to_json())
     for line in "".join(map(rendered, _describe(preview))).splitlines():
         output.note(line)
     if not request.is_confirmed:
@@ -226,7 +234,7 @@ def _execute(jobs: Redelivery, kind: JobKind, selection: Selection, request: _Re
                 progress=advance,
             )
         )
-    return report(output, job)
+    return report(output, jobs, job)
 
 
 def _describe(preview: RedeliveryPreview) -> list[str | Table]:
@@ -235,7 +243,8 @@ def _describe(preview: RedeliveryPreview) -> list[str | Table]:
     archived = f", {preview.from_archives} of them from archives" if preview.from_archives else ""
     return [
         *([Table(("destination", "event type", "state", "deliveries"), rows)] if rows else []),
-        *(f"{count} left alone: {state}" for state, count in preview.skipped.items()),
-        *(f"The consumer's receipt for {event_id} has another digest." for event_id in preview.conflicts),
+        *(f"{count} left alone: {state}" for state, count in preview.skipped.items() if state not in preview.problems),
+        *problem_lines(preview.to_json()),
+        *(["The destination is marked as having lost receipts."] if preview.receipts_lost else []),
         f"{preview.total} deliveries to {action}{archived}.",
     ]

@@ -12,6 +12,7 @@ from uuid import UUID
 import typer
 from pydantic.alias_generators import to_camel
 
+from seapost.cli.job_problems import exit_code, problem_lines
 from seapost.model.redelivery import RedeliveryJob, RedeliveryOptions
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption, LimitOption
@@ -40,18 +41,23 @@ def client(dsn: str | None, config: Path | None, actor: str | None = None) -> Re
     return Redelivery(load_settings(file=config, flags={("database", "dsn"): dsn}), actor_name(actor))
 
 
-def report(output: Output, job: RedeliveryJob) -> ExitCode:
+def report(output: Output, jobs: Redelivery, job: RedeliveryJob) -> ExitCode:
     """Write the result of running a job."""
+    destination = job.selection.get("destination")
+    is_held = job.kind == "reconcile" and job.state == "finished" and asyncio.run(jobs.is_held(str(destination)))
+    held = f"{destination} stays held until `seapost destination reconcile {destination}` compares all its events."
     verb = "retired" if job.kind == "retire" else "queued"
     following = "resume" if job.state == "running" else "show"
     output.emit(
-        {"preview": job.preview, "job": _document(job)},
+        {"preview": job.preview, "job": _document(job), "held": is_held},
         f"{job.processed} deliveries {verb}; the job is {job.state}.",
+        *problem_lines(job.preview),
+        *([held] if is_held else []),
         f"next: seapost redelivery {following} {shlex.quote(job.idempotency_key)}",
     )
     if job.state != "finished":
         return ExitCode.PARTIAL
-    return ExitCode.CHECK_FAILED if job.preview.get("conflicts") else ExitCode.DONE
+    return exit_code(job.preview) or (ExitCode.PARTIAL if is_held else ExitCode.DONE)
 
 
 @app.command("list")
@@ -91,7 +97,7 @@ def resume(
     output, jobs, options = Output(as_json=as_json), client(dsn, config, actor), RedeliveryOptions(batch_size)
     with output.progress("resuming") as advance:
         job = asyncio.run(jobs.resume(key, authorization=authorization, options=options, progress=advance))
-    return report(output, job)
+    return report(output, jobs, job)
 
 
 @app.command()

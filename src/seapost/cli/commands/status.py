@@ -97,6 +97,7 @@ def _document(picture: Picture) -> dict[str, object]:
                 "starvedSeconds": round(one.starved_seconds, 3),
                 "scheduled": one.scheduled,
                 "pausedAt": one.paused_at,
+                "receiptsLostAt": one.receipts_lost_at,
                 "ordered": one.ordered,
                 "blocked": one.blocked,
                 "blockedKeys": [blocked_document(key) for key in picture.blocked_keys.get(one.destination, ())],

@@ -44,6 +44,11 @@ class Evidence:
 
 def diagnose(seen: Evidence) -> Diagnosis:
     """The first cause that applies."""
+    if seen.queue.receipts_lost_at is not None:
+        effect = "delivery is held" if seen.queue.ordered else "their effects are missing"
+        command = f"seapost destination reconcile {seen.queue.destination}"
+        text = f"The consumer has lost receipts, as after a restore, so {effect} until an operator runs `{command}`"
+        return _diagnosis("receipts_lost", "error", text)
     if seen.queue.paused_at is not None:
         text = f"Delivery is paused until an operator runs `seapost destination resume {seen.queue.destination}`"
         return _diagnosis("paused", "warning", text)

@@ -9,7 +9,7 @@ select n.destination, least(r.pending + h.blocked + h.matured, 100000) as pendin
        least(r.next_available_at, h.next_available_at) as next_available_at, s.suspects,
        l.leased, l.oldest_expiry_at, q.quarantined, q.unacknowledged as quarantined_unacknowledged,
        coalesce(t.fair_lanes, 1) as fair_lanes, f.lanes_due, f.starved_since,
-       h.blocked, h.scheduled, coalesce(t.ordered, false) as ordered, t.paused_at
+       h.blocked, h.scheduled, coalesce(t.ordered, false) as ordered, t.paused_at, t.receipts_lost_at
 from (select distinct m.destination from seapost.delivery_set_member as m where m.mandatory) as n
 cross join lateral seapost.destination_waiting(n.destination) as r
 cross join lateral seapost.destination_held(n.destination) as h

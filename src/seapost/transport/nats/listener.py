@@ -15,10 +15,11 @@ from seapost.model.outcome import Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.transport.deadline import ANSWER_SECONDS_MIN, MARGIN_SECONDS_MAX
+from seapost.transport.lookup import ReceiptReader
 from seapost.transport.nats.address import Address
 from seapost.transport.nats.channel import RECONNECT_SECONDS, Channel, Channels
 from seapost.transport.nats.connection import RETRY_SECONDS, cancel, describe
-from seapost.transport.nats.messages import BODY_BYTES_MAX, Keys, Kind, Message
+from seapost.transport.nats.messages import BODY_BYTES_MAX, READ_PREFIX, Keys, Kind, Message
 from seapost.transport.nats.streams import DURABLE, Stream
 from seapost.transport.protocol import Receiver
 from seapost.transport.wire import decode_request, encode_response
@@ -47,11 +48,13 @@ class NatsListener:
         receive: Receiver,
         is_ready: Callable[[], Awaitable[bool]],
         concurrency: int | None = None,
+        *,
+        read: ReceiptReader | None = None,
     ) -> None:
         self._channels = Channels(address, keys, "consumers")
         self._connection = self._channels.connection
         self._stream = Stream(self._connection)
-        self._receive, self._is_ready = receive, is_ready
+        self._receive, self._is_ready, self._read = receive, is_ready, read
         self._concurrency = concurrency or CONCURRENCY
         self._pulling: list[asyncio.Task[None]] = []
         self._working: set[asyncio.Task[None]] = set()
@@ -150,6 +153,14 @@ class NatsListener:
                 await self._send(channel, kind, body)
 
     async def _handle(self, body: bytes, seconds: float) -> bytes:
+        if self._read is not None and body.startswith(READ_PREFIX):
+            try:
+                async with asyncio.timeout(seconds):
+                    return await self._read(body.removeprefix(READ_PREFIX))
+            except Exception as error:  # noqa: BLE001 - FAILED would mean that this release cannot read receipts
+                _log.warning(LogEvent.REQUEST_FAILED, destination=self._connection.address.destination, exc_info=error)
+                self._has_failed = True
+                return b"{}"
         request = decode_request(body, body_bytes_max=BODY_BYTES_MAX)
         async with asyncio.timeout(seconds + MARGIN_SECONDS_MAX):
             outcomes = await self._receive(replace(request, timeout_seconds=seconds))

@@ -18,6 +18,8 @@ from seapost.transport.token import Bindings, TokenSigner, TokenVerifier
 TOKEN_HEADER: Final = "Seapost-Token"  # noqa: S105 - a header name
 SCOPE: Final = "seapost.nats.v1"
 BODY_BYTES_MAX: Final = 64 * 2**20
+READ_PREFIX: Final = b"read "
+"""Starts a request that reads a receipt. A consumer that takes only batches answers it with `FAILED`."""
 
 
 class Kind(StrEnum):

@@ -3,23 +3,32 @@
 from __future__ import annotations
 
 import asyncio
+import math
+import time
 from collections.abc import Sequence
 from typing import Final
+
+import orjson
 
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
 from seapost.model.delivery import Claim
 from seapost.model.errors import ContractError
+from seapost.model.latest_receipt import LatestReceipt
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
 from seapost.transport.deadline import NOT_SENT, Deadline
+from seapost.transport.lookup import UNANSWERED, Presence, presence_in, read_request
+from seapost.transport.nats import resend
 from seapost.transport.nats.address import Address
 from seapost.transport.nats.channel import Channel, Channels
 from seapost.transport.nats.connection import API_SECONDS, HEADER_BYTES_MAX, RETRY_SECONDS, cancel, describe
-from seapost.transport.nats.messages import BODY_BYTES_MAX, Keys, Kind, Message
+from seapost.transport.nats.messages import BODY_BYTES_MAX, READ_PREFIX, Keys, Kind, Message
 from seapost.transport.nats.streams import Stream
 from seapost.transport.protocol import DeliveryRequest, pack
 from seapost.transport.wire import decode_response, encode_request
 
 OFFER_SECONDS_MAX: Final = 15.0
+OLDER_RELEASE_SECONDS: Final = 600.0
+"""How long receipt reads are not tried after a consumer failed one, which it logs as an error."""
 ENVELOPE_BYTES_MAX: Final = 600_000
 """Envelopes per request. With escaping and metadata, this usually fits the default `max_payload` of 1 MiB."""
 
@@ -30,6 +39,7 @@ class NatsTransport:
     def __init__(self, address: Address, keys: Keys) -> None:
         self._channels = Channels(address, keys, "dispatchers")
         self._stream = Stream(self._channels.connection)
+        self._read_refused_at = -math.inf
 
     async def aclose(self) -> None:
         """Disconnect."""
@@ -50,6 +60,28 @@ class NatsTransport:
             for position, answer in zip(parcel.positions, answers, strict=True):
                 outcomes[sent[position]] = answer
         return outcomes
+
+    async def has_receipt(self, receipt: LatestReceipt, timeout_seconds: float) -> Presence:
+        """Ask a consumer process whether it has this receipt."""
+        deadline = Deadline(timeout_seconds)
+        if time.monotonic() - self._read_refused_at > OLDER_RELEASE_SECONDS:
+            body = READ_PREFIX + orjson.dumps(read_request(receipt))
+            with self._channels.open() as channel:
+                exchange = _Exchange(self._channels, self._stream, channel, body, deadline)
+                answer = await exchange.find_consumer() or await exchange.results()
+            if isinstance(answer, bytes):
+                return UNANSWERED if (found := presence_in(answer)) is None else found
+            if not channel.answer.done() or channel.answer.result().kind is not Kind.FAILED:
+                return answer
+            self._read_refused_at = time.monotonic()
+        if receipt.envelope is None:
+            return None
+        if resend.is_too_recent(receipt):
+            return True
+        (outcome,) = await self._call(resend.duplicate_of(receipt, receipt.envelope), deadline)
+        if isinstance(outcome, Retryable) and outcome.code is ErrorCode.DEFERRED:
+            return outcome
+        return resend.had_receipt(receipt, outcome)
 
     async def _call(self, request: DeliveryRequest, deadline: Deadline) -> Sequence[Outcome]:
         with self._channels.open() as channel:

@@ -22,6 +22,7 @@ class ArchivedEvents:
     def __init__(self, connection: store.Connection) -> None:
         self._connection = connection
         self._files: dict[int | None, _Lines] = {}  # by archive, least recently used first
+        self._unreadable: dict[tuple[str, str, str], ArchiveUnreadable] = {}
 
     async def read(self, event: store.Candidate) -> tuple[bytes, bytes]:
         """Return the event's envelope and its delivery history.
@@ -32,13 +33,21 @@ class ArchivedEvents:
         lines = self._files.pop(event.archive_id, {})
         if event.event_digest not in lines:
             files = await store.archive_files(self._connection, event.event_id, event.archive_id)
-            lines = await asyncio.to_thread(_load, *files[0]) if files else {}
+            lines = await self._open(files[0]) if files else {}
             if event.event_digest not in lines:
                 raise ArchiveUnreadable(f"Event {event.event_id} is not in its archive.")
         self._files[event.archive_id] = lines
         if len(self._files) > FILES_MAX:
             del self._files[next(iter(self._files))]
         return lines[event.event_digest]
+
+    async def _open(self, file: tuple[str, str, str]) -> _Lines:
+        if file not in self._unreadable:
+            try:
+                return await asyncio.to_thread(_load, *file)
+            except ArchiveUnreadable as error:
+                self._unreadable[file] = error
+        raise self._unreadable[file].with_traceback(None)
 
 
 def _load(location: str, manifest_sha256: str, name: str) -> _Lines:

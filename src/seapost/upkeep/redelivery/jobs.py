@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections import Counter
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Any, Final
 from uuid import UUID
 
@@ -14,11 +15,12 @@ from psycopg.pq import TransactionStatus
 
 from seapost.model.errors import InvalidArgument
 from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
+from seapost.store import reconcile
 from seapost.store import redelivery as store
+from seapost.upkeep.redelivery.findings import Comparison, Findings
 from seapost.upkeep.redelivery.scan import Scan
 
 BATCH_BYTES_MAX: Final = 16 * 1024 * 1024
-CONFLICTS_MAX: Final = 100
 POLL_SECONDS: Final = 0.2
 _DEFAULTS: Final = RedeliveryOptions()
 
@@ -29,6 +31,7 @@ async def preview_redelivery(
     selection: Selection,
     *,
     consumer: AsyncConnection[Any] | None = None,
+    shared_consumer: bool = False,
 ) -> RedeliveryPreview:
     """Count what a job would change, without changing anything.
 
@@ -36,15 +39,18 @@ async def preview_redelivery(
         kind: `redeliver` quarantined deliveries, `replay` history, `reconcile` with a consumer's receipts, or `retire`
             a destination's backlog.
         consumer: a connection to the consumer's database, for `reconcile`.
+        shared_consumer: other databases send it the same event types, so receipts for unknown events are normal.
 
     Raises:
         InvalidArgument: the selection is invalid.
         RedeliveryRefused: the active routes do not allow the job.
-        ArchiveUnreadable: an archive with selected events is missing or damaged.
+        ArchiveUnreadable: an archive with events to replay is missing or damaged.
     """
     scan = Scan(connection, store.Scope(kind, selection.to_json(), await store.now(connection)), consumer)
     groups, skipped = Counter[tuple[str, str, str]](), Counter[str]()
-    conflicts: list[UUID] = []
+    findings, destination = Findings(kind, selection), selection.destination or ""
+    state = await reconcile.state(connection, destination)
+    comparison = Comparison(connection, consumer, state, findings) if consumer and kind == "reconcile" else None
     from_archives = 0
     after = UUID(int=0)
     while after is not None:
@@ -55,10 +61,30 @@ async def preview_redelivery(
                 from_archives += one.archive_id is not None
             else:
                 skipped[one.state] += 1
-                if one.state == "conflict" and len(conflicts) < CONFLICTS_MAX:
-                    conflicts.append(one.event_id)
-    return RedeliveryPreview(
-        kind, selection, scan.scope.as_of, dict(sorted(groups.items())), dict(skipped), from_archives, conflicts
+        findings.examine(found)
+        if comparison is not None:
+            await comparison.examine(found)
+    preview = RedeliveryPreview(
+        kind, selection, scan.scope.as_of, dict(sorted(groups.items())), dict(skipped), from_archives, []
+    )
+    if comparison is not None:
+        routes = await store.routes(connection, destination)
+        await comparison.check_horizon(selection, routes)
+        if scan.scope.selection.keys() == {"destination"}:
+            await comparison.read_receipts(destination, routes, is_shared=shared_consumer)
+        preview = replace(
+            preview,
+            receipts_lost=state.is_lost,
+            last_unknown_event_id=comparison.last_unknown_event_id,
+            latest_receipt=comparison.latest_receipt,
+        )
+    if kind == "retire" and findings.unmatched:  # what is already retired is done
+        scope = store.Scope("reconcile", {"destination": destination}, await store.now(connection))
+        settled = await store.candidates(connection, scope, list(findings.unmatched))
+        findings.examine([one for one in settled if one.state == "retired"])
+    problems = findings.problems()
+    return replace(
+        preview, problems=problems, conflicts=problems["conflict"].event_ids if "conflict" in problems else []
     )
 
 
@@ -146,6 +172,7 @@ async def _run(
     options: RedeliveryOptions,
     progress: Callable[[int], None] | None,
 ) -> RedeliveryJob:
+    scan.skips_unreadable = "unreadable" in job.preview.get("problems", ())  # only if the operator was told
     waiting_since: float | None = None
     while job.state == "running":
         await _batch(connection, scan, job, actor, options.batch_size)

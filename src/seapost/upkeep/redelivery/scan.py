@@ -8,19 +8,24 @@ from uuid import UUID
 import orjson
 
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
-from seapost.model.errors import InvalidArgument
+from seapost.model.errors import ArchiveUnreadable, InvalidArgument
 from seapost.store import redelivery as store
 from seapost.store.redelivery import Candidate
 from seapost.upkeep.redelivery.archived import ArchivedEvents
 
 
 class Scan:
-    """The deliveries in one scope. A preview and its job use the same scan."""
+    """The deliveries in one scope. A preview and its job use the same scan.
+
+    Attributes:
+        skips_unreadable: a reconciliation leaves out events whose archive it cannot read, instead of failing.
+    """
 
     def __init__(self, connection: store.Connection, scope: store.Scope, consumer: store.Connection | None) -> None:
         if scope.kind == "reconcile" and consumer is None:
             raise InvalidArgument("reconcile needs `consumer`, a connection to the consumer's database.")
         self.scope = scope
+        self.skips_unreadable = True
         self.archives = ArchivedEvents(connection)
         self._connection = connection
         self._consumer = consumer if scope.kind == "reconcile" else None
@@ -34,10 +39,33 @@ class Scan:
         if self.scope.kind in {"replay", "reconcile"}:
             routes = await store.routes(self._connection, self.scope.selection["destination"])
             members = {(one.definition_digest, one.event_type, one.schema_version): one.member_id for one in routes}
-            found = [await self._resolve(one, members) if one.state == "archived" else one for one in found]
-            if self._consumer is not None:
-                found = await _compare(self._consumer, routes, found)
+            if self._consumer is None:
+                found = [await self._resolve(one, members) if one.state == "archived" else one for one in found]
+            else:
+                found = await self._reconcile(self._consumer, routes, members, found)
         return event_ids[-1], found
+
+    async def _reconcile(
+        self,
+        consumer: store.Connection,
+        routes: list[store.RouteRecord],
+        members: dict[tuple[str, str, str], int],
+        found: list[Candidate],
+    ) -> list[Candidate]:
+        """Compare with the receipts first, so that only the archives of missing events are read."""
+        compared = {one.event_id: one for one in await _compare(consumer, routes, found)}
+        purged: list[Candidate] = []
+        for one in found:
+            if one.archive_id is not None and compared[one.event_id].is_selected:
+                try:
+                    _ = await self.archives.read(one)
+                    purged.append(await self._resolve(one, members) if one.state == "archived" else one)
+                except ArchiveUnreadable:
+                    if not self.skips_unreadable:
+                        raise
+                    purged.append(one._replace(state="unreadable", is_selected=False))
+        compared |= {one.event_id: one for one in await _compare(consumer, routes, purged)}
+        return list(compared.values())
 
     async def _resolve(self, event: Candidate, members: dict[tuple[str, str, str], int]) -> Candidate:
         """Look up in the archive whether a purged event was delivered to the destination, and by which route."""
@@ -66,7 +94,7 @@ async def _compare(
                 raise InvalidArgument(
                     "A publish_only or webhook destination keeps no receipts to reconcile with; use replay."
                 )
-            differences = await store.compare(consumer, route, acknowledged)
+            differences = await store.compare(consumer, route, {one.event_id: one.event_digest for one in acknowledged})
             states |= {one.event_id: differences.get(one.event_id, "received") for one in acknowledged}
     return [
         one._replace(state=states.get(one.event_id, one.state), is_selected=states.get(one.event_id) == "missing")

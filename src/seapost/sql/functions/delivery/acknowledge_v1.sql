@@ -63,10 +63,10 @@ begin
             as g (event_id, attempt_id, token, event_digest, receipt_ref, receipt_candidate, place) order by event_id),
     held as materialized (  -- lateral: one index probe per argument, whatever the statistics of an often empty table say
         select g.event_id, g.attempt_id, g.receipt_ref, sha256(g.receipt_candidate) as receipt_digest, l.member_id,
-            g.place, g.event_id = any (v_again) as is_again
+            g.place, g.event_digest, l.attempt_count, g.event_id = any (v_again) as is_again
         from given as g
         cross join lateral (
-            select l.member_id, array_position(v_members, l.member_id) as line from seapost.delivery_lease as l
+            select l.member_id, l.attempt_count, array_position(v_members, l.member_id) as line from seapost.delivery_lease as l
             where l.event_id = g.event_id and l.destination = p_destination and l.attempt_id = g.attempt_id
               and l.token = g.token and l.event_digest = g.event_digest and l.member_id = any (v_members)
             for update) as l
@@ -88,6 +88,10 @@ begin
     frozen as (
         insert into seapost.delivery_acknowledgement (event_id, attempt_id, acknowledged_at, destination, receipt_digest, receipt_ref)
         select h.event_id, h.attempt_id, v_moment, p_destination, h.receipt_digest, h.receipt_ref from held as h where not h.is_again),
+    latest as (  -- a first attempt if there is one, because its receipt is certainly new
+        insert into seapost.latest_receipt (acknowledged_at, event_id, member_id, is_repeat, destination, event_digest, receipt_digest, receipt_ref)
+        select v_moment, h.event_id, h.member_id, h.is_again or h.attempt_count > 1, p_destination, h.event_digest, h.receipt_digest, h.receipt_ref
+        from held as h where p_receipt_type not in ('WebhookReceipt', 'PublishReceipt') order by 4, 2 desc limit 1 on conflict do nothing),
     published as (
         insert into seapost.publication (event_id, published_at)
         select h.event_id, v_moment from held as h where h.member_id = any (v_alone) and not h.is_again)

@@ -3,7 +3,7 @@
 -- too small for all. `p_low` has one timestamp per shard, from shard 0, at which the last claim ended. It only skips dead index
 -- entries: claim without it periodically to find rows that committed late. `p_suspects` claims deliveries whose last attempts
 -- got no response. `p_bytes_max` limits the total envelope size (null: no limit); the first delivery is claimed whatever its
--- size. A paused destination returns nothing, and an ordered one at most one delivery per key (CLM-01..03, CLM-04, F23, AMB-48).
+-- size. A paused or held destination returns nothing, and an ordered one at most one delivery per key (CLM-01..03, CLM-04, F23, AMB-48).
 -- Locks: the advisory lock "destination", shared; those of delivery_prepare_claim; for suspects, the advisory lock "suspects"
 -- of the destination; up to p_limit delivery_ready rows, SKIP LOCKED.
 -- Errors: SP012 wrong isolation level (suspects, ordered destinations), SP013 invalid argument.
@@ -42,7 +42,7 @@ declare
 begin
     if v_problem is not null then
         raise exception using errcode = 'SP013', message = v_problem;
-    elsif v_setting.paused_at is not null then
+    elsif v_setting.paused_at is not null or v_setting.ordered and v_setting.receipts_lost_at is not null then
         return;
     end if;
     p_low := seapost.delivery_prepare_claim(p_destination, v_setting.ordered, p_low, v_moment);

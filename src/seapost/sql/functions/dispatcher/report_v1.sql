@@ -52,4 +52,5 @@ begin
     delete from seapost.destination_minute as m where m.ctid = any (array(
         select o.ctid from seapost.destination_minute as o where o.minute_at < v_now - interval '25 hours'
         order by o.minute_at limit 100 for update skip locked));
+    perform seapost.reconcile_prune(p_destination);
 end $$;

@@ -1,5 +1,6 @@
 -- Purpose: writes the aggregate's next revision into each envelope that has bit 4 in `p_generated`; the revision already in the
--- envelope is the minimum. A repeated event ID gets the revision it was stored with and uses none up (KEY-07).
+-- envelope is the minimum. A repeated event ID gets the revision it was stored with and uses none up (KEY-07). Revisions are
+-- above the floor, except those of events for a projection, which would wait for the skipped ones.
 -- Locks: the aggregate_counter rows in key order, so revisions commit in order and a rollback leaves no gap.
 -- Errors: SP006 invalid envelope; 40001 above READ COMMITTED when another transaction assigned a revision of the aggregate.
 create or replace function seapost.outbox_assign_revisions(p_envelopes bytea[], p_generated int[])
@@ -11,14 +12,16 @@ as $$
 declare
     v_envelopes bytea[] := array(select unnest(p_envelopes));
     v_revisions bigint[] := array_fill(null::bigint, array[cardinality(p_envelopes)]);
+    v_floor constant bigint := (select f.revision from seapost.revision_floor as f where f.only_row);
     v_event record;
     v_last bigint;
+    v_skipped bigint;
     v_revision bigint;
 begin
     for v_event in
         select g.*, lag(g.line) over w is null as opens, lead(g.line) over w is null as closes,
             min(g.line) over (partition by g.event_id) as first_line
-        from (select u.line, h.event_id, h.aggregate_kind as kind, h.aggregate_id as id, h.aggregate_revision as minimum,
+        from (select u.line, h.event_id, h.event_type, h.aggregate_kind as kind, h.aggregate_id as id, h.aggregate_revision as minimum,
                   coalesce(convert_from(h.envelope, 'UTF8')::jsonb ->> 'producer', '') as producer
               from unnest(p_envelopes, p_generated) with ordinality as u (envelope, generated, line)
               cross join lateral seapost.outbox_envelope_headers(array[u.envelope]) as h
@@ -36,8 +39,14 @@ begin
                 where r.producer = v_event.producer and r.aggregate_kind = v_event.kind and r.aggregate_id = v_event.id
                 order by r.aggregate_revision desc limit 1));
         end if;
+        v_skipped := null;
+        if v_floor > v_last then
+            select v_floor into v_skipped where not exists (
+                select from seapost.delivery_set_member as m join seapost.delivery_set_version as v on v.definition_id = m.definition_id
+                where v.status = 'active' and m.event_type = v_event.event_type and m.projection_name is not null);
+        end if;
         v_revision := coalesce(v_revisions[v_event.first_line], (select k.revision from seapost.ordering_key_of(v_event.event_id) as k),
-            greatest(v_last + 1, v_event.minimum));
+            greatest(v_last + 1, v_skipped + 1, v_event.minimum));
         v_revisions[v_event.line] := v_revision;
         v_last := greatest(v_last, v_revision);
         -- `aggregate` is the first member of a canonical envelope, and no string can contain these unescaped quotes.

@@ -23,9 +23,11 @@ begin
     if (p_limit between 1 and 10000) is not true or p_after is null then
         raise exception using errcode = 'SP013', message = 'the batch size must be 1 to 10000, and p_after not null';
     end if;
-    v_low := greatest(seapost.archive_border(greatest((p_selection ->> 'since')::timestamptz, 'epoch')),
-        (select u.id::uuid from jsonb_array_elements_text(p_selection -> 'eventIds') as u (id) order by 1 limit 1));
-    if p_kind in ('replay', 'reconcile') and v_low <= v_horizon and p_after < v_horizon then
+    v_low := seapost.archive_border(greatest((p_selection ->> 'since')::timestamptz, 'epoch'));
+    -- An event that was delivered late is still known below the horizon. Reconciliation reports what it cannot compare.
+    if p_kind = 'replay' and v_low <= v_horizon and p_after < v_horizon and (not p_selection ? 'eventIds' or exists (
+            select from jsonb_array_elements_text(p_selection -> 'eventIds') as u (id)
+            where u.id::uuid between v_low and v_horizon and not exists (select from seapost.ordering_key_of(u.id::uuid)))) then
         raise exception using errcode = 'SP071', message = format('cannot %s events older than the retention horizon; select since %s or later',
             p_kind, seapost.archive_moment(seapost.retention_moment(v_horizon) + interval '1 second'));
     end if;

@@ -1,6 +1,6 @@
 -- Purpose: records a job with the preview that the operator confirmed, and returns its ID. Repeating an idempotency key returns
 -- the first job; if that is still running, it continues under the given authorization (RTY-07).
--- Locks: the authorization's row, shared; the job's row.
+-- Locks: the authorization's row, shared; the job's row; those of reconcile_begin.
 -- Errors: SP013 invalid argument, SP070 not authorized, SP071 the key belongs to another request, or the routes do not allow
 -- the job.
 create or replace function seapost.redelivery_start_v1(
@@ -31,6 +31,9 @@ begin
     on conflict (idempotency_key) do nothing returning * into v_job;
     if found then
         perform seapost.audit_append(p_operator, 'redelivery.start', format('%s: %s, case %s', v_job.job_id, p_kind, p_case_id), v_digest);
+        if p_kind = 'reconcile' then
+            perform seapost.reconcile_begin(v_job);
+        end if;
         return v_job.job_id;
     end if;
     select j.* into v_job from seapost.redelivery_job as j where j.idempotency_key = p_key for update;

@@ -2,8 +2,9 @@
 -- the cursor has moved. The job's selection is applied to `p_event_ids` again, so the caller can only narrow it. `p_envelopes`
 -- are the purged events among them, in any order. A null `p_last` finishes the job, except that the retirement of a whole
 -- destination starts another pass if deliveries are left. That of a selection keeps its cursor until the batch's leases have ended.
+-- A reconciliation waits for the leases of a held destination.
 -- Locks: the advisory locks "retention hold", shared, and "redelivery"; the job's row; its authorization's row, shared; for a
--- retirement the advisory lock "delivery set", shared, and the queue rows.
+-- retirement the advisory lock "delivery set", shared, and the queue rows; those of reconcile_finish.
 -- Errors: SP012 wrong isolation level, SP013 invalid argument, SP070 not authorized, SP071 the routes do not allow the job, or
 -- an archived envelope is missing or altered.
 create or replace function seapost.redelivery_step_v1(
@@ -52,7 +53,7 @@ begin
             or exists (select from seapost.outbox_quarantine as q where q.destination = v_destination)) then
         perform seapost.delivery_recover_v1(10000);  -- the destination's dispatcher may be gone permanently
         update seapost.redelivery_job as j set last_event_id = default where j.job_id = p_job_id;
-    else
+    elsif (case v_job.kind when 'reconcile' then seapost.reconcile_finish(v_job) else true end) then
         update seapost.redelivery_job as j set state = 'finished', ended_at = seapost.clock_now() where j.job_id = p_job_id;
         perform seapost.audit_append(p_operator, 'redelivery.finish',
             format('%s: %s, %s deliveries', p_job_id, v_job.kind, v_job.processed), null);

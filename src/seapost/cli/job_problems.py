@@ -1,0 +1,44 @@
+"""Says what a redelivery job leaves out or cannot repair, from the stored form of its preview."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from seapost.runtime.cli.exit_codes import ExitCode
+
+_DIFFERENCES: Final = {
+    "conflict": "the consumer's receipt has another digest than the event",
+    "out_of_order": "applied while a lower revision of the key was missing; check the consumer's state of these keys",
+    "unknown_receipt": (
+        "the consumer has applied these events, but the outbox does not have them, as after its restore. "
+        'The job moves revision="next" ahead. If they came from another database, pass --shared-consumer'
+    ),
+}
+_LEFT_OUT: Final = {
+    "beyond_horizon": "events up to this one have expired from the outbox, and the consumer may have lost some",
+    "expired": "at or below the consumer's receipt horizon, so it cannot be applied; see `seapost retention plan`",
+    "not_matched": "named with --event, but unknown or without a delivery that this command can select",
+    "quarantined": "run `seapost quarantine redeliver`",
+    "unreadable": "purged, and the archive cannot be read",
+    "version_not_routed": "the destination takes only other versions of the event type",
+}
+
+
+def problem_lines(preview: Mapping[str, Any]) -> list[str]:
+    """Each problem with its reason and its events."""
+    lines: list[str] = []
+    for reason, problem in preview.get("problems", {}).items():
+        count, events = problem["count"], problem["eventIds"]
+        lines.append(f"{reason} ({count}): {(_DIFFERENCES | _LEFT_OUT).get(reason, 'left out')}.")
+        lines += [f"  {event_id}" for event_id in events]
+        lines += [f"  and {count - len(events)} more"] if count > len(events) else []
+    return lines
+
+
+def exit_code(preview: Mapping[str, Any]) -> ExitCode:
+    """7 if producer and consumer disagree, 8 if anything else is left out, otherwise 0."""
+    problems = preview.get("problems", {})
+    if preview.get("conflicts") or problems.keys() & _DIFFERENCES.keys():
+        return ExitCode.CHECK_FAILED
+    return ExitCode.PARTIAL if problems else ExitCode.DONE

@@ -1,0 +1,143 @@
+"""Finds what a job cannot do or repair, so that its command does not report success."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Sequence
+from typing import Final
+from uuid import UUID
+
+import orjson
+
+from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
+from seapost.model.redelivery import JobKind, Problem, Selection
+from seapost.store import reconcile
+from seapost.store import redelivery as store
+from seapost.store.reconcile import StoredReceipt
+from seapost.store.redelivery import Candidate, RouteRecord
+
+EVENTS_LISTED_MAX: Final = 100
+
+_LEFT_OUT: Final = frozenset({"conflict", "quarantined", "unreadable", "version_not_routed"})
+_COMPARED: Final = frozenset({"received", "conflict", "expired", "missing", "unreadable"})
+
+
+class Findings:
+    """Collects the problems of one preview. `unmatched` has the selected event IDs that no page has shown."""
+
+    def __init__(self, kind: JobKind, selection: Selection) -> None:
+        # To a reconciliation, `expired` means applied long ago.
+        self._left_out = _LEFT_OUT if kind == "reconcile" else _LEFT_OUT | {"expired"}
+        self.unmatched = {UUID(str(one)) for one in selection.event_ids or ()}
+        self._counts = Counter[str]()
+        self._events = defaultdict[str, list[UUID]](list)
+
+    def add(self, reason: str, event_id: UUID) -> None:
+        """Count one event."""
+        self._counts[reason] += 1
+        if self._counts[reason] <= EVENTS_LISTED_MAX:
+            self._events[reason].append(event_id)
+
+    def examine(self, found: Sequence[Candidate]) -> None:
+        """Count the deliveries of a page that are left out."""
+        for one in found:
+            if one.state != "unrouted" or one.is_selected:
+                self.unmatched.discard(one.event_id)
+            if not one.is_selected and one.state in self._left_out:
+                self.add(one.state, one.event_id)
+
+    def problems(self) -> dict[str, Problem]:
+        """The result, after the last page."""
+        while self.unmatched:
+            self.add("not_matched", self.unmatched.pop())
+        return {reason: Problem(count, sorted(self._events[reason])) for reason, count in sorted(self._counts.items())}
+
+
+class Comparison:
+    """The checks of a reconciliation besides the search for missing receipts.
+
+    Attributes:
+        last_unknown_event_id, latest_receipt: the results of `read_receipts`.
+    """
+
+    def __init__(
+        self, outbox: store.Connection, consumer: store.Connection, state: reconcile.State, findings: Findings
+    ) -> None:
+        self._outbox, self._consumer = outbox, consumer
+        self._state = state
+        self._findings = findings
+        self._lowest_missing: dict[str, int] = {}
+        self._oldest: Candidate | None = None
+        self.last_unknown_event_id: UUID | None = None
+        self.latest_receipt: dict[str, object] = {}
+
+    async def examine(self, found: Sequence[Candidate]) -> None:
+        """Report the events of a page that the consumer has applied although it lacks a lower revision."""
+        compared = [one for one in found if one.state in _COMPARED]
+        if self._oldest is None and (horizon := self._state.horizon) is not None:
+            self._oldest = next((one for one in compared if one.event_id > horizon), None)
+        if not self._state.is_ordered or not (self._lowest_missing or any(one.is_selected for one in compared)):
+            return
+        keys = await reconcile.events(self._outbox, [one.event_id for one in compared])
+        for one in sorted(compared, key=lambda one: not one.is_selected):
+            if (place := keys.get(one.event_id)) is not None:
+                key, revision = place
+                lowest = self._lowest_missing.get(key, revision)
+                if one.is_selected:
+                    self._lowest_missing[key] = min(lowest, revision)
+                elif one.state == "received" and lowest < revision:
+                    self._findings.add("out_of_order", one.event_id)
+
+    async def check_horizon(self, selection: Selection, routes: Sequence[RouteRecord]) -> None:
+        """Report the outbox's horizon, unless the consumer's receipts show that its backup is newer than that."""
+        horizon, since = self._state.horizon, selection.since
+        if horizon is None or selection.event_ids is not None:
+            return
+        if since is not None and int(since.timestamp() * 1000) > horizon.int >> 80:
+            return
+        if self._oldest is not None and self._oldest.state not in {"missing", "unreadable"}:
+            return
+        for route in {one.owner: one for one in routes}.values():
+            if (await store.compare(self._consumer, route, {horizon: b""})).get(horizon) in {"expired", "conflict"}:
+                return
+        self._findings.add("beyond_horizon", horizon)
+
+    async def read_receipts(self, destination: str, routes: Sequence[RouteRecord], *, is_shared: bool) -> None:
+        """Report new receipts for events that the outbox does not have, and find the latest of the others."""
+        routes = [one for one in routes if one.receipt_type not in DISPATCHER_RECEIPTS]
+        reported = self._state.last_unknown_event_id or UUID(int=0)
+        active = {one.owner for one in routes if one.is_active}
+        latest: StoredReceipt | None = None
+        for owner, route in {one.owner: one for one in routes}.items():
+            members = {(destination, r.event_type, r.schema_version): r.member_id for r in routes if r.owner == owner}
+            after = UUID(int=0)
+            while page := await reconcile.receipts(self._consumer, route, after=after):
+                after = page[-1].event_id
+                known = await reconcile.events(self._outbox, [one.event_id for one in page])
+                for one in page:
+                    if (member_id := members.get(_subject(one))) is None:
+                        continue  # from another producer
+                    if one.event_id not in known and one.event_id > reported and not is_shared:
+                        self._findings.add("unknown_receipt", one.event_id)
+                        self.last_unknown_event_id = max(self.last_unknown_event_id or reported, one.event_id)
+                    is_later = latest is None or one.committed_at >= latest.committed_at
+                    if is_later and known.get(one.event_id) and owner in active:
+                        latest, self.latest_receipt = one, _document(one, member_id)
+
+
+def _subject(receipt: StoredReceipt) -> tuple[str, str, str]:
+    try:
+        content = orjson.loads(receipt.candidate)
+        return str(content["destination"]), str(content["eventType"]), str(content["eventSchemaVersion"])
+    except (KeyError, TypeError, ValueError):
+        return "", "", ""
+
+
+def _document(receipt: StoredReceipt, member_id: int) -> dict[str, object]:
+    return {
+        "eventId": str(receipt.event_id),
+        "memberId": member_id,
+        "eventDigest": receipt.event_digest.hex(),
+        "digest": receipt.digest.hex(),
+        "ref": receipt.reference,
+    }
