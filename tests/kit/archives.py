@@ -69,18 +69,23 @@ def archived(kernel: Kernel) -> list[UUID]:
     return [event_id for (event_id,) in kernel.rows("select event_id from seapost.archived_event order by event_id")]
 
 
+def overwrite(place: Folder, name: str, data: bytes) -> None:
+    """Replace a file, which Seapost itself never does."""
+    (Path(place.location) / name).write_bytes(data)
+
+
 def rewrite(place: Folder, name: str, change: Callable[[list[bytes]], list[bytes]]) -> None:
     """Change the lines of a file, and make the manifest agree with the file again: a forgery, not a fault of a disk."""
     archive = Archive(place)
     [file] = [one for one in archive.manifest.files if one.name == name]
     lines = change(list(archive.lines(file)))
     data = compressed(lines)
-    place.write(name, data)
+    overwrite(place, name, data)
     document = json.loads(place.read(MANIFEST))
     for entry in document["files"]:
         if entry["name"] == name:
             entry.update(bytes=len(data), sha256=sha256(data).hexdigest(), lines=len(lines))
-    place.write(MANIFEST, builders.canonical(document))
+    overwrite(place, MANIFEST, builders.canonical(document))
 
 
 def verdict_at(folder: Path) -> Verdict:

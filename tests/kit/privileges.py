@@ -40,8 +40,9 @@ OPERATIONS = {
     "projection_tables",
     "completeness_snapshots",
 }
-RETENTION = {"legal_holds", "retained_events", "retention_runs", "retention_settings"}
 RECONCILIATION = {"reconcile_events_v1", "reconcile_receipts_v1", "reconcile_state_v1"}
+RETENTION = {"consumer_horizons", "legal_holds", "retained_events", "retention_runs", "retention_settings"}
+HORIZONS = {"retention_expirable_v1", "retention_holders_v1", "retention_horizons_v1"}
 
 SELECT: dict[str, set[str]] = {
     "producer": READS_FOR_ALL | DEFINITIONS,
@@ -119,6 +120,7 @@ EXECUTE: dict[str, set[str]] = {
     "operator": {
         *RECONCILIATION,
         "reconcile_waive_v1",
+        *HORIZONS,
         "destination_failure_v1",
         "inbox_lookup_v1",
         "outbox_search_v1",
@@ -171,6 +173,7 @@ EXECUTE: dict[str, set[str]] = {
     },
     "auditor": {
         *RECONCILIATION,
+        *HORIZONS,
         "destination_failure_v1",
         "inbox_lookup_v1",
         "outbox_search_v1",
@@ -196,35 +199,20 @@ EXECUTE: dict[str, set[str]] = {
         "projection_current",
     },
     "keeper": {
+        *HORIZONS,
+        *("archive_move_v1", "archive_name_v1", "archive_write_off_v1", "retention_announce_v1", "retention_files_v1"),
         "retention_consumers_v1",
         "retention_expire_history_v1",
         "retention_expire_receipts_v1",
         "retention_owed_v1",
-        "bootstrap_begin_v1",
-        "bootstrap_compare_v1",
-        "bootstrap_finish_v1",
-        "bootstrap_move_v1",
-        "bootstrap_set_aside_v1",
-        "bootstrap_stored_v1",
-        "bootstrap_take_v1",
+        *(f"bootstrap_{name}_v1" for name in ["begin", "compare", "finish", "move", "set_aside", "stored", "take"]),
         *(
             f"archive_{name}_v1"
             for name in ["add", "approve", "begin", "choose", "definitions", "files", "read", "restart", "seal", "view"]
         ),
         "clock_now",
-        "retention_begin_v1",
-        "retention_drop_v1",
-        "retention_examine_v1",
-        "retention_extend_v1",
-        "retention_hold_v1",
-        "retention_lead_v1",
-        "retention_leave_v1",
-        "retention_look_v1",
-        "retention_receipts_v1",
-        "retention_refusal_v1",
-        "retention_release_v1",
-        "retention_set_v1",
-        "retention_status_v1",
+        *(f"retention_{name}_v1" for name in ["begin", "drop", "examine", "extend", "hold", "lead", "leave"]),
+        *(f"retention_{name}_v1" for name in ["look", "receipts", "refusal", "release", "set", "status"]),
     },
 }
 
@@ -232,6 +220,8 @@ EXECUTE: dict[str, set[str]] = {
 INVOKER_FUNCTIONS = {
     "guard_is_expiring",
     "retention_expiry",
+    "retention_is_expired",
+    "retention_late",
     "archive_is_finished",
     "archive_redeliveries",
     "archive_restore_redeliveries",

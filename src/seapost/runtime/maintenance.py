@@ -5,10 +5,9 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import AsyncGenerator, Callable, Generator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import ExitStack, asynccontextmanager, contextmanager
 from dataclasses import asdict
 from typing import Any, Final
-from uuid import UUID
 
 from psycopg import Connection
 
@@ -18,7 +17,6 @@ from seapost.model.errors import InvalidSetting
 from seapost.runtime.databases import direct_dsn_of
 from seapost.runtime.identity import actor_name
 from seapost.runtime.settings import DatabaseSettings, Settings, resolve_settings
-from seapost.store import horizons
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.upkeep.archive.places import open_place
@@ -42,7 +40,7 @@ def maintain(
     Blocks until the pass has ended. Safe to interrupt and to run from several hosts.
 
     Returns:
-        A report for `"database"`, and for `"consumer"` if that is another database. Check their `problems`.
+        A report for `"database"`, and for `"consumer"` if that is another database. Check their `is_done`.
 
     Raises:
         InvalidSetting: the policy is incomplete, or a database is behind a pooler and has no `direct_dsn`.
@@ -66,7 +64,8 @@ async def maintaining(settings: Settings) -> AsyncGenerator[None]:
                     if report.problems:
                         _log.error(LogEvent.MAINTENANCE_FAILED, section=section, reason="; ".join(report.problems))
                     else:
-                        _log.info(LogEvent.MAINTENANCE_FINISHED, section=section, **asdict(report))
+                        log = _log.warning if report.left_out else _log.info
+                        log(LogEvent.MAINTENANCE_FINISHED, section=section, **asdict(report))
             except _Stopped:
                 return
             except Exception as error:  # noqa: BLE001 - delivery goes on, and the next pass tries again
@@ -102,6 +101,7 @@ class _Pass:
         root = open_place(given.archive_to)
         self._policy = Policy(root, given.keep_days, given.partition_days, given.horizon_days, drill_dsn)
         self._actor, self._role = actor, given.role
+        self._producers = [check_dsn(one.get_secret_value()) for one in given.producer_dsns]
         self._databases: dict[str, str] = {}
         if settings.is_one_database or settings.database.dsn or settings.database.embedded:
             self._databases["database"] = session_dsn(settings.database, "database")
@@ -110,14 +110,16 @@ class _Pass:
 
     def run(self, checkpoint: Callable[[object], None]) -> dict[str, MaintenanceReport]:
         reports: dict[str, MaintenanceReport] = {}
-        owed: dict[str, UUID] = {}
         for section, dsn in self._databases.items():
             with self._connected(dsn) as connection:
-                if self._policy.horizon_days is not None:
-                    owed |= {name: min(one, owed.get(name, one)) for name, one in horizons.owed(connection).items()}
                 work = Maintenance(connection, self._policy, actor=self._actor, checkpoint=checkpoint)
-                reports[section] = work.run(owed)
+                reports[section] = work.run(self._outboxes)
         return reports
+
+    @contextmanager
+    def _outboxes(self) -> Generator[list[Connection[Any]]]:
+        with ExitStack() as stack:
+            yield [stack.enter_context(self._connected(dsn)) for dsn in (*self._databases.values(), *self._producers)]
 
     @contextmanager
     def _connected(self, dsn: str) -> Generator[Connection[Any]]:

@@ -23,7 +23,10 @@ class MaintenanceSettings(BaseModel):
         default=None,
         ge=2,
         le=36_600,
-        description="Age at which receipts expire and events can no longer be replayed. Never, if unset.",
+        description="Days after delivery at which receipts expire and replay ends. Never, if unset.",
+    )
+    producer_dsns: tuple[SecretStr, ...] = Field(
+        default=(), description="Other outbox databases that deliver to these consumers. Horizons wait for them too."
     )
     drill_dsn: SecretStr | None = Field(
         default=None, description="A server on which drills create temporary databases. If unset, an embedded one."

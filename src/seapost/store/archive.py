@@ -18,6 +18,9 @@ if TYPE_CHECKING:
 
 _BEGIN: Final = "select * from seapost.archive_begin_v1(%b, %b, %b, %b, %b)"
 _RESTART: Final = "select seapost.archive_restart_v1(%b::int, %b, %b)"
+_NAME: Final = "select seapost.archive_name_v1(%b::int, %b, %b, %b::text, %b)"
+_MOVE: Final = "select seapost.archive_move_v1(%b, %b, %b, %b)"
+_WRITE_OFF: Final = "select seapost.archive_write_off_v1(%b, %b, %b)"
 _CHOOSE: Final = "select * from seapost.archive_choose_v1(%b::int, %b, %b::int, %b::bigint)"
 _READ: Final = "select * from seapost.archive_read_v1(%b, %b)"
 _ADD: Final = "select seapost.archive_add_v1(%b::int, %b::int, %b, %b::bigint, %b, %b, %b)"
@@ -31,7 +34,7 @@ _VIEW: Final = "select * from seapost.archive_view_v1(%b, %b)"
 _APPROVE: Final = "select seapost.archive_approve_v1(%b, %b, %b)"
 _LIST: Final = (
     "select archive_id, source_kind, source_id, location, started_at, sealed_at, registered_count, source_sha256,"
-    " manifest_sha256, approved_at, approved_by from seapost.archives order by archive_id"
+    " manifest_sha256, approved_at, approved_by, written_off_at, lost_count from seapost.archives order by archive_id"
 )
 
 
@@ -89,7 +92,7 @@ class RegisteredFile(NamedTuple):
 
 
 class ArchiveRecord(NamedTuple):
-    """An archive that this database knows."""
+    """An archive that this database knows. `lost_events` had been purged when it was written off."""
 
     archive_id: int
     source_kind: str
@@ -102,6 +105,8 @@ class ArchiveRecord(NamedTuple):
     manifest_sha256: str | None
     approved_at: datetime | None
     approved_by: str | None
+    written_off_at: datetime | None = None
+    lost_events: int | None = None
 
 
 class ViewRecord(NamedTuple):
@@ -122,6 +127,19 @@ def begin(
 def restart(connection: psycopg.Connection[Any], *, archive_id: int, location: str, actor: str) -> None:
     """Forget the files of an archive that is not sealed; its events must be written again."""
     _ = call(connection, _RESTART, (archive_id, location, actor))
+
+
+def name(
+    connection: psycopg.Connection[Any],
+    *,
+    archive_id: int,
+    source_id: str,
+    location: str,
+    unusable: str | None,
+    actor: str,
+) -> str:
+    """The name to write under: `source_id` if nothing was written yet or its present name is `unusable`."""
+    return call(connection, _NAME, (archive_id, source_id, location, unusable, actor))[0][0]
 
 
 def choose(connection: psycopg.Connection[Any], *, archive_id: int, after: UUID, limit: int, size: int) -> Chosen:
@@ -176,6 +194,16 @@ def seal(connection: psycopg.Connection[Any], *, archive_id: int, manifest: byte
 def archives(connection: psycopg.Connection[Any]) -> list[ArchiveRecord]:
     """Every archive of this database."""
     return [ArchiveRecord(*row) for row in call(connection, _LIST)]
+
+
+def move(connection: psycopg.Connection[Any], *, source_id: str, digest: bytes, location: str, actor: str) -> None:
+    """Record the location of the sealed archive with this manifest digest."""
+    _ = call(connection, _MOVE, (source_id, digest, location, actor))
+
+
+def write_off(connection: psycopg.Connection[Any], *, source_id: str, reason: str, actor: str) -> int:
+    """Declare a sealed archive lost, and return how many of its events were already purged."""
+    return call(connection, _WRITE_OFF, (source_id, reason, actor))[0][0]
 
 
 # Restoring, as the owner of the schema ------------------------------------------------------------------------

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from psycopg import Connection
@@ -11,19 +11,55 @@ from psycopg import Connection
 from seapost.store.calls import call
 
 
+class Horizon(NamedTuple):
+    """A row of `retention_horizons_v1`."""
+
+    consumer: str | None
+    event_id: UUID | None
+    expiry: datetime | None
+    exemption: str | None
+
+
+class Holder(NamedTuple):
+    """A row of `retention_holders_v1`."""
+
+    consumer: str
+    destination: str
+    reason: str
+    event_id: UUID
+    event_count: int
+
+
 def now(connection: Connection[Any]) -> datetime:
     """The database's time."""
     return call(connection, "select seapost.clock_now()")[0][0]
 
 
-def consumers(connection: Connection[Any]) -> list[str]:
-    """The consumers that have receipts in this database."""
-    return [name for (name,) in call(connection, "select seapost.retention_consumers_v1()")]
+def horizons(connection: Connection[Any], days: int | None) -> list[Horizon]:
+    """The horizon of the purged events, then that of each consumer with receipts in this database."""
+    return [Horizon(*row) for row in call(connection, "select * from seapost.retention_horizons_v1(%s::int)", (days,))]
 
 
-def owed(connection: Connection[Any]) -> dict[str, UUID]:
-    """Each consumer's oldest event that is queued or quarantined in this outbox."""
-    return {row[0]: row[1] for row in call(connection, "select * from seapost.retention_owed_v1()")}
+def announced(outbox: Connection[Any]) -> list[Horizon]:
+    """The consumers' horizons as this outbox knows them."""
+    query = "select consumer, event_id, null, null from seapost.consumer_horizons order by consumer"
+    return [Horizon(*row) for row in call(outbox, query)]
+
+
+def holders(outbox: Connection[Any], consumer: str, *, to: UUID, since: datetime) -> list[Holder]:
+    """The events up to `to` that this outbox owes the consumer, or has delivered to it since a time."""
+    query = "select * from seapost.retention_holders_v1(%s, %s) where consumer = %s"
+    return [Holder(*row) for row in call(outbox, query, (to, since, consumer))]
+
+
+def expirable(connection: Connection[Any], consumer: str, *, expiry: datetime, before: UUID | None) -> UUID | None:
+    """The highest event whose receipt is old enough to delete."""
+    return call(connection, "select seapost.retention_expirable_v1(%s, %s, %s)", (consumer, expiry, before))[0][0]
+
+
+def announce(outbox: Connection[Any], consumer: str, event_id: UUID, *, is_reached: bool) -> bool:
+    """Record a consumer's horizon in an outbox; False if it has yet to move and would pass an event that is owed."""
+    return call(outbox, "select seapost.retention_announce_v1(%s, %s, %s)", (consumer, event_id, is_reached))[0][0]
 
 
 def expire_receipts(

@@ -170,8 +170,8 @@ async def archives(connection: Connection, before: int, limit: int) -> list[Arch
     """Archives, newest first."""
     query = (
         "select archive_id, source_kind, source_id, location, started_at, sealed_at, registered_count, source_sha256,"
-        " manifest_sha256, approved_at, approved_by from seapost.archives where archive_id < %s"
-        " order by archive_id desc limit %s"
+        " manifest_sha256, approved_at, approved_by, written_off_at, lost_count from seapost.archives"
+        " where archive_id < %s order by archive_id desc limit %s"
     )
     return [ArchiveRecord(*row) for row in await call_async(connection, query, (before, limit))]
 

@@ -195,6 +195,11 @@ def examine(connection: Connection, run_id: int, *, limit: int) -> str:
     return state
 
 
+def files(connection: Connection, run_id: int) -> list[tuple[str, str, str, list[str]]]:
+    """The archives that a purge relies on: each one's name, location, manifest digest and the files concerned."""
+    return call(connection, "select * from seapost.retention_files_v1(%b::int)", (run_id,))
+
+
 def leave(connection: Connection, run_id: int, *, wait_milliseconds: int) -> bool:
     """Exchange the partitions; False when it must be examined again.
 

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Mapping
-from contextlib import contextmanager
-from dataclasses import dataclass, field
+from collections.abc import Callable, Generator, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass, field, replace
 from datetime import UTC, timedelta
 from functools import partial
 from hashlib import sha256
 from typing import Any, Final
-from uuid import UUID
 
 from psycopg import Connection, sql
 from psycopg.conninfo import make_conninfo
@@ -20,13 +19,19 @@ from seapost.model.errors import SeapostError
 from seapost.store import archive as archives
 from seapost.store import horizons, retention
 from seapost.telemetry.metrics import release
+from seapost.upkeep import horizon
+from seapost.upkeep.archive.custody import explained_loss
 from seapost.upkeep.archive.drill import Drill, throw_away_server
 from seapost.upkeep.archive.export import KINDS, Export
-from seapost.upkeep.archive.places import Place, open_place
-from seapost.upkeep.archive.reading import Archive
-from seapost.upkeep.retention import Retention, RetentionSettings
+from seapost.upkeep.archive.places import Place
+from seapost.upkeep.archive.reading import Archive, sealed_archive
+from seapost.upkeep.retention import Retention, RetentionSettings, plan
 
 LOCK_WAIT_SECONDS: Final = 10.0
+INTENDED: Final = ("legal_hold", "scheduled", "young", "not_archived")
+"""Reasons to keep an event that need no operator. An event that finished after a purge is archived for the next one."""
+
+Outboxes = Callable[[], AbstractContextManager[Sequence[Connection[Any]]]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +55,8 @@ class MaintenanceReport:
         drilled: archives that were verified, restored and approved.
         forgotten: purged events whose remaining rows were deleted at the horizon.
         problems: why steps failed. The next pass tries them again.
+        left_out: overdue events and receipts that wait for an operator, with the reason.
+        kept: overdue events and receipts that are meant to stay, such as those on legal hold.
     """
 
     skipped: bool = False
@@ -59,6 +66,13 @@ class MaintenanceReport:
     forgotten: int = 0
     receipts_expired: int = 0
     problems: list[str] = field(default_factory=list[str])
+    left_out: list[str] = field(default_factory=list[str])
+    kept: list[str] = field(default_factory=list[str])
+
+    @property
+    def is_done(self) -> bool:
+        """Whether the pass ran, no step failed and nothing was left out."""
+        return not (self.skipped or self.problems or self.left_out)
 
 
 class Maintenance:
@@ -79,12 +93,14 @@ class Maintenance:
         settings = RetentionSettings(patience_seconds=LOCK_WAIT_SECONDS)
         self._retention = Retention(connection, actor=actor, settings=settings, told=checkpoint)
 
-    def run(self, owed: Mapping[str, UUID]) -> MaintenanceReport:
-        """Run every step. No consumer's horizon reaches its event in `owed`."""
+    def run(self, outboxes: Outboxes) -> MaintenanceReport:
+        """Run every step. `outboxes` connects to every database that may deliver to this one's consumers."""
         if not self._retention.lead():
             return MaintenanceReport(skipped=True)
         self._store_policy()
-        steps = [self._retention.extend, *(partial(self._purge, kind) for kind in KINDS), partial(self._expire, owed)]
+        steps: list[Callable[[], None]] = [self._retention.extend]
+        steps += [partial(step, kind) for kind in KINDS for step in (self._purge, self._list_retained)]
+        steps.append(partial(self._expire, outboxes))
         for step in steps:
             self._checkpoint(None)
             try:
@@ -114,6 +130,18 @@ class Maintenance:
             self._report.purged += removal.left
             self._checkpoint(None)
 
+    def _list_retained(self, kind: SourceKind) -> None:
+        """Report the events that earlier purges had to keep, with their present reasons."""
+        [source] = [one for one in retention.status(self._connection) if one.source_kind == kind]
+        if source.floor_at is None:
+            return
+        found = plan(self._connection, replace(source, due_border=horizon.first_id_at(source.floor_at)))
+        assert found is not None  # noqa: S101 - it was given a border
+        for reason, count in found.stay_counts.items():
+            example = next((f", such as {one}" for one, its in found.examples if its == reason), "")
+            lines = self._report.kept if reason in INTENDED else self._report.left_out
+            lines.append(f"{count} expired {kind} rows are not purged{example}: {reason}")
+
     def _archive(self, kind: SourceKind) -> None:
         connection, root = self._connection, self._policy.root
         # Whole days, so that a purge that stays blocked does not cause an archive per pass.
@@ -123,8 +151,9 @@ class Maintenance:
         self._report.archived += sum(sealed.events for sealed in export.run())
         for record in archives.archives(connection):
             is_ours = record.source_kind == kind and record.location == f"{root.location}/{record.source_id}"
-            if is_ours and record.sealed_at is not None and record.approved_at is None:
-                self._drill(Archive(open_place(record.location)))
+            if is_ours and record.sealed_at is not None and not (record.approved_at or record.written_off_at):
+                with explained_loss(record.source_id):
+                    self._drill(sealed_archive(record.location, record.manifest_sha256))
 
     def _drill(self, archive: Archive) -> None:
         """Verify and restore an archive. The database accepts the approval only for a drill that passed."""
@@ -137,25 +166,22 @@ class Maintenance:
         archives.approve(self._connection, source_id=source_id, evidence=evidence, approved_by=self._actor)
         self._report.drilled += 1
 
-    def _expire(self, owed: Mapping[str, UUID]) -> None:
-        connection, days, actor = self._connection, self._policy.horizon_days, self._actor
-        if days is None:
+    def _expire(self, outboxes: Outboxes) -> None:
+        connection, days, report = self._connection, self._policy.horizon_days, self._report
+        expiry = horizon.Expiry(connection, days, actor=self._actor, checkpoint=self._checkpoint)
+        report.forgotten += expiry.forget_events()
+        purged, *consumers = horizons.horizons(connection, days)
+        if days is not None and purged.exemption == "legal_hold":
+            report.kept.append("no receipt or purged event expires while a legal hold is active")
+        if not any(one.event_id or (days and not one.exemption) for one in consumers):
             return
-        self._report.forgotten += self._batches(partial(horizons.expire_history, connection, days=days, actor=actor))
-        for name in horizons.consumers(connection):
-            self._report.receipts_expired += self._batches(
-                partial(
-                    horizons.expire_receipts, connection, consumer=name, before=owed.get(name), days=days, actor=actor
-                )
-            )
-
-    def _batches(self, batch: Callable[[UUID], tuple[int, UUID | None]]) -> int:
-        total, after = 0, UUID(int=0)
-        while after is not None:
-            self._checkpoint(None)
-            count, after = batch(after)
-            total += count
-        return total
+        with outboxes() as connections:
+            for consumer in consumers:
+                count, holders = expiry.expire_receipts(consumer, connections)
+                report.receipts_expired += count
+                for holder in holders:
+                    lines = report.kept if holder.reason in horizon.INTENDED else report.left_out
+                    lines.append(horizon.describe(holder))
 
 
 @contextmanager

@@ -5,8 +5,9 @@ leaves a record, so a process that is killed anywhere is simply started again: i
 nothing had happened. Ordinary work is never made to wait long: a step that cannot have its locks at once gives up and
 is tried again later.
 
-Order of a removal: examine every event of the partition (in pages), exchange partitions (one moment), drop what was
-taken out. Partitions ahead are made first and independently, so a removal that cannot go on never costs an append.
+Order of a removal: examine every event of the partition (in pages), read their archives back, exchange partitions (one
+moment), drop what was taken out. Partitions ahead are made first and independently, so a removal that cannot go on
+never costs an append.
 """
 
 from __future__ import annotations
@@ -24,6 +25,8 @@ import psycopg
 from seapost.model.errors import EventsInUse, InvalidSetting
 from seapost.store import retention as store
 from seapost.store.retention import FIRST, SourceStatus
+from seapost.upkeep.archive.custody import explained_loss
+from seapost.upkeep.archive.reading import read_back, sealed_archive
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -122,6 +125,7 @@ class Retention:
 
         Raises:
             EventsStay: refused, with the counts by reason.
+            ArchiveUnreadable: an archive of these events is missing or damaged; nothing was dropped.
             EventsInUse: somebody holds the tables for longer than this run is patient; what was examined is kept.
         """
         run_id = self._patiently(lambda: store.begin(self._connection, source_kind, actor=self._actor))
@@ -132,6 +136,9 @@ class Retention:
         while not has_left:
             while store.examine(self._connection, run_id, limit=self._settings.page) == "examining":
                 self._told(f"{source_kind}: {store.run(self._connection, run_id).examined_count} events examined")
+            for name, location, manifest_sha256, files in store.files(self._connection, run_id):
+                with explained_loss(name):
+                    read_back(sealed_archive(location, manifest_sha256), files, progress=self._told)
             has_left = self._patiently(lambda: store.leave(self._connection, run_id, wait_milliseconds=wait))
         while self._patiently(lambda: store.drop(self._connection, run_id)):
             pass

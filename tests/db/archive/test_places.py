@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from collections.abc import Callable
 from pathlib import Path
@@ -13,7 +14,7 @@ from obstore.store import MemoryStore
 from seapost.model.errors import ArchiveUnreadable, InvalidSetting
 from seapost.upkeep.archive import places
 from seapost.upkeep.archive.export import Export
-from seapost.upkeep.archive.places import Bucket, Folder, Place, open_place
+from seapost.upkeep.archive.places import Bucket, FileTaken, Folder, Place, open_place
 from seapost.upkeep.archive.reading import places_at
 from seapost.upkeep.archive.verify import verify
 from tests.kit import archives as kit
@@ -54,6 +55,27 @@ def test_an_archive_is_written_and_verified_wherever_it_is_kept(
     assert place.size("nothing") is None
     with pytest.raises(ArchiveUnreadable):
         _ = place.read("nothing")
+
+
+@pytest.mark.req("RET-05")
+@pytest.mark.parametrize("make", [_folder, _memory, _server, "no hard links"])
+def test_a_file_is_never_replaced(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, make: Callable[[Path], Place] | str
+) -> None:
+    """Writing the same bytes again succeeds, so that an export can resume. Other bytes are refused."""
+
+    def unsupported(*_: object) -> None:
+        raise OSError(errno.EPERM, "Operation not permitted")
+
+    if isinstance(make, str):
+        monkeypatch.setattr(places.os, "link", unsupported)
+        make = _folder
+    place = make(tmp_path).inside("one")
+    place.write("manifest.json", b"first")
+    place.write("manifest.json", b"first")
+    with pytest.raises(FileTaken, match=r"manifest\.json"):
+        place.write("manifest.json", b"other")
+    assert place.read("manifest.json") == b"first"
 
 
 @pytest.mark.parametrize(

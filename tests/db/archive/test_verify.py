@@ -24,11 +24,11 @@ Damage = Callable[[Folder, str], None]
 def _flip(place: Folder, name: str) -> None:
     data = bytearray(place.read(name))
     data[len(data) // 2] ^= 1
-    place.write(name, bytes(data))
+    kit.overwrite(place, name, bytes(data))
 
 
 def _cut(place: Folder, name: str) -> None:
-    place.write(name, place.read(name)[:-9])
+    kit.overwrite(place, name, place.read(name)[:-9])
 
 
 def _lose(place: Folder, name: str) -> None:

@@ -168,7 +168,7 @@ def test_a_damaged_archive_stops_the_purge(database, lean_kernel, tmp_path):
 
 
 def test_a_worker_maintains_and_its_inbox_refuses_expired_events(shop):
-    """`dispatch --maintain` drills on an embedded server. A replay beyond the consumer's horizon has no effect."""
+    """`dispatch --maintain` drills on an embedded server. A replay beyond an unannounced horizon has no effect."""
     kernel, later = Kernel(shop.connection), datetime.now(UTC) + timedelta(days=200)
     with shop.start("dispatch", "--app", "shop:inbox"):
         (event_id,) = shop.append("one")
@@ -198,4 +198,5 @@ def test_an_unsafe_policy_is_refused_and_a_second_run_skips(database, lean_kerne
     for command in (("retention", "apply"), ("maintain", "--archive-to", "old")):
         assert "direct_dsn: must be set" in seapost(*command, folder=tmp_path, env=env).stderr
     assert lean_kernel.value("select seapost.retention_lead_v1()")
-    assert maintain(settings=policy(database, tmp_path))["database"].skipped
+    skipped = seapost("maintain", "--archive-to", "old", "--dsn", database.dsn, "--json", folder=tmp_path)
+    assert (skipped.code, skipped.document["database"]["skipped"]) == (ExitCode.PARTIAL, True)

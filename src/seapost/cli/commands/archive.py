@@ -16,7 +16,7 @@ import typer
 from seapost.contracts.archive import RestoreDrillEvidence, SourceKind
 from seapost.database.pool import RoleTimeouts, check_dsn, part_dsn
 from seapost.database.sessions import SessionOptions, connect
-from seapost.model.errors import InvalidSetting
+from seapost.model.errors import ArchiveDiffers, ArchiveUnreadable, InvalidSetting
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption, actor_name
 from seapost.runtime.cli.output import Fields, Output, Table
@@ -26,11 +26,12 @@ from seapost.runtime.settings import load_settings
 from seapost.runtime.signals import interruptible
 from seapost.store import archive as store
 from seapost.telemetry.metrics import release
+from seapost.upkeep.archive import custody
 from seapost.upkeep.archive.drill import Drill, throw_away_server
 from seapost.upkeep.archive.export import KINDS, Export, Sealed
 from seapost.upkeep.archive.places import open_place
 from seapost.upkeep.archive.reading import Archive, places_at
-from seapost.upkeep.archive.verify import Verdict, compare
+from seapost.upkeep.archive.verify import Verdict, absent, compare
 from seapost.upkeep.archive.verify import verify as verify_archive
 
 app = typer.Typer(help="Archive finished events, verify archives and test restores.", no_args_is_help=True)
@@ -100,14 +101,15 @@ def verify(
 
     Needs no database. Exits with 7 if an archive is incomplete or corrupt.
     """
-    output = Output(as_json=as_json)
+    root, output = open_place(place), Output(as_json=as_json)
     with output.progress("verifying") as advance:
-        verdicts = [verify_archive(one, progress=advance) for one in places_at(open_place(place))]
+        verdicts = [verify_archive(one, progress=advance) for one in places_at(root)]
     if registered or dsn is not None:
         with _connected(dsn, config) as connection:
             records = store.archives(connection)
         for verdict in verdicts:
             compare(verdict, records)
+        verdicts += absent(root, verdicts, records)
     for verdict in verdicts:
         for fault in verdict.faults:
             output.note(f"{verdict.location}: {fault.file}, line {fault.line}: {fault.problem}")
@@ -182,6 +184,55 @@ def _tell(output: Output, evidence: RestoreDrillEvidence) -> None:
     output.emit(evidence.to_json(), *blocks, Fields({"outcome": evidence.outcome}))
 
 
+@app.command()
+def move(
+    place: PlaceArgument,
+    actor: ActorOption = None,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Record the new location of archives that you have copied or moved.
+
+    Each is read back first, and no file is changed. Recorded in the audit log. Exits with 8 if an archive at URL is
+    damaged or was not sealed by this database.
+    """
+    output, moved, refused = Output(as_json=as_json), list[str](), list[str]()
+    with _connected(dsn, config) as connection, output.progress("reading archives"):
+        for one in places_at(open_place(place)):
+            try:
+                custody.move(connection, one, actor=actor_name(actor))
+                moved.append(one.location)
+            except (ArchiveDiffers, ArchiveUnreadable) as error:
+                refused.append(f"{one.location}: {error}")
+    output.emit({"moved": moved, "refused": refused}, *(f"recorded {location}" for location in moved), *refused)
+    return ExitCode.PARTIAL if refused else ExitCode.DONE
+
+
+@app.command("write-off")
+def write_off(
+    name: Annotated[str, typer.Argument(metavar="ARCHIVE", help="Its name, as shown by `archive list`.")],
+    reason: Annotated[str, typer.Option("--reason", metavar="TEXT", help="Reason, recorded in the audit log.")],
+    actor: ActorOption = None,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Give up a lost or damaged archive, so that its events still in the database are exported again.
+
+    An intact archive is refused. Exits with 8 if some of its events were already purged.
+    """
+    output = Output(as_json=as_json)
+    with _connected(dsn, config) as connection, output.progress("writing off"):
+        record = custody.write_off(connection, name, reason=reason, actor=actor_name(actor))
+    lost = record.lost_events or 0
+    output.emit(
+        record._asdict(),
+        f"wrote off {name}: {record.events - lost} events will be exported again; {lost} were purged and are lost",
+    )
+    return ExitCode.PARTIAL if lost else ExitCode.DONE
+
+
 @app.command("list")
 def list_(dsn: DsnOption = None, config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
     """List the archives recorded in this database.
@@ -195,7 +246,8 @@ def list_(dsn: DsnOption = None, config: ConfigOption = None, as_json: JsonOptio
         for one in records
     ]
     headings = ("kind", "archive", "events", "sealed", "approved", "by", "location")
-    Output(as_json=as_json).emit([one._asdict() for one in records], Table(headings, rows))
+    lost = [f"{one.source_id} is written off; {one.lost_events} events lost" for one in records if one.written_off_at]
+    Output(as_json=as_json).emit([one._asdict() for one in records], Table(headings, rows), *lost)
     return ExitCode.DONE
 
 

@@ -28,7 +28,10 @@ def maintain(
 ) -> ExitCode:
     """Create partitions, then archive, verify, drill and purge as the maintenance settings say.
 
-    Covers the outbox and consumer databases. Safe to interrupt and to run concurrently. Exits with 8 if a step failed.
+    Covers the outbox and consumer databases. Safe to interrupt and to run concurrently.
+
+    Exits with 8, and says why, if a step failed, another run is in progress, or overdue events or receipts wait for an
+    operator.
     """
     settings = load_settings(
         file=config,
@@ -41,7 +44,6 @@ def maintain(
     output = Output(as_json=as_json)
     with interruptible(), output.progress("maintaining"):
         reports = maintenance.maintain(settings=settings, actor=actor).items()
-    problems = [f"{name}: {problem}" for name, one in reports for problem in one.problems]
     output.emit(
         {name: {to_camel(key): value for key, value in asdict(one).items()} for name, one in reports},
         Table(
@@ -49,6 +51,8 @@ def maintain(
             [(name, r.archived, r.drilled, r.purged, r.forgotten, r.receipts_expired) for name, r in reports],
         ),
         *(f"{name}: skipped, because another run is in progress" for name, one in reports if one.skipped),
-        *problems,
+        *(f"{name}: {line}" for name, one in reports for line in one.problems),
+        *(f"{name}: left out: {line}" for name, one in reports for line in one.left_out),
+        *(f"{name}: kept: {line}" for name, one in reports for line in one.kept),
     )
-    return ExitCode.PARTIAL if problems else ExitCode.DONE
+    return ExitCode.DONE if all(one.is_done for _, one in reports) else ExitCode.PARTIAL

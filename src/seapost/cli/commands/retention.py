@@ -15,9 +15,10 @@ from uuid import UUID
 import psycopg
 import typer
 
+from seapost.cli.horizons import horizon_report
 from seapost.database.pool import RoleTimeouts, part_dsn
 from seapost.database.sessions import SessionOptions, connect
-from seapost.model.errors import EventsStay
+from seapost.model.errors import ArchiveUnreadable, EventsStay
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import (
     ActorOption,
@@ -66,26 +67,31 @@ def plan_(
 ) -> ExitCode:
     """Show what `apply` would purge, without changing anything.
 
-    Also shows how far purging is behind, and which expired events would be kept and why.
+    Also shows how far purging is behind, which expired events would be kept and why, and each horizon with what holds
+    it back.
     """
     output = Output(as_json=as_json)
     with _connected(consumer, dsn, config) as connection, output.progress("checking expired events"):
         found = store.status(connection)
         decided = store.settings(connection)
         removals = [one for source in found if (one := plan(connection, source)) is not None]
+        section = "consumer" if consumer else "database"
+        horizons = horizon_report(connection, load_settings(file=config, flags={(section, "dsn"): dsn}), section)
     output.emit(
         {
             "settings": decided._asdict(),
             "sources": [_source(one) for one in found],
             "removals": [_removal(one, limit) for one in removals],
+            **horizons.document,
         },
         f"events are kept for {decided.keep_days} days, receipts for {decided.receipt_days}"
         f" (set by: {decided.decided_by})",
         _status_table(found),
         *(block for one in removals for block in _removal_blocks(one, limit, "would be purged")),
         *(() if removals else ("no events are old enough to purge",)),
+        *horizons.blocks,
     )
-    return ExitCode.DONE
+    return ExitCode.DONE if horizons.is_complete else ExitCode.PARTIAL
 
 
 @app.command()
@@ -104,7 +110,7 @@ def apply(
 ) -> ExitCode:
     """Create upcoming partitions, then drop expired ones that have an approved archive.
 
-    Safe to run again after any failure. Recorded in the audit log.
+    Reads the archives back first. Safe to run again after any failure. Recorded in the audit log.
     """
     if dry_run:
         return plan_(limit, consumer, dsn, config, as_json)
@@ -128,7 +134,7 @@ def apply(
             try:
                 while len(done) < partitions and (removal := work.remove(source)) is not None:
                     done.append(removal)
-            except EventsStay as error:
+            except (EventsStay, ArchiveUnreadable) as error:
                 refused.append(str(error))
         found = store.status(connection)
     output.emit(

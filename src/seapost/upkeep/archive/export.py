@@ -5,6 +5,10 @@ registered before the next file is begun, so a run may end at any moment; the ne
 registered file. Its name holds its digest: what a killed run left behind is in nobody's way. Where the files of an
 archive that is not sealed are gone, or another place is given, they are written again.
 
+No file is ever replaced. An archive gets its name just before its first file, so a copy of the database writes
+elsewhere. If the copy was made during an export, the first to write the manifest keeps the directory, and the other
+starts again under a new name.
+
 Every statement is a transaction of its own: there is no long snapshot, and memory is bounded by one file.
 """
 
@@ -19,14 +23,16 @@ from seapost.contracts.archive import ArchivedDefinition, ArchiveFile, ArchiveMa
 from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.envelope import open_envelope
 from seapost.contracts.identifiers import write_timestamp
+from seapost.model.errors import ArchiveUnreadable
 from seapost.store import archive as store
 from seapost.store.archive import OpenArchive, RegisteredFile, StoredDefinition, StoredEvent
 from seapost.store.projection_feed import FIRST
 from seapost.upkeep.archive.lines import DEFINITIONS, MANIFEST, MemberDigest, compressed, line_of, parts_of
+from seapost.upkeep.archive.places import FileTaken
 from seapost.upkeep.archive.reading import lines_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
     from datetime import datetime
 
     import psycopg
@@ -106,6 +112,7 @@ class Export:
         self._before = before
         self._actor = actor
         self._progress = progress
+        self._name = ""
 
     def run(self) -> list[Sealed]:
         """Export all eligible events.
@@ -122,23 +129,44 @@ class Export:
     def _next(self) -> Sealed | None:
         """Write one archive, or go on with it; None when there is nothing to write."""
         archive = self._begin()
-        place = self._root.inside(archive.source_id)
-        if archive.file_count and not self._is_there(archive, place):
+        if archive.file_count and not self._is_there(archive, self._root.inside(archive.source_id)):
             store.restart(
                 self._connection, archive_id=archive.archive_id, location=self._root.location, actor=self._actor
             )
             archive = self._begin()
-        self._write_files(archive, place)
+        try:
+            return self._write(archive)
+        except (FileTaken, ArchiveUnreadable):
+            unusable = self._begin()
+            _ = self._named(unusable, unusable=unusable.source_id)
+            return self._write(self._begin())
+
+    def _write(self, archive: OpenArchive) -> Sealed | None:
+        for number, draft in enumerate(self._drafts(archive), start=archive.file_count + 1):
+            if number == 1:
+                archive = self._named(archive)
+            self._write_file(archive, self._root.inside(archive.source_id), number, draft)
         files = store.files(self._connection, archive_id=archive.archive_id)
-        return self._seal(archive, place, files) if files else None
+        return self._seal(archive, self._root.inside(archive.source_id), files) if files else None
+
+    def _named(self, archive: OpenArchive, unusable: str | None = None) -> OpenArchive:
+        name = store.name(
+            self._connection,
+            archive_id=archive.archive_id,
+            source_id=self._name,
+            location=self._root.location,
+            unusable=unusable,
+            actor=self._actor,
+        )
+        return archive._replace(source_id=name)
 
     def _begin(self) -> OpenArchive:
-        name = f"{self._kind.replace('_', '-')}s-{self._before:%Y%m%d}-{uuid4().hex[:12]}"
+        self._name = f"{self._kind.replace('_', '-')}s-{self._before:%Y%m%d}-{uuid4().hex[:12]}"
         return store.begin(
             self._connection,
             kind=self._kind,
             before=self._before,
-            source_id=name,
+            source_id=self._name,
             location=self._root.location,
             actor=self._actor,
         )
@@ -150,7 +178,7 @@ class Export:
         files = store.files(self._connection, archive_id=archive.archive_id)
         return all(place.size(file.name) == file.size for file in files)
 
-    def _write_files(self, archive: OpenArchive, place: Place) -> None:
+    def _drafts(self, archive: OpenArchive) -> Iterator[_Draft]:
         number, after, draft = archive.file_count, archive.last_event_id or FIRST, _Draft()
         while number < FILES_MAX:
             chosen = store.choose(
@@ -160,7 +188,7 @@ class Export:
                 draft.add(store.read(self._connection, kind=self._kind, event_ids=chosen.event_ids))
             if draft.is_full or (draft.lines and chosen.cursor is None):
                 number += 1
-                self._write_file(archive, place, number, draft)
+                yield draft
                 draft = _Draft()
             if chosen.cursor is None:
                 return

@@ -11,6 +11,7 @@ from uuid import UUID
 
 import orjson
 
+from seapost.model.errors import ArchiveUnreadable
 from seapost.store import redelivery as store
 from seapost.store.status import AttemptRecord, DeliveryRecord, EventRecord
 from seapost.upkeep.archive.reading import sealed_events
@@ -32,10 +33,15 @@ async def find_archived(connection: store.Connection, event_id: UUID) -> Archive
     """Search the archive files whose range includes the ID.
 
     Raises:
-        ArchiveUnreadable: one of them is missing or damaged.
+        ArchiveUnreadable: the event was not found, and one of them is missing or damaged.
     """
+    unreadable: ArchiveUnreadable | None = None
     for file in await store.archive_files(connection, event_id):
-        if (found := await asyncio.to_thread(_search, file, event_id)) is None:
+        try:
+            found = await asyncio.to_thread(_search, file, event_id)
+        except ArchiveUnreadable as error:
+            found, unreadable = None, error
+        if found is None:
             continue
         envelope, facts = found
         digest = facts["deliverySetDefinitionDigest"]
@@ -48,6 +54,8 @@ async def find_archived(connection: store.Connection, event_id: UUID) -> Archive
             result.attempts[name] = sorted(map(_attempt, delivery["attempts"]), key=lambda one: one.attempt_number)
             result.deliveries[name] = _delivery(event, route, delivery, result.attempts[name])
         return result
+    if unreadable is not None:
+        raise unreadable
     return None
 
 

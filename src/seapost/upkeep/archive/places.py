@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import errno
 import os
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Protocol
 from urllib.parse import urlsplit
@@ -17,6 +19,11 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 OBJECT_STORES: Final = ("s3", "gs", "az")
+_NO_HARD_LINKS: Final = (errno.EPERM, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP)
+
+
+class FileTaken(FileExistsError):
+    """An archive file exists with other content, and was left as it is."""
 
 
 class Place(Protocol):
@@ -48,7 +55,11 @@ class Place(Protocol):
         ...
 
     def write(self, name: str, data: bytes) -> None:
-        """Write a file whole; it is durable when this returns."""
+        """Write a file durably, unless it exists with the same content. No file is ever replaced.
+
+        Raises:
+            FileTaken: it exists with other content.
+        """
         ...
 
 
@@ -92,11 +103,15 @@ class Folder(Place):
         self._path.mkdir(parents=True, exist_ok=True)
         partial = self._path / f".{name}.{uuid4().hex}.part"
         try:
-            with partial.open("xb") as file:
-                _ = file.write(data)
-                file.flush()
-                os.fsync(file.fileno())
-            _ = partial.replace(self._path / name)
+            _create(partial, data)
+            try:
+                os.link(partial, self._path / name)  # unlike a rename, it fails if the file exists
+            except OSError as error:
+                if error.errno not in _NO_HARD_LINKS:
+                    raise
+                _create(self._path / name, data)
+        except FileExistsError:
+            _require_same(self, name, data)
         finally:
             partial.unlink(missing_ok=True)
         for folder in (self._path, self._path.parent):
@@ -157,9 +172,12 @@ class Bucket(Place):
     @override
     def write(self, name: str, data: bytes) -> None:
         import obstore  # noqa: PLC0415 - an extra, needed only here
+        from obstore.exceptions import AlreadyExistsError  # noqa: PLC0415 - an extra, needed only here
 
-        with explained(self.location):
-            _ = obstore.put(self._store, self._path(name), data)
+        with explained(self.location), suppress(AlreadyExistsError):
+            _ = obstore.put(self._store, self._path(name), data, mode="create")
+            return
+        _require_same(self, name, data)
 
     def _path(self, name: str) -> str:
         return f"{self._prefix}/{name}" if self._prefix else name
@@ -195,6 +213,18 @@ def open_place(address: str) -> Place:
 
 def _missing(place: Place, name: str) -> ArchiveUnreadable:
     return ArchiveUnreadable(f"There is no {name} in {place.location}.")
+
+
+def _require_same(place: Place, name: str, data: bytes) -> None:
+    if place.read(name) != data:
+        raise FileTaken(f"{name} in {place.location} exists with other content, and archive files are never replaced.")
+
+
+def _create(path: Path, data: bytes) -> None:
+    with path.open("xb") as file:
+        _ = file.write(data)
+        file.flush()
+        os.fsync(file.fileno())
 
 
 def _flush(folder: Path) -> None:

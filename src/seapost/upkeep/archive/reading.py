@@ -11,7 +11,7 @@ from seapost.upkeep.archive.lines import DEFINITIONS, MANIFEST, decompressed, pa
 from seapost.upkeep.archive.places import open_place
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Callable, Collection, Iterator, Sequence
 
     from seapost.upkeep.archive.places import Place
 
@@ -64,11 +64,16 @@ class Archive:
                 yield parts_of(line)[0]
 
 
-def lines_of(place: Place, file: ArchiveFile) -> Iterator[bytes]:
-    """The lines of a file that is what was said of it; errors as in `Archive.lines`."""
+def _intact(place: Place, file: ArchiveFile) -> bytes:
     data = place.read(file.name)
     if len(data) != file.bytes or sha256(data).hexdigest() != file.sha256:
         raise ArchiveUnreadable(f"{file.name} does not match the size or digest in the manifest.")
+    return data
+
+
+def lines_of(place: Place, file: ArchiveFile) -> Iterator[bytes]:
+    """The lines of a file that is what was said of it; errors as in `Archive.lines`."""
+    data = _intact(place, file)
     count = 0
     for line in decompressed(data):
         count += 1
@@ -77,11 +82,27 @@ def lines_of(place: Place, file: ArchiveFile) -> Iterator[bytes]:
         raise ArchiveUnreadable(f"{file.name} has {count} lines, not {file.lines}.")
 
 
-def sealed_events(location: str, manifest_sha256: str, name: str) -> Iterator[tuple[bytes, bytes]]:
-    """The envelopes and histories in one file of the archive that was sealed with this manifest digest."""
+def sealed_archive(location: str, manifest_sha256: str | None) -> Archive:
+    """Open the archive that was sealed with this manifest digest, or raise `ArchiveUnreadable`."""
     archive = Archive(open_place(location))
     if archive.manifest_sha256 != manifest_sha256:
         raise ArchiveUnreadable(f"{location} does not match the sealed archive.")
+    return archive
+
+
+def read_back(
+    archive: Archive, names: Collection[str] | None = None, *, progress: Callable[[str], object] = lambda _: None
+) -> None:
+    """Read these event files (by default all) and the definitions; raise `ArchiveUnreadable` if a byte differs."""
+    for file in archive.manifest.files:
+        if names is None or file.name in names or file.name == DEFINITIONS:
+            _ = progress(f"{archive.manifest.source_id}: reading {file.name}")
+            _ = _intact(archive.place, file)
+
+
+def sealed_events(location: str, manifest_sha256: str, name: str) -> Iterator[tuple[bytes, bytes]]:
+    """The envelopes and histories in one file of the archive that was sealed with this manifest digest."""
+    archive = sealed_archive(location, manifest_sha256)
     return (parts_of(line) for file in archive.event_files if file.name == name for line in archive.lines(file))
 
 

@@ -4,19 +4,17 @@ from __future__ import annotations
 
 import heapq
 from hashlib import sha256
-from itertools import islice
+from itertools import groupby, islice
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
 from typing_extensions import override
 
 from seapost.contracts.envelope import open_envelope
-from seapost.model.errors import ArchiveUnreadable
 from seapost.projections.rebuild import Source
 from seapost.store import archive as store
 from seapost.store.projection_feed import SourceEvent
-from seapost.upkeep.archive.places import open_place
-from seapost.upkeep.archive.reading import Archive
+from seapost.upkeep.archive.reading import Archive, sealed_archive
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -38,26 +36,25 @@ class ArchiveSource(Source):
             ArchiveUnreadable: a file is missing, or is not what the manifest says.
         """
         merged = heapq.merge(*map(_events, self._archives), key=lambda event: event.event_id)
-        events = (event for event in merged if event.event_id > after)
+        distinct = groupby(
+            merged, key=lambda event: (event.event_id, event.envelope)
+        )  # exported again after a write-off
+        events = (next(copies) for (event_id, _), copies in distinct if event_id > after)
         while batch := list(islice(events, limit)):
             yield batch
 
 
 def registered_archives(connection: psycopg.Connection[Any]) -> list[Archive]:
-    """Every archive that the database has sealed, where it was written.
+    """Every archive that the database has sealed, except those written off before any of their events was purged.
 
     Raises:
         ArchiveUnreadable: one is missing, or is another one than was sealed: it must not pass for complete (TST-38).
     """
-    found: list[Archive] = []
-    for record in store.archives(connection):
-        if record.sealed_at is None:
-            continue
-        archive = Archive(open_place(record.location))
-        if archive.manifest_sha256 != record.manifest_sha256:
-            raise ArchiveUnreadable(f"{record.location} does not match the sealed archive {record.source_id}.")
-        found.append(archive)
-    return found
+    return [
+        sealed_archive(record.location, record.manifest_sha256)
+        for record in store.archives(connection)
+        if record.sealed_at is not None and record.lost_events != 0
+    ]
 
 
 def _events(archive: Archive) -> Iterator[SourceEvent]:

@@ -94,6 +94,17 @@ def compare(verdict: Verdict, records: list[ArchiveRecord]) -> None:
         verdict.faults.append(Fault(MANIFEST, 0, "the manifest differs from the one sealed in the database"))
 
 
+def absent(root: Place, found: list[Verdict], records: list[ArchiveRecord]) -> list[Verdict]:
+    """A failed verdict for each sealed archive that the database expects in `root`, and that was not found there."""
+    locations = {verdict.location for verdict in found}
+    return [
+        Verdict(one.location, faults=[Fault(MANIFEST, 0, "the database has sealed this archive, but it is missing")])
+        for one in records
+        if one.sealed_at is not None and one.written_off_at is None
+        if one.location == root.inside(one.source_id).location and one.location not in locations
+    ]
+
+
 class _Verification:
     """One pass over an archive."""
 

@@ -1,6 +1,6 @@
 -- Purpose: scans the next events of a retention run and records those that must be retained. Returns examining, examined or
 -- refused; retention_leave_v1 reports the reason for a refusal. Progress survives a crash. A new legal hold or projection
--- restarts the scan (F68).
+-- restarts the scan (F68). Late acknowledgements are copied, so that the horizons can follow them after the purge.
 -- Locks: the retention run's row.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.retention_examine_v1(p_run_id int, p_limit int)
@@ -41,6 +41,10 @@ begin
         on conflict do nothing)
     select coalesce(jsonb_object_agg(c.reason, c.n), '{}') into v_counts
     from (select f.reason, count(*) as n from found as f group by f.reason) as c;
+    if v_run.source_kind = 'event' then
+        insert into seapost.late_delivery (event_id, delivered_at, member_id)
+        select * from seapost.retention_late(v_run.last_event_id, v_page.last_event_id) on conflict do nothing;
+    end if;
     v_run.stay_counts := seapost.retention_add_counts(v_run.stay_counts, v_counts);
     v_run.examined_count := v_run.examined_count + v_page.event_count;
     v_run.manifest_digests := seapost.retention_page_archives(v_run.manifest_digests, v_run.source_kind, v_run.last_event_id,

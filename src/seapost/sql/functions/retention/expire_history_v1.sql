@@ -1,6 +1,7 @@
--- Purpose: examines the next 5,000 purged events older than `p_days`, deletes their index rows, generations and resolved
--- quarantine records, and raises the outbox horizon. Their archives stay registered. It does nothing in a database with
--- projections, whose proofs need the index. `last_seen` is the next cursor, or null at the end (RET-12).
+-- Purpose: examines the next 5,000 purged events older than `p_days`. For those that were not delivered within that time, it
+-- deletes the index rows, generations and resolved quarantine records, and raises the outbox horizon. Their archives stay
+-- registered. A database with projections keeps its index, which their proofs need. `last_seen` is the next cursor, or null at
+-- the end (RET-12).
 -- Locks: the advisory lock "projection register"; as retention_expiry; the rows deleted; the horizon row.
 -- Errors: as retention_expiry.
 create or replace function seapost.retention_expire_history_v1(
@@ -21,6 +22,10 @@ begin
     deleted := 0;
     perform pg_advisory_xact_lock(hashtextextended('seapost.projection.register', 0));
     v_expiry := seapost.retention_expiry(p_days, p_actor);
+    delete from seapost.latest_receipt as r  -- the consumer's copy may expire, which would look like a restore
+    where r.event_id < seapost.archive_border(seapost.clock_now() - (p_days - 1) * interval '24 hours')
+      and (r.is_repeat or r.acknowledged_at < seapost.clock_now() - (p_days - 1) * interval '24 hours');
+    delete from seapost.late_delivery as l where l.delivered_at < v_expiry and p_after = '00000000-0000-0000-0000-000000000000';
     if v_expiry is null or exists (select from seapost.projection_version) then
         return;
     end if;
@@ -30,6 +35,7 @@ begin
     v_ids := array(
         select u.id from unnest(v_ids) as u (id)
         where not exists (select from seapost.event as e where e.event_id = u.id offset 0)
+          and not exists (select from seapost.late_delivery as l where l.event_id = u.id offset 0)
           and not exists (select from seapost.bootstrap_row as b where b.event_id = u.id)
           and not exists (select from seapost.redelivery_envelope as x where x.event_id = u.id offset 0)
           and not exists (select from seapost.delivery_attempt_start as s where s.event_id = u.id offset 0)

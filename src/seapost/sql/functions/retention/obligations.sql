@@ -1,5 +1,5 @@
--- Purpose: what binds old events, in one word: the holds ever placed, and the projection versions that may still fold them. When
--- it changes while a removal is prepared, the removal is examined again.
+-- Purpose: a fingerprint of the legal holds, unretired projection versions and written-off archives. If it changes while a purge
+-- is prepared, the purge scans its events again.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.retention_obligations()
@@ -10,5 +10,6 @@ set search_path = pg_catalog, pg_temp
 as $$
     select concat_ws('/', (select count(*) from seapost.legal_hold), (select count(*) from seapost.projection_support),
         (select md5(string_agg(v.projection_name || '@' || v.projection_version, ' ' order by v.projection_name, v.projection_version))
-         from seapost.projection_version as v where v.state <> 'retired'))
+         from seapost.projection_version as v where v.state <> 'retired'),
+        (select nullif(count(a.written_off_at), 0) from seapost.archive as a))
 $$;

@@ -8,10 +8,6 @@ stable
 security definer
 set search_path = pg_catalog, pg_temp
 as $$
-    select m.consumer_name, min(w.event_id::text collate "C")::uuid
-    from (select r.event_id, r.member_id from seapost.delivery_ready as r
-          union all select l.event_id, l.member_id from seapost.delivery_lease as l
-          union all select q.event_id, q.member_id from seapost.delivery_undelivered as q where q.outcome = 'quarantined') as w
-    join seapost.delivery_set_member as m on m.member_id = w.member_id
-    group by m.consumer_name
+    select h.consumer, min(h.event_id::text collate "C")::uuid
+    from seapost.retention_holders_v1('ffffffff-ffff-ffff-ffff-ffffffffffff', null) as h where h.reason <> 'job' group by h.consumer
 $$;
