@@ -10,6 +10,7 @@ OPERATIONS = {
     "destination_activity",
     "live_dispatchers",
     "outbox_event_summaries",
+    "renamed_routes",
     "revision_counters",
     "archive_files",
     "outbox_quarantine_history",

@@ -20,6 +20,7 @@ _LEFT_OUT: Final = {
     "expired": "at or below the consumer's receipt horizon, so it cannot be applied; see `seapost retention plan`",
     "not_matched": "named with --event, but unknown or without a delivery that this command can select",
     "quarantined": "run `seapost quarantine redeliver`",
+    "renamed": "sent to this consumer under a former destination name; use `seapost destination reconcile`",
     "unreadable": "purged, and the archive cannot be read",
     "version_not_routed": "the destination takes only other versions of the event type",
 }

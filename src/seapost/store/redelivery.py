@@ -196,6 +196,15 @@ async def routes(connection: Connection, destination: str) -> list[RouteRecord]:
     )
 
 
+async def former_routes(connection: Connection, destination: str) -> set[tuple[str, ...]]:
+    """Destination, delivery set digest, event type and schema version of a renamed destination's earlier routes."""
+    query = (
+        "select former_destination, former_definition_digest, event_type, schema_version"
+        " from seapost.renamed_routes where destination = %s"
+    )
+    return {tuple(row) for row in await call_async(connection, query, (destination,))}
+
+
 async def compare(consumer: Connection, route: RouteRecord, digests: Mapping[UUID, bytes]) -> dict[UUID, str]:
     """The events without a matching receipt in the consumer's database, each with the kind of difference."""
     rows = await call_async(

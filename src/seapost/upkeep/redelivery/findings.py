@@ -18,7 +18,7 @@ from seapost.store.redelivery import Candidate, RouteRecord
 
 EVENTS_LISTED_MAX: Final = 100
 
-_LEFT_OUT: Final = frozenset({"conflict", "quarantined", "unreadable", "version_not_routed"})
+_LEFT_OUT: Final = frozenset({"conflict", "quarantined", "renamed", "unreadable", "version_not_routed"})
 _COMPARED: Final = frozenset({"received", "conflict", "expired", "missing", "unreadable"})
 
 

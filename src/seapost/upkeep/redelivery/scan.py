@@ -28,6 +28,7 @@ class Scan:
         self.skips_unreadable = True
         self.archives = ArchivedEvents(connection)
         self._connection = connection
+        self._former: set[tuple[str, ...]] = set()
         self._consumer = consumer if scope.kind == "reconcile" else None
 
     async def page(self, after: UUID, limit: int) -> tuple[UUID | None, list[Candidate]]:
@@ -38,6 +39,7 @@ class Scan:
         found = await store.candidates(self._connection, self.scope, event_ids)
         if self.scope.kind in {"replay", "reconcile"}:
             routes = await store.routes(self._connection, self.scope.selection["destination"])
+            self._former = await store.former_routes(self._connection, self.scope.selection["destination"])
             members = {(one.definition_digest, one.event_type, one.schema_version): one.member_id for one in routes}
             if self._consumer is None:
                 found = [await self._resolve(one, members) if one.state == "archived" else one for one in found]
@@ -70,13 +72,16 @@ class Scan:
     async def _resolve(self, event: Candidate, members: dict[tuple[str, str, str], int]) -> Candidate:
         """Look up in the archive whether a purged event was delivered to the destination, and by which route."""
         facts = orjson.loads((await self.archives.read(event))[1])
-        if not any(one["destination"] == event.destination and "acknowledgement" in one for one in facts["deliveries"]):
+        acknowledged = {one["destination"] for one in facts["deliveries"] if "acknowledgement" in one}
+        route = (facts["deliverySetDefinitionDigest"], event.event_type, event.schema_version)
+        is_wanted = not self.scope.selection.get("undelivered")
+        if event.destination in acknowledged:
+            return event._replace(state="acknowledged", member_id=members[route], is_selected=is_wanted)
+        if not any((name, *route) in self._former for name in acknowledged):
             return event._replace(state="unrouted", is_selected=self.scope.kind == "replay")
-        return event._replace(
-            state="acknowledged",
-            member_id=members[facts["deliverySetDefinitionDigest"], event.event_type, event.schema_version],
-            is_selected=not self.scope.selection.get("undelivered"),
-        )
+        if self.scope.kind == "replay" and is_wanted:
+            return event._replace(state="renamed", is_selected=False)
+        return event._replace(state="acknowledged", is_selected=is_wanted)
 
 
 async def _compare(

@@ -2,6 +2,8 @@
 -- with `is_selected` and skips the others because of their `state`: queued (now or at `p_as_of`), acknowledged, quarantined,
 -- retired, unrouted (never sent to this destination) or archived (only the archive knows). `archive_id` is set if the envelope
 -- must be read from that archive. A replay also reports version_not_routed: the destination takes only other versions of the type.
+-- Without a delivery of its own, a renamed destination has those of its former names. A reconciliation compares them, and a
+-- replay reports them as renamed, because it could never be acknowledged.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.redelivery_candidates_v1(
@@ -29,6 +31,9 @@ declare
     v_names constant text[] := array(
         select split_part(m.event_type, '@', 1) from seapost.delivery_set_member as m
         where p_kind = 'replay' and m.definition_id = v_active and m.destination = v_destination and m.mandatory);
+    v_former constant int[] := array(
+        select r.former_member_id from seapost.renamed_routes as r where p_kind in ('replay', 'reconcile') and r.destination = v_destination);
+    v_former_names constant text[] := array(select distinct m.destination from seapost.delivery_set_member as m where m.member_id = any (v_former));
     v_ids uuid[];
     v_destinations text[];
 begin
@@ -67,8 +72,14 @@ begin
         where (p_kind = 'replay' and m.definition_id = v_active or p_kind = 'reconcile' and s.member_id is null)
           and m.event_type = e.event_type and m.schema_version = e.schema_version and m.destination = s.destination and m.mandatory
         order by m.definition_id = v_active desc, m.member_id desc limit 1) as m on true
+    left join lateral (
+        select case when o.state = 'acknowledged' and (p_kind = 'reconcile' or p_selection @> '{"undelivered": true}') then o.state
+                    when p_kind = 'replay' then 'renamed' end as state
+        from seapost.redelivery_state(array_fill(s.event_id, array[cardinality(v_former_names)]), v_former_names) as o
+        where v_former <> '{}' and (s.state is null or s.state = 'retired' and p_kind = 'replay')
+          and o.member_id = any (v_former) and o.state <> 'retired' order by 1 limit 1) as f on true
     cross join lateral (
-        select case when p_kind = 'replay' and m.member_id is null then 'version_not_routed'
+        select case when p_kind = 'replay' and m.member_id is null then 'version_not_routed' when f.state is not null then f.state
                     when s.settled_at > p_as_of and p_kind <> 'retire' then 'queued' when s.state is not null then s.state
                     when e.archive_id is null then 'unrouted' else 'archived' end as state) as t
     where coalesce(p_selection -> 'eventTypes' ? e.event_type, true) and case p_kind
