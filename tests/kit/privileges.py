@@ -291,6 +291,7 @@ INVOKER_FUNCTIONS = {
     "completeness_written",
     "delivery_check_arguments",
     "delivery_choose_fairly",
+    "delivery_lock_publications",
     "delivery_publish",
     "delivery_receipt_matches",
     "delivery_refused",

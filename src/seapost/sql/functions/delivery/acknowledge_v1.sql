@@ -48,13 +48,7 @@ begin
     where m.destination = p_destination and m.expected_receipt_type = p_receipt_type
       and m.expected_receipt_schema_version = p_receipt_schema_version and p_receipt_algorithm = 'jcs-sha256-v1';
     if v_several is not null then
-        select array_agg(l.event_id) into v_shared from seapost.delivery_lease as l
-        where l.event_id = any (p_event_ids) and l.destination = p_destination and l.member_id = any (v_several);
-        if v_shared is not null then
-            perform pg_advisory_xact_lock(k.key)
-            from (select hashtextextended('seapost.publication/' || s.event_id::text, 0) as key
-                  from unnest(v_shared) as s (event_id) order by 1 offset 0) as k;
-        end if;
+        v_shared := seapost.delivery_lock_publications(p_destination, p_event_ids, v_several);
     end if;
 
     with given as materialized (
