@@ -9,8 +9,9 @@ import pytest
 from psycopg import sql
 
 from tests.kit import builders
+from tests.kit.function_settings import INVOKER_FUNCTIONS, UNPINNED_FUNCTIONS
 from tests.kit.kernel import Kernel
-from tests.kit.privileges import EXECUTE, INVOKER_FUNCTIONS, ROLES, SELECT, UNPINNED_FUNCTIONS
+from tests.kit.privileges import EXECUTE, ROLES, SELECT
 
 
 @pytest.mark.req("SEC-01", "SEC-02", "SEC-03", "SEC-06", "NEG-48", "GEN-07")

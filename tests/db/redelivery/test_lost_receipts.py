@@ -8,6 +8,7 @@ import pytest
 
 from seapost.cli.job_problems import exit_code, problem_lines
 from seapost.dispatcher.receipt_check import HELD, CheckedDelivery
+from seapost.model.errors import RedeliveryRefused
 from seapost.model.outcome import Acknowledged, ErrorCode, Retryable
 from seapost.model.redelivery import Problem
 from seapost.store import reconcile
@@ -174,6 +175,28 @@ async def test_known_events_below_the_horizon_are_reconciled_and_replayed(databa
     assert (await jobs.preview("reconcile", destination=BILLING)).problems == {}
     await jobs.run("reconcile", destination=BILLING)
     assert claimed(kernel) == [late]
+
+
+@pytest.mark.req("RET-10")
+async def test_nothing_is_queued_or_checked_beyond_the_consumers_horizon(database, lean_kernel, tmp_path):
+    """The consumer would quarantine the event, and its expired receipt would look like a restore."""
+    kernel, jobs, clock = lean_kernel, await Jobs.open(database), Clock(lean_kernel.connection)
+    old = builders.event_id_of(*old_events.delivered(kernel, clock, 1))
+    archive_all(database, kernel, clock, tmp_path)
+    purge(database)
+    assert kernel.rows(LATEST) == [(old,)]
+    kernel.run("select seapost.retention_expire_history_v1(%s, %s, 'tester')", old_events.OLD.days - 1, old)
+    assert kernel.rows(LATEST) == []
+    outdated = await jobs.preview("replay", destination=BILLING)
+    kernel.run("insert into seapost.consumer_horizon values ('billing_consumer', %s)", old)
+    with pytest.raises(RedeliveryRefused, match="horizon has moved"):
+        await jobs.start(outdated)
+    recent = builders.event_id_of(*old_events.delivered(kernel, clock, 1))
+    assert (await jobs.preview("replay", destination=BILLING, undelivered=True)).problems == {}
+    preview = await jobs.preview("replay", destination=BILLING)
+    assert preview.problems == {"expired": Problem(1, [old])}
+    await jobs.start(preview)
+    assert claimed(kernel) == [recent]
 
 
 async def test_whatever_a_job_leaves_out_is_listed_and_fails_the_command(database, lean_kernel):

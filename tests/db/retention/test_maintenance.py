@@ -180,6 +180,8 @@ def test_a_worker_maintains_and_its_inbox_refuses_expired_events(shop):
     with shop.start("dispatch", "--app", "shop:inbox", "--maintain", SEAPOST_MAINTENANCE_ARCHIVE_TO="old") as worker:
         assert worker.logged("maintenance.finished")["purged"] == 1
         assert "archive" in shop.done("event", "show", str(event_id))
+        assert shop.run("destination", "replay", "billing", "--case", "C", "--yes").code == 8
+        kernel.run("update seapost.consumer_horizon set event_id = %s", FIRST)  # as if it had not been told
         shop.done("destination", "replay", "billing", "--case", "C", "--yes")
         worker.logged("dispatcher.delivery_quarantined")
     assert kernel.value("select sanitized_error_ref from seapost.outbox_quarantine") == "receipt_expired"

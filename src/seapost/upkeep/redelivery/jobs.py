@@ -13,7 +13,7 @@ from uuid import UUID
 from psycopg import AsyncConnection
 from psycopg.pq import TransactionStatus
 
-from seapost.model.errors import InvalidArgument
+from seapost.model.errors import InvalidArgument, RedeliveryRefused
 from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
 from seapost.store import reconcile
 from seapost.store import redelivery as store
@@ -192,6 +192,11 @@ async def _run(
 async def _batch(connection: store.Connection, scan: Scan, job: RedeliveryJob, actor: str, size: int) -> None:
     """Process the next page, or as much of it as fits the byte limit and the capacity under backpressure limits."""
     last, found = await scan.page(job.last_event_id, size)
+    is_reported = job.kind == "reconcile" or "expired" in job.preview.get("problems", ())
+    if not is_reported and any(one.state == "expired" for one in found):
+        raise RedeliveryRefused(
+            "The consumer's receipt horizon has moved since the preview; cancel the job and start another."
+        )
     selected = [one for one in found if one.is_selected]
     destinations, heads_only = {one.destination for one in selected}, job.kind == "redeliver"
     capacity = None if job.kind == "retire" else await store.capacity(connection, destinations, heads_only=heads_only)

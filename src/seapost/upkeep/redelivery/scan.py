@@ -42,10 +42,17 @@ class Scan:
             self._former = await store.former_routes(self._connection, self.scope.selection["destination"])
             members = {(one.definition_digest, one.event_type, one.schema_version): one.member_id for one in routes}
             if self._consumer is None:
-                found = [await self._resolve(one, members) if one.state == "archived" else one for one in found]
+                found = [await self._replay(one, members) for one in found]
             else:
                 found = await self._reconcile(self._consumer, routes, members, found)
         return event_ids[-1], found
+
+    async def _replay(self, event: Candidate, members: dict[tuple[str, str, str], int]) -> Candidate:
+        """An expired event that was acknowledged is no omission for a replay of undelivered events."""
+        if event.state == "expired" and event.archive_id is not None and self.scope.selection.get("undelivered"):
+            resolved = await self._resolve(event, members)
+            return event if resolved.is_selected else resolved
+        return await self._resolve(event, members) if event.state == "archived" else event
 
     async def _reconcile(
         self,

@@ -4,6 +4,7 @@
 -- must be read from that archive. A replay also reports version_not_routed: the destination takes only other versions of the type.
 -- Without a delivery of its own, a renamed destination has those of its former names. A reconciliation compares them, and a
 -- replay reports them as renamed, because it could never be acknowledged.
+-- A replay or redelivery that the consumer's horizon would refuse is expired (RET-10).
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.redelivery_candidates_v1(
@@ -47,16 +48,9 @@ begin
           where v_destination is null and q.event_id = any (p_event_ids)) as k
     where not p_selection ? 'eventIds' or k.event_id in (select jsonb_array_elements_text(p_selection -> 'eventIds')::uuid);
     return query
-    select s.event_id, s.destination, s.generation,
-        -- A delivery that can still publish its event must satisfy the route frozen at append.
-        case when p_kind = 'replay' and not s.is_owed then m.member_id else coalesce(s.member_id, m.member_id) end,
-        e.event_type, e.schema_version, e.digest, t.state, s.reason,
-        case when p_kind in ('replay', 'reconcile') then e.archive_id end,
-        case p_kind
-            when 'replay' then t.state in ('unrouted', 'archived', 'retired')
-                or t.state = 'acknowledged' and not p_selection @> '{"undelivered": true}'
-            when 'reconcile' then t.state in ('acknowledged', 'archived')
-            else true end
+    select s.event_id, s.destination, s.generation, w.member_id, e.event_type, e.schema_version, e.digest,
+        case when x.is_expired then 'expired' else t.state end, s.reason,
+        case when p_kind in ('replay', 'reconcile') then e.archive_id end, w.is_wanted and not x.is_expired
     from seapost.redelivery_state(v_ids, v_destinations) as s
     cross join lateral (
         select e.event_type, e.schema_version, e.digest, null::int as archive_id from seapost.event as e where e.event_id = s.event_id
@@ -82,6 +76,16 @@ begin
         select case when p_kind = 'replay' and m.member_id is null then 'version_not_routed' when f.state is not null then f.state
                     when s.settled_at > p_as_of and p_kind <> 'retire' then 'queued' when s.state is not null then s.state
                     when e.archive_id is null then 'unrouted' else 'archived' end as state) as t
+    cross join lateral (  -- a delivery that can still publish its event must satisfy the route frozen at append
+        select case when p_kind = 'replay' and not s.is_owed then m.member_id else coalesce(s.member_id, m.member_id) end as member_id,
+            case p_kind
+                when 'replay' then t.state in ('unrouted', 'archived', 'retired')
+                    or t.state = 'acknowledged' and not p_selection @> '{"undelivered": true}'
+                when 'reconcile' then t.state in ('acknowledged', 'archived')
+                else true end as is_wanted) as w
+    cross join lateral (
+        select p_kind in ('replay', 'redeliver') and w.is_wanted and seapost.retention_is_expired(w.member_id, s.event_id) as is_expired
+        offset 0) as x
     where coalesce(p_selection -> 'eventTypes' ? e.event_type, true) and case p_kind
         when 'redeliver' then t.state = 'quarantined' and s.settled_at >= v_since and s.settled_at < v_until
             and coalesce(p_selection -> 'reasons' ? s.reason, true)
