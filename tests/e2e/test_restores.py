@@ -103,10 +103,11 @@ async def test_only_a_complete_reconciliation_releases_the_hold(site):
 
 
 async def test_events_that_overtook_lost_ones_are_reported(site):
-    """Only the key that got a later revision is named."""
+    """Only the key that got a later revision is named. The consumer's schema may be older than the outbox's."""
     await site.lose(site.consumer, "a1", "b1")
     await follow(site, "Copy production")
     overtaking, _ = await site.deliver("a2", "c1")
+    site.sql(site.consumer, "drop function seapost.reconcile_events_v1")
     done = await site.reconcile()
     assert done.code == ExitCode.CHECK_FAILED
     assert done.document["preview"]["problems"] == {"out_of_order": {"count": 1, "eventIds": [str(overtaking)]}}

@@ -41,7 +41,7 @@ OPERATIONS = {
     "projection_tables",
     "completeness_snapshots",
 }
-RECONCILIATION = {"reconcile_events_v1", "reconcile_receipts_v1", "reconcile_state_v1"}
+RECONCILIATION = {"reconcile_events_v1", "reconcile_state_v1"}
 RETENTION = {"consumer_horizons", "legal_holds", "retained_events", "retention_runs", "retention_settings"}
 HORIZONS = {"retention_expirable_v1", "retention_holders_v1", "retention_horizons_v1"}
 

@@ -26,7 +26,7 @@ from seapost.transport.lookup import UNANSWERED, ReceiptLookup
 from seapost.transport.protocol import Transport
 
 PAUSE_SECONDS: Final = 0.1
-BUSY_SECONDS: Final = 2.0
+BUSY_SECONDS: Final = 5.0
 IDLE_SECONDS: Final = 30.0
 WAIT_SECONDS_MAX: Final = 1.0
 """For a check that no delivery depends on."""

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import AbstractAsyncContextManager, nullcontext
+from collections.abc import AsyncGenerator, Callable
+from contextlib import asynccontextmanager
 from datetime import datetime
 from uuid import UUID
 
-from seapost.model.errors import InvalidSetting
+from seapost.model.errors import InvalidSetting, SchemaMissing
 from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
-from seapost.runtime.databases import Session, acting
+from seapost.runtime.databases import Session, acting, examining
 from seapost.runtime.operating.arguments import check_texts
 from seapost.runtime.operating.connections import Readers
 from seapost.runtime.settings import Settings
@@ -156,5 +156,13 @@ class Redelivery:
         async with acting(self._settings.database) as connection:
             await jobs.revoke_redelivery(connection, authorization, actor=self._actor)
 
-    def _consumer(self, kind: JobKind) -> AbstractAsyncContextManager[Session | None]:
-        return acting(self._settings.consumer, "consumer") if kind == "reconcile" else nullcontext()
+    @asynccontextmanager
+    async def _consumer(self, kind: JobKind) -> AsyncGenerator[Session | None]:
+        if kind != "reconcile":
+            yield None
+            return
+        # No check of the schema version: migrating would keep a consumer of an earlier release from starting.
+        async with examining(self._settings.consumer, "consumer") as consumer:
+            if not await reconcile.can_compare(consumer):
+                raise SchemaMissing(detail="the consumer database lacks the function inbox_compare_v1")
+            yield consumer

@@ -24,7 +24,7 @@ class State(NamedTuple):
 
 
 class StoredReceipt(NamedTuple):
-    """A row of `reconcile_receipts_v1`."""
+    """A receipt in the consumer's database."""
 
     event_id: UUID
     committed_at: datetime
@@ -66,5 +66,16 @@ async def events(connection: Connection, event_ids: Sequence[UUID]) -> dict[UUID
 
 async def receipts(consumer: Connection, route: RouteRecord, *, after: UUID) -> list[StoredReceipt]:
     """The next receipts of the route's consumer; none at the end."""
-    query = "select * from seapost.reconcile_receipts_v1(%s, %s, %s, %s)"
-    return [StoredReceipt(*row) for row in await call_async(consumer, query, (*route.owner, after))]
+    rows = await call_async(
+        consumer,
+        "select event_id, committed_at, decode(event_envelope_sha256, 'hex'), receipt_ref,"
+        " decode(receipt_digest, 'hex'), receipt_candidate from seapost.inbox_receipts"
+        " where consumer = %s and event_id > %s order by event_id limit 1000",
+        ("@".join(part for part in route.owner if part is not None), after),  # the key of `Projection`
+    )
+    return [StoredReceipt(*row) for row in rows]
+
+
+async def can_compare(consumer: Connection) -> bool:
+    """Whether the consumer's schema has what a reconciliation reads, which an earlier release may."""
+    return (await call_async(consumer, "select to_regproc('seapost.inbox_compare_v1') is not null"))[0][0]

@@ -68,14 +68,14 @@ async def consumer(database, lean_kernel):
         yield made
 
 
-async def test_steady_delivery_is_checked_every_two_seconds(consumer):
+async def test_steady_delivery_is_checked_every_five_seconds(consumer):
     """A switch to a backup that interrupts nothing is found by the receipt of the previous check."""
-    for _ in range(40):
+    for _ in range(150):
         await consumer.call()
     assert consumer.asked == 1
     consumer.receipts.clear()
-    outcomes = [await consumer.call() for _ in range(26)]
-    assert (outcomes.index(HELD), consumer.asked) == (25, 3)
+    outcomes = [await consumer.call() for _ in range(12)]
+    assert (outcomes.index(HELD), consumer.asked) == (11, 3)
 
 
 async def test_a_pause_makes_the_check_due(consumer):
