@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import AbstractAsyncContextManager, nullcontext
+from collections.abc import AsyncGenerator, Callable
+from contextlib import asynccontextmanager
 from datetime import datetime
 from uuid import UUID
 
-from seapost.model.errors import InvalidSetting
+from seapost.model.errors import InvalidSetting, SchemaMissing
 from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
-from seapost.runtime.databases import Session, acting
+from seapost.runtime.databases import Session, acting, examining
 from seapost.runtime.operating.arguments import check_texts
 from seapost.runtime.operating.connections import Readers
 from seapost.runtime.settings import Settings
+from seapost.store import reconcile
 from seapost.upkeep import redelivery as jobs
 
 __all__ = ["Redelivery", "RedeliveryJob", "RedeliveryOptions", "RedeliveryPreview", "Selection"]
@@ -29,10 +30,15 @@ class Redelivery:
         self._settings = settings
         self._actor = actor
 
-    async def preview(self, kind: JobKind, selection: Selection) -> RedeliveryPreview:
-        """Count what a `redeliver`, `replay`, `reconcile` or `retire` job would change, without changing anything."""
+    async def preview(self, kind: JobKind, selection: Selection, *, shared_consumer: bool = False) -> RedeliveryPreview:
+        """Count what a `redeliver`, `replay`, `reconcile` or `retire` job would change, without changing anything.
+
+        Pass `shared_consumer` to `reconcile` if other databases send the same event types to the consumer.
+        """
         async with acting(self._settings.database) as connection, self._consumer(kind) as consumer:
-            found = await jobs.preview_redelivery(connection, kind, selection, consumer=consumer)
+            found = await jobs.preview_redelivery(
+                connection, kind, selection, consumer=consumer, shared_consumer=shared_consumer
+            )
         # In one database, receipts are restored together with their acknowledgements.
         if kind == "reconcile" and self._settings.is_one_database and found.total and "received" not in found.skipped:
             raise InvalidSetting(
@@ -125,6 +131,12 @@ class Redelivery:
         async with acting(self._settings.database) as connection:
             return await jobs.redelivery_outcomes(connection, key)
 
+    async def is_held(self, destination: str) -> bool:
+        """Whether an ordered destination gets no deliveries because its consumer has lost receipts."""
+        async with self._readers.connection() as connection:
+            state = await reconcile.state(connection, destination)
+        return state.is_ordered and state.is_lost
+
     async def authorize(
         self, operator: str, *, case: str, destination: str | None = None, valid_seconds: int = 3_600
     ) -> UUID:
@@ -144,5 +156,13 @@ class Redelivery:
         async with acting(self._settings.database) as connection:
             await jobs.revoke_redelivery(connection, authorization, actor=self._actor)
 
-    def _consumer(self, kind: JobKind) -> AbstractAsyncContextManager[Session | None]:
-        return acting(self._settings.consumer, "consumer") if kind == "reconcile" else nullcontext()
+    @asynccontextmanager
+    async def _consumer(self, kind: JobKind) -> AsyncGenerator[Session | None]:
+        if kind != "reconcile":
+            yield None
+            return
+        # No check of the schema version: migrating would keep a consumer of an earlier release from starting.
+        async with examining(self._settings.consumer, "consumer") as consumer:
+            if not await reconcile.can_compare(consumer):
+                raise SchemaMissing(detail="the consumer database lacks the function inbox_compare_v1")
+            yield consumer
