@@ -19,6 +19,7 @@ WORKERS ?= $(shell cores=$$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN); ech
 PYTEST_ARGS ?=
 MUTANTS ?=
 ROUNDS ?= 20
+SEEDS ?= 200
 FAULT ?=
 OPERATIONS ?= 100000
 TASKS ?= 800
@@ -176,7 +177,10 @@ fencing: venv ## Check that every operation and driver rejects stale fencing tok
 fencing-rivals: venv rivals ## Compare how Seapost and other queues handle a stale acknowledgement
 	@$(BIN)/python -m benchmarks.fencing
 
-faults: venv ## Run the fault-injection matrix with many seeds; about 20 min (SEED=n ROUNDS=n FAULT=name)
+operations: venv ## Check random sequences of operator actions against a model (SEED=n SEEDS=n)
+	@$(TEST_ENV) $(BIN)/python -m tests.operations --seed $(SEED) --seeds $(SEEDS) --jobs $(WORKERS)
+
+faults: venv $(if $(FAULT),,operations) ## Run `operations` and the fault-injection matrix; over 30 min (SEED=n ROUNDS=n FAULT=name)
 	@$(BIN)/python -m tests.fault.matrix --seed $(SEED) --rounds $(ROUNDS) $(addprefix --fault ,$(FAULT))
 
 proof-faults: venv ## Check that projection verification detects corrupted rows; 5 min (FAULTS=n, SEED=n)

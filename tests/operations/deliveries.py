@@ -1,0 +1,132 @@
+"""Actions on deliveries: pause, retry, redeliver, replay and retire."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+from hypothesis import strategies as st
+
+from tests.operations.model import JOB, PICKS, ROLES, Model, action
+
+
+class Deliveries(Model):
+    """Failures and their repair."""
+
+    def __init__(self, *arguments, **options) -> None:
+        super().__init__(*arguments, **options)
+        self.revived: set[int] = set()
+        """Events of a restored producer. A consumer may have expired their receipts since the backup."""
+        self.first_replayable: dict[str, int] = {}
+        """The first step of each consumer that was renamed."""
+
+    @action(1, role=ROLES, command=st.sampled_from(["pause", "resume"]))
+    def pause_or_resume(self, role, command):
+        """Resuming may be refused, but never lets an event overtake a lost one."""
+        self.site.run(f"destination {command} {self.destination(self.routed(role))}")
+
+    @action(is_fixed=st.sampled_from([True, True, False]))
+    def redeliver(self, is_fixed):
+        """Retry what has failed, with or without fixing the handlers first."""
+        self._verify_visible()
+        if is_fixed:
+            self.bugs.clear()
+        self._retry(self.status())
+
+    @action(3, role=ROLES, scope=st.sampled_from(["all", "undelivered", "recent", "event"]), pick=PICKS)
+    def replay(self, role, scope, pick=0):
+        """Send history again."""
+        self.send_history(self.routed(role), scope, pick)
+
+    @action(when=lambda self: self._undelivered(), pick=PICKS)
+    def retire(self, pick):
+        """Give up one delivery that is waiting, delayed or quarantined."""
+        waiting = self._undelivered()
+        role, step = waiting[pick % len(waiting)]
+        self.site.succeed(
+            f"destination retire {self.destination(role)} --event {self.oracle.events[step].event_id} {JOB}"
+        )
+        self.oracle.retire([(role, step)])
+
+    def send_history(self, role: str, scope: str, pick: int = 0) -> None:
+        """Exit code 0 promises every event in scope. Only the horizon or an unreadable archive excuses one."""
+        site, events = self.site, self.oracle.events
+        steps, option = sorted(self.oracle.outbox.steps), {"undelivered": "--undelivered"}.get(scope, "")
+        if role in self.first_replayable:
+            steps, scope = [step for step in steps if step >= self.first_replayable[role]], "event"
+            if not steps:
+                return
+        if scope == "recent":
+            steps = [step for step in steps if events[step].day >= site.day - 40]
+            option = f"--since {site.now() - timedelta(days=40):%Y-%m-%d}"
+        elif scope == "event" and steps:
+            steps = [steps[pick % len(steps)]]
+            option = f"--event {events[steps[0]].event_id}"
+        done = site.run(f"destination replay {self.destination(role)} {option} {JOB}")
+        excused = {step for step in steps if done.code and (self.is_old(step) or step in self.unreadable())}
+        if "error" in done.document:
+            assert excused or self.horizon_days or self.unreadable(), f"refused without a reason: {done.stdout}"
+            return
+        self.oracle.request((role, step) for step in steps if step not in excused)
+        self.oracle.request(((role, step) for step in excused), promised=False)
+
+    def check(self) -> None:
+        """Whatever a consumer would refuse is refused before it is queued."""
+        super().check()
+        steps = {event.event_id: step for step, event in self.oracle.events.items()}
+        query = "select event_id, destination, reason from seapost.outbox_quarantine where reason <> 'handler_rejected'"
+        for event_id, destination, reason in self.site.rows("producer", query):
+            step = steps[event_id]
+            assert step in self.revived and self.is_old(step), f"queued in vain: {step} at {destination}: {reason}"  # noqa: PT018
+            self.oracle.report([(destination.removesuffix("-2"), step)])
+
+    def recover(self) -> None:
+        """Drain every destination."""
+        super().recover()
+        self._verify_visible()
+        self.drain()
+
+    def drain(self, only: str | None = None) -> None:
+        """Fix the handlers, wait for the delays, and do what `status` suggests."""
+        self.bugs.clear()
+        self.site.go_to(max([self.site.day, *(event.due_day for event in self.oracle.events.values())]))
+        for _ in range(5):
+            self.trade(["deliver"])
+            waiting = {name: one for name, one in self.status().items() if _waiting(one) and only in {None, name}}
+            if not waiting:
+                return
+            for name, one in waiting.items():
+                if one["pausedAt"]:
+                    self.site.succeed(f"destination resume {name}")
+            self._retry(waiting)
+        raise AssertionError(f"waits for ever: { {name: one['diagnosis'] for name, one in waiting.items()} }")
+
+    def verify_end(self) -> None:
+        """Every committed event is applied, retired or reported."""
+        assert not self.oracle.missing(), f"lost: {self.oracle.missing()}"
+        super().verify_end()
+
+    def _retry(self, status: dict[str, dict]) -> None:
+        for name, one in status.items():
+            if one["pending"]:
+                self.site.succeed(f"destination retry-now {name}")
+        for name, reason in self.site.rows(
+            "producer", "select distinct destination, reason from seapost.outbox_quarantine"
+        ):
+            command = "quarantine redeliver --destination" if reason == "handler_rejected" else "destination retire"
+            self.site.run(f"{command} {name} --reason {reason} {JOB}")
+
+    def _undelivered(self) -> list[tuple[str, int]]:
+        return [one for one in self.oracle.missing() if one not in self.oracle.seen]
+
+    def _verify_visible(self) -> None:
+        """`status` counts every delivery that waits."""
+        waiting = self._undelivered()
+        status = self.status() if waiting else {}
+        for role in {role for role, _ in waiting}:
+            steps = [step for one, step in waiting if one == role]
+            shown = status[self.destination(role)]
+            assert _waiting(shown) >= len(steps), f"waits unseen: {steps} for {role}, but status shows {shown}"
+
+
+def _waiting(status: dict) -> int:
+    return status["pending"] + status["scheduled"] + status["leased"] + status["quarantined"]

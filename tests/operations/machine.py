@@ -1,0 +1,46 @@
+"""All actions in one state machine, and how a seed is played."""
+
+from __future__ import annotations
+
+from hypothesis import HealthCheck, Phase, seed, settings
+from hypothesis.stateful import run_state_machine_as_test
+
+from seapost.testing.databases import DatabaseServer
+from tests.operations.deliveries import Deliveries
+from tests.operations.restores import Restores
+from tests.operations.retention import Retention
+from tests.operations.routes import Routes
+
+STEPS = 12
+
+
+class Operations(Deliveries, Routes, Restores, Retention):
+    """Later classes recover first, and earlier ones verify first."""
+
+
+def play(server: DatabaseServer, number: int, *, steps: int = STEPS, shrink: bool = False) -> list[str]:
+    """Play the history of one seed, over HTTP if it is odd, and return it. A failure has the history as a note."""
+    models: list[Operations] = []
+
+    @seed(number)
+    def start() -> Operations:
+        models.append(Operations(server, http=bool(number % 2)))
+        return models[-1]
+
+    chosen = settings(
+        max_examples=2,  # Hypothesis always begins with the simplest example
+        stateful_step_count=steps,
+        phases=[Phase.generate, *[Phase.shrink] * shrink],
+        database=None,
+        deadline=None,
+        derandomize=False,
+        print_blob=False,
+        report_multiple_bugs=False,
+        suppress_health_check=list(HealthCheck),
+    )
+    try:
+        run_state_machine_as_test(start, settings=chosen)
+    except Exception as error:
+        error.add_note("\n".join([f"seed {number}:", *models[-1].history]))
+        raise
+    return models[-1].history

@@ -1,0 +1,88 @@
+"""The application under test: a producer, and three consumers that each write one row per event."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+import seapost
+
+ORDERED = {"search": True, "billing": False, "ledger": True}
+"""The consumers by role. A role keeps its rows when its destination or consumer is renamed."""
+
+TABLE = """
+create table public.applied (
+    position int generated always as identity, role text, step int, key text, revision bigint, cents int)"""
+"""It has no unique key, which could hide a duplicate."""
+_INSERT = "insert into public.applied (role, step, key, revision, cents) values (%s, %s, %s, %s, %s)"
+
+deployed: seapost.Application | None = None
+"""What the `routes` commands load."""
+
+
+@dataclass
+class Release:
+    """The names and routes in the application's code."""
+
+    application: str = "shop"
+    producer: str | None = None
+    routed: set[str] = field(default_factory=lambda: {"search", "billing"})
+    destinations: dict[str, str] = field(default_factory=lambda: {role: role for role in ORDERED})
+    consumers: dict[str, str] = field(default_factory=lambda: {role: role for role in ORDERED})
+
+    def build(self) -> tuple[seapost.Application, type[seapost.Event]]:
+        """A new event class too, because a class keeps the name of the first application that declares it."""
+        event = _event_class()
+        application = seapost.Application(self.application, producer=self.producer)
+        for role in sorted(self.routed):
+            application.route(
+                event, seapost.Destination(self.destinations[role], self.consumers[role], ordered=ORDERED[role])
+            )
+        return application, event
+
+
+def _event_class() -> type[seapost.Event]:
+    class OrderChanged(seapost.Event, type="order.changed@1"):
+        step: int
+        amounts: dict[str, int]
+
+    return OrderChanged
+
+
+OrderChanged = _event_class()
+
+
+def inbox(role: str, consumer: str, destination: str, bugs: dict[tuple[str, int], str]) -> seapost.Inbox:
+    """An inbox whose handler fails, after its write, for each (role, step) that is in `bugs` at that time."""
+    built = seapost.Inbox(consumer, destination=destination)
+
+    def row(event, received, cents):
+        return role, event.step, received.aggregate.id, received.aggregate.revision, cents
+
+    def fail(event):
+        if bug := bugs.get((role, event.step)):
+            raise seapost.Reject("a bug") if bug == "reject" else RuntimeError("a bug")
+
+    async def look_up(event):
+        return dict(event.amounts)
+
+    # The first two change their arguments, which must not show when a neighbour's failure makes them run again.
+    async def index(transaction, event, prepared, received):
+        await transaction.execute(_INSERT, row(event, received, prepared.pop("cents", 0)))
+        fail(event)
+
+    def bill(transaction, event, received):
+        transaction.execute(_INSERT, row(event, received, event.amounts.pop("cents", 0)))
+        fail(event)
+
+    async def book(transaction, events, received):
+        for event, one in zip(events, received, strict=True):
+            await transaction.execute(_INSERT, row(event, one, event.amounts["cents"]))
+            fail(event)
+
+    decorator, handler = {
+        "search": (built.consumer(OrderChanged, prepare=look_up), index),
+        "billing": (built.consumer(OrderChanged), bill),
+        "ledger": (built.batch(OrderChanged), book),
+    }[role]
+    decorator(handler)
+    return built

@@ -1,0 +1,86 @@
+"""A few seeds of the model, and histories that it once failed on. `make faults` plays many more seeds."""
+
+from __future__ import annotations
+
+from uuid import uuid4
+
+import pytest
+
+from tests.operations.machine import Operations, play
+from tests.operations.model import Sale
+from tests.operations.oracle import Event, Oracle, Row
+
+A, DELIVER = Sale("a"), "deliver"
+HISTORIES = {
+    "a copy runs maintenance": [
+        ("pass_days", {"days": 70, "then": [A, DELIVER]}),
+        ("maintain_a_copy", {"meanwhile": [A]}),
+    ],
+    "the archive is lost before the purge": [
+        ("archive_ahead", {}),
+        ("lose_archive", {"pick": None}),
+        ("pass_days", {"days": 70}),
+    ],
+    "an ordered consumer is restored": [("restore_consumer", {"lost": [A, A], "at_once": False, "then": [A]})],
+    "the producer is restored": [("restore_producer", {"lost": [A, A, DELIVER], "then": [A]})],
+    "the application and a destination are renamed": [
+        ("rename_application", {"then": [A]}),
+        ("rename_destination", {"role": "search"}),
+        ("replay", {"role": "search", "scope": "all", "then": [A]}),
+    ],
+    "a delayed event is delivered and then lost": [
+        ("append", {"then": [Sale("a", "commit", 200)]}),
+        ("pass_days", {"days": 199}),
+        ("restore_consumer", {"lost": [], "days": 1}),
+    ],
+    "a replay reaches past the consumer's horizon": [
+        ("hold_or_release", {"side": "producer", "key": "c"}),
+        ("pass_days", {"days": 70}),
+        ("replay", {"role": "search", "scope": "all", "then": [A]}),
+    ],
+}
+
+
+@pytest.mark.parametrize("seed", range(1, 5))
+def test_random_operator_actions_lose_nothing(database_server, seed):
+    """Every committed event is applied once and in order, or reported. Odd seeds use HTTP."""
+    history = play(database_server, seed)
+    assert "model.teardown()" in history
+
+
+@pytest.mark.parametrize("name", HISTORIES)
+def test_known_incidents_lose_nothing(database_server, name):
+    """The same holds for combinations that once lost or reordered events, and exited with 0."""
+    model = Operations(database_server, http=list(HISTORIES).index(name) % 2 == 0)
+    try:
+        model.configure(horizon_days=45)
+        model.append(then=[A, DELIVER])
+        for method, arguments in HISTORIES[name]:
+            getattr(model, method)(**arguments)
+    finally:
+        try:
+            model.teardown()
+        finally:
+            print(*model.history, sep="\n")  # noqa: T201 - pytest shows it when the test fails
+
+
+@pytest.mark.parametrize(
+    ("kind", "rows"),
+    [
+        ("applied twice", [(1, 1, 100), (1, 1, 100)]),
+        ("never committed", [(9, 1, 900)]),
+        ("altered", [(1, 1, 0)]),
+        ("applied early", [(3, 3, 300)]),
+        ("applied after retirement", [(4, 4, 400)]),
+        ("out of order", [(2, 2, 200), (1, 1, 100)]),
+        ("revision reused", [(1, 1, 100), (2, 1, 200)]),
+    ],
+)
+def test_the_oracle_refuses_a_wrong_table(kind, rows):
+    """Each of its checks can fail."""
+    oracle = Oracle({"search": True})
+    for step in range(1, 5):
+        oracle.commit(Event(step, "a", uuid4(), day=0, due_day=int(step == 3)), ["search"])
+    oracle.retire([("search", 4)])
+    with pytest.raises(AssertionError, match=f"^{kind}:"):
+        oracle.observe([Row("search", step, "a", revision, cents) for step, revision, cents in rows], day=0)
