@@ -1,9 +1,9 @@
-"""What operators do: bootstrap, credentials, queues and quotas (OPS-01, OPS-04, OPS-07).
+"""Operator functions for bootstrap, credentials, queues and quotas (OPS-01, OPS-04, OPS-07).
 
-A token is made here, leaves in the answer once, and is known by its digest only from then on (AUT-14). Every function
-takes the database as a member of `orbit_operator` (or the owner) and returns the members of the JSON object that the
-command prints. They raise OrbitError: `VALIDATION_FAILED` for a name, action or limit that is not allowed and for
-something that does not exist, `QUEUE_NOT_FOUND` for an unknown queue.
+A token is generated here and returned once; only its digest is stored (AUT-14). Every function needs a connection as a
+member of `orbit_operator` (or the owner) and returns the JSON object that the command prints. Failures raise
+OrbitError: `QUEUE_NOT_FOUND` for an unknown queue, and `VALIDATION_FAILED` for any other unknown object or an invalid
+name, action or limit.
 """
 
 from __future__ import annotations
@@ -30,9 +30,9 @@ TASK_ACTIONS: Final = (
     Action.TASKS_WORK,
     Action.TASKS_INSPECT,
 )
-"""What a development credential may do by default."""
+"""The default actions of a development credential."""
 EVENT_ACTIONS: Final = (Action.EVENTS_MANAGE, Action.EVENTS_READ, Action.EVENTS_CONSUME)
-"""What `--event-access` adds, and nothing else ever does (AUT-07)."""
+"""The actions that `--event-access` adds; they are never granted implicitly (AUT-07)."""
 
 
 async def bootstrap(
@@ -45,7 +45,7 @@ async def bootstrap(
     max_open_tasks: int | None = None,
     event_access: bool = False,
 ) -> Members:
-    """Make what is missing and issue one new development credential for these queues; no other one changes."""
+    """Create missing objects and issue a development credential for these queues; other credentials are unchanged."""
     token, sha256 = _token()
     actions = (*TASK_ACTIONS, *EVENT_ACTIONS) if event_access else TASK_ACTIONS
     body = await database.run(
@@ -73,9 +73,9 @@ async def issue_credential(
     queues: Sequence[str] | None,
     expires_in_seconds: int | None = None,
 ) -> Members:
-    """Issue one further credential, for all queues when `queues` is None.
+    """Issue a credential, for all queues if `queues` is None.
 
-    `namespace` may be left out while only one has an application of this name.
+    `namespace` may be omitted if the application name is unambiguous.
     """
     token, sha256 = _token()
     body = await database.run(
@@ -96,7 +96,7 @@ async def issue_credential(
 async def rotate_credential(
     database: Database, *, credential_id: str, grace_seconds: int = 0, rebind: bool = False
 ) -> Members:
-    """Issue a new credential in place of an old one, which ends `grace_seconds` from now at the latest.
+    """Replace a credential; the old one expires after at most `grace_seconds`.
 
     Subscriptions stay with the old credential (AUT-09), unless `rebind` moves them in the same transaction.
     """
@@ -119,7 +119,7 @@ async def revoke_credential(database: Database, *, credential_id: str) -> Member
 async def create_queue(
     database: Database, *, namespace: str, name: str, max_running: int | None = None, lease_seconds: int | None = None
 ) -> Members:
-    """Make a queue in an existing namespace; None stands for the usual limit (100 running, 60 s)."""
+    """Create a queue in an existing namespace; None selects the default limit (100 running, 60 s)."""
     return _members(
         await database.run(
             lambda connection: store.create_queue(
