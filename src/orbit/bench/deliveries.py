@@ -1,7 +1,7 @@
-"""Deliveries leased and acknowledged per second, and the time from commit to handler, over real WebSockets.
+"""Measures delivery throughput and commit-to-handler latency over WebSockets.
 
-The server is a process of its own; the consumers are the SDK's, one per subscription, in this process, with a handler
-that only counts. The backlog was produced before.
+The server runs in a separate process. The SDK consumers run in this process, with a handler that only counts. The
+backlog is created before the measurement.
 """
 
 from __future__ import annotations
@@ -40,12 +40,12 @@ _Handler = Callable[[ReceivedEvent], Awaitable[None]]
 
 @dataclass(frozen=True, slots=True)
 class DeliverySettings:
-    """One measurement.
+    """Settings of one measurement.
 
     Attributes:
-        deliveries: of each subscription.
-        connections: consumers of each subscription, each with a capacity of 32.
-        hold_snapshot: keep a REPEATABLE READ snapshot open meanwhile.
+        deliveries: deliveries per subscription.
+        connections: consumers per subscription, each with a capacity of 32.
+        hold_snapshot: keep a REPEATABLE READ snapshot open during the run.
     """
 
     subscriptions: int = 1
@@ -58,7 +58,7 @@ class DeliverySettings:
 
 @dataclass(frozen=True, slots=True)
 class DeliveryFigures:
-    """What one measurement came to; the first tenth includes warm-up, so compare last tenths between runs."""
+    """Results of one measurement. The first tenth includes warm-up, so compare the last tenth between runs."""
 
     settings: DeliverySettings
     per_second: float
@@ -68,7 +68,7 @@ class DeliveryFigures:
 
 @dataclass(frozen=True, slots=True)
 class LatencyFigures:
-    """Times from the commit of a result to its handler, at `asked` results per second; `made` is what was reached."""
+    """Commit-to-handler latency; `asked` is the target rate and `made` the achieved rate, in results per second."""
 
     asked: float
     made: float
@@ -76,7 +76,7 @@ class LatencyFigures:
 
 
 class _Counter:
-    """Counts deliveries, and knows when all of them were there."""
+    """Counts deliveries and signals when the expected number has arrived."""
 
     def __init__(self, wanted: int) -> None:
         self.moments: list[float] = []
@@ -84,7 +84,7 @@ class _Counter:
         self.complete = asyncio.Event()
 
     async def handle(self, event: ReceivedEvent) -> None:
-        """Take one delivery."""
+        """Record the arrival time of a delivery."""
         del event
         self.moments.append(time.monotonic())
         if len(self.moments) >= self._wanted:
@@ -92,7 +92,7 @@ class _Counter:
 
 
 async def measure(dsn: str, settings: DeliverySettings) -> DeliveryFigures:
-    """Let the consumers work off a backlog on an Orbit database."""
+    """Create a backlog and measure how fast the consumers drain it."""
     return await consume(dsn, await produce(dsn, settings), settings)
 
 
@@ -134,7 +134,7 @@ async def consume(dsn: str, tenant: Tenant, settings: DeliverySettings) -> Deliv
 async def measure_latency(
     dsn: str, *, per_second: float, seconds: float, commit: CommitMode = CommitMode.FENCED
 ) -> LatencyFigures:
-    """Confirm results at a steady rate over HTTP, and see when their handlers start."""
+    """Confirm results at a fixed rate over HTTP and measure the time until each handler starts."""
     tenant = await new_tenant(dsn, f"bench-{uuid4().hex[:8]}", 1)
     (attempts,) = claim_attempts(dsn, tenant, round(per_second * seconds)).values()
     handled: dict[str, float] = {}
@@ -160,9 +160,9 @@ async def measure_latency(
 async def _consumers(
     base_url: str, tenant: Tenant, name: str, handle: _Handler, *, from_sequence: int | None, connections: int = 1
 ) -> AsyncGenerator[None]:
-    """A subscription and its consumers, connected when the block begins.
+    """Create a subscription and connect its consumers before the block begins.
 
-    Its window is what they can hold: a delivery made before somebody can take it is written once more.
+    The window equals their total capacity, because a delivery created before it can be leased costs an extra write.
     """
     async with AsyncManagementClient(base_url, tenant.token) as management:
         made = await management.create_subscription(

@@ -1,4 +1,4 @@
-"""Spreads of measured times; all in milliseconds."""
+"""Percentiles of measured times, in milliseconds."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class Spread:
 
     @classmethod
     def of(cls, seconds: Sequence[float]) -> Spread:
-        """The spread of times given in seconds."""
+        """Compute the percentiles of times given in seconds."""
         ordered = sorted(seconds)
         if not ordered:
             return cls(0, 0.0, 0.0, 0.0, 0.0)

@@ -1,4 +1,4 @@
-"""The server that is measured, and a migrated database on it: durable, as in production, or one that a DSN names."""
+"""The benchmark's PostgreSQL server (embedded and durable, or given by a DSN) and a migrated database on it."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ ROOMY: Final[Mapping[str, str]] = MappingProxyType(
         "track_commit_timestamp": "on",
     }
 )
-"""No checkpoint in the middle; fsync, synchronous commit and full page writes stay on. Commit times are kept."""
+"""Avoids checkpoints during a run and tracks commit times. fsync, synchronous_commit and full_page_writes stay on."""
 
 SHOWN: Final = (
     "server_version",
@@ -40,21 +40,21 @@ SHOWN: Final = (
 
 @contextmanager
 def bench_server(dsn: str | None) -> Generator[str]:
-    """The connection string of a superuser while the block runs; `dsn` names a server that is there already."""
+    """Yield a superuser connection string for the server at `dsn`, or for an embedded server if it is None."""
     with interruptible(), scratch_server(dsn, ROOMY, prefix="orbit-bench-") as server:
         yield server
 
 
 @contextmanager
 def bench_database(server: str) -> Generator[str]:
-    """A migrated database of its own; it is dropped with whoever is still connected."""
+    """Yield a temporary migrated database; it is dropped afterwards even if sessions are still connected."""
     with scratch_database(server, "orbit_bench") as dsn:
         _ = migrate(dsn, tree=orbit_tree())
         yield dsn
 
 
 def server_settings(dsn: str) -> dict[str, str]:
-    """PostgreSQL's version and the settings that decide a measurement."""
+    """Return the PostgreSQL version and the settings that affect a measurement."""
     with psycopg.connect(dsn, autocommit=True) as connection:
         return {name: _setting(connection, name) for name in SHOWN}
 
@@ -65,7 +65,7 @@ def _setting(connection: psycopg.Connection[Any], name: str) -> str:
 
 
 def with_options(dsn: str, options: Mapping[str, str]) -> str:
-    """The connection string with further settings of the session."""
+    """Add session settings to a connection string."""
     own = conninfo.conninfo_to_dict(dsn).get("options") or ""
     given = " ".join(f"-c {name}={value}" for name, value in options.items())
     return conninfo.make_conninfo(dsn, options=f"{own} {given}".strip())
@@ -73,7 +73,7 @@ def with_options(dsn: str, options: Mapping[str, str]) -> str:
 
 @asynccontextmanager
 async def old_snapshot(dsn: str) -> AsyncGenerator[None]:
-    """An old snapshot, as a dump or a long report holds one."""
+    """Hold a snapshot open, as a dump or a long-running report does."""
     async with await AsyncConnection.connect(dsn, application_name="orbit-old-snapshot") as connection:
         _ = await connection.execute("set transaction isolation level repeatable read")
         _ = await connection.execute("select count(*) from orbit.namespaces")

@@ -1,7 +1,7 @@
-"""Results confirmed per second through the allocation of sequences, and what waits for which row (P6-05, JRN-12).
+"""Measures confirmation throughput, including sequence allocation, and row lock waits (P6-05, JRN-12).
 
-Each writer is one task with a connection of its own in this process; one confirmation is one call of the database
-function, its commit, and with the fence the shared flush. Attempts were claimed before.
+Each writer is an asyncio task with its own connection. A confirmation is one function call, its commit and, in fenced
+mode, the shared WAL flush. Attempts are claimed before the measurement.
 """
 
 from __future__ import annotations
@@ -39,13 +39,13 @@ PAGE_BYTES: Final = 8192
 
 @dataclass(frozen=True, slots=True)
 class StreamSettings:
-    """One measurement.
+    """Settings of one measurement.
 
     Attributes:
-        queues: queues of each namespace; with one, confirmations of a namespace are serial at its row already.
-        commit_delay: microseconds that a flush waits for others, with `commit_siblings` 0; None leaves the server's.
-        submits: measure submissions under a quota in place of confirmations.
-        hold_snapshot: keep a REPEATABLE READ snapshot open meanwhile.
+        queues: queues per namespace; with one, the queue's row lock already serializes the confirmations.
+        commit_delay: the setting in microseconds, with `commit_siblings` 0; None keeps the server's value.
+        submits: measure submissions under a quota instead of confirmations.
+        hold_snapshot: keep a REPEATABLE READ snapshot open during the run.
         batch: confirmations per transaction; 1 uses the single call.
     """
 
@@ -63,7 +63,7 @@ class StreamSettings:
 
 @dataclass(frozen=True, slots=True)
 class StreamFigures:
-    """What one measurement came to; `per_second` counts what was committed, times are milliseconds."""
+    """Results of one measurement; `per_second` counts committed items, and times are in milliseconds."""
 
     settings: StreamSettings
     done: int
@@ -125,7 +125,7 @@ async def measure(dsn: str, settings: StreamSettings) -> StreamFigures:
 
 
 _Work = Callable[[], Awaitable[bool]]
-"""Does one thing; False when there is nothing left to do."""
+"""Runs one transaction; returns False when no work remains."""
 
 
 async def _write(work: _Work, end: float, tally: _Tally) -> None:
@@ -144,7 +144,7 @@ async def _write(work: _Work, end: float, tally: _Tally) -> None:
 
 
 def _confirmations(dsn: str, tasks: Tasks, tenants: list[Tenant], settings: StreamSettings) -> list[_Work]:
-    """One work per writer; the writers of a queue share its attempts."""
+    """Return one callable per writer; the writers of a queue share its attempts."""
     per_tenant = min(STOCK_MAX, round(STOCK_PER_SECOND * settings.seconds)) // len(tenants)
     stocks = {
         queue_id: (tenant, deque(attempts))

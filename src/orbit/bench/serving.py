@@ -1,4 +1,4 @@
-"""A real `orbit serve` in a process of its own, over the measured database."""
+"""Runs `orbit serve` in a separate process against the benchmark database."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _PROGRAM: Final = ("-c", "from orbit.cli.main import main; main()", "serve", "--
 
 @contextmanager
 def serving(dsn: str, commit: CommitMode) -> Generator[str]:
-    """The base address of a server that is ready, while the block runs."""
+    """Start a server, wait until it is ready and yield its base URL."""
     port = free_port()
     process = subprocess.Popen(  # noqa: S603 - our own program
         [sys.executable, *_PROGRAM, "--port", str(port), "--commit", str(commit)],

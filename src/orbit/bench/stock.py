@@ -1,4 +1,4 @@
-"""What a workload works on, made outside the measured time: namespaces, credentials, claimed attempts, results."""
+"""Benchmark data, created outside the measured time: namespaces, credentials, claimed attempts and results."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from orbit.access.token import TokenDigest, digest_of
 from orbit.store.database import Database
 
 SECRET: Final = "b" * 43
-"""Every attempt of a benchmark has this secret, and no other attempt ever."""
+"""The lease secret of all benchmark attempts; not used elsewhere."""
 SECRET_SHA256: Final = hashlib.sha256(SECRET.encode()).digest()
 RESULTS_PER_TRANSACTION: Final = 1000
 
@@ -47,7 +47,7 @@ select count(*) from unnest(%(attempts)s::text[]) as a (attempt_id) cross join l
 
 @dataclass(frozen=True, slots=True)
 class Tenant:
-    """One namespace with its queues (by id, and by name in the same order) and a credential that may do everything."""
+    """A namespace, its queues (IDs and names in the same order) and a credential for tasks and events."""
 
     namespace_id: str
     application_id: str
@@ -85,7 +85,7 @@ async def new_tenant(dsn: str, name: str, queues: int, *, max_open_tasks: int | 
 
 
 def claim_attempts(dsn: str, tenant: Tenant, count: int) -> dict[str, list[str]]:
-    """Put `count` running attempts into the tenant's queues, evenly; their ids by queue."""
+    """Insert `count` running attempts, spread evenly over the tenant's queues; return their IDs by queue."""
     with psycopg.connect(dsn, autocommit=True) as connection:
         rows = connection.execute(
             _CLAIMED,
@@ -103,7 +103,7 @@ def claim_attempts(dsn: str, tenant: Tenant, count: int) -> dict[str, list[str]]
 
 
 def produce_results(dsn: str, tenant: Tenant, count: int, result_json: str) -> None:
-    """Put `count` results into the tenant's journal, by the real function, a thousand in a transaction."""
+    """Write `count` results to the tenant's journal through `attempt_confirm_v1`, 1,000 per transaction."""
     attempts = [one for group in claim_attempts(dsn, tenant, count).values() for one in group]
     with psycopg.connect(dsn, autocommit=True) as connection:
         _ = connection.execute("set synchronous_commit = off")
@@ -126,5 +126,5 @@ def _confirm(connection: psycopg.Connection[Any], tenant: Tenant, attempts: Sequ
 
 
 def result_text(size_bytes: int) -> str:
-    """A JSON string of about so many bytes."""
+    """Return a JSON string of about `size_bytes` bytes."""
     return '"' + "r" * max(0, size_bytes - 2) + '"'

@@ -34,7 +34,7 @@ Row = tuple[str, ...]
 
 @dataclass(frozen=True, slots=True)
 class OrbitFigures:
-    """Everything that one run measured."""
+    """All measurements of one run."""
 
     streams: Sequence[StreamFigures] = ()
     deliveries: Sequence[DeliveryFigures] = ()
@@ -88,7 +88,7 @@ def latency_rows(figures: Sequence[LatencyFigures]) -> list[Row]:
 
 
 def described(settings: StreamSettings) -> str:
-    """What a measurement of the stream did, beside the number of its writers."""
+    """Describe the workload of a stream measurement, except for the number of writers."""
     parts = ["submissions under a quota" if settings.submits else f"confirmations, {settings.commit} commit"]
     if settings.batch > 1:
         parts.append(f"batches of {settings.batch}")

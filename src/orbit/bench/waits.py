@@ -1,8 +1,8 @@
-"""Who waits for which row: sampled from the lock table, so that nothing on the measured path is slower for it.
+"""Samples row lock waits from pg_locks, which adds no work to the measured path.
 
-A session that waits for a row holds, or waits for, the tuple lock of that row's table; that tells the rows of queue,
-stream and quota apart. The mean follows from Little's law: sessions waiting on average, divided by confirmations per
-second. The percentiles are of what those who waited had waited so far when they were looked at.
+A session that waits for a row holds or awaits a tuple lock on its table, which distinguishes queue, stream and quota
+rows. The mean wait follows from Little's law: the average number of waiting sessions divided by transactions per
+second. The percentiles describe the time already waited when a session was sampled.
 """
 
 from __future__ import annotations
@@ -40,14 +40,14 @@ class RowWaits:
 
 @dataclass(slots=True)
 class Samples:
-    """What was seen; `looks` is how often."""
+    """The sampled waits; `looks` is the number of samples."""
 
     looks: int = 0
     waiting: Counter[str] = field(default_factory=Counter[str])
     ages: defaultdict[str, list[float]] = field(default_factory=lambda: defaultdict(list))
 
     def figures(self, per_second: float) -> dict[str, RowWaits]:
-        """The waits for each kind of row, when so many transactions per second ended."""
+        """Return the waits for each kind of row, given the throughput in transactions per second."""
         return {
             row: RowWaits(
                 self.waiting[row] / self.looks / per_second * MILLISECONDS if self.looks and per_second else 0.0,
@@ -59,7 +59,7 @@ class Samples:
 
 @asynccontextmanager
 async def sampled_waits(dsn: str) -> AsyncGenerator[Samples]:
-    """Look at the lock table every 5 ms while the block runs."""
+    """Sample pg_locks every 5 ms while the block runs."""
     samples = Samples()
     async with await AsyncConnection.connect(dsn, autocommit=True, application_name="orbit-sampler") as connection:
         looking = asyncio.create_task(_look(connection, samples))
