@@ -18,14 +18,14 @@ ResultT = TypeVar("ResultT")
 
 PART: Final = "cli"
 LOOK_SECONDS: Final = 3.0
-"""A command that only looks gives up sooner than any work does (F83)."""
+"""Timeout of read-only commands; shorter than that of any write (F83)."""
 
 _ACTING: Final = RoleTimeouts(STATEMENT_SECONDS, LOCK_SECONDS, IDLE_IN_TRANSACTION_SECONDS)
 _LOOKING: Final = RoleTimeouts(LOOK_SECONDS, LOOK_SECONDS, LOOK_SECONDS)
 
 
 def command_dsn(dsn: str | None) -> str:
-    """The connection string of a command: that of a flag or the environment, with the command's name."""
+    """Return the connection string from the option or the environment, with the CLI's application name."""
     return part_dsn(dsn_of(dsn), PART, program="orbit")
 
 
@@ -36,16 +36,16 @@ async def _session(dsn: str | None, timeouts: RoleTimeouts) -> AsyncGenerator[Se
 
 
 def looking(dsn: str | None) -> AbstractAsyncContextManager[Session]:
-    """A session for a command that only looks."""
+    """Open a session for a read-only command."""
     return _session(dsn, _LOOKING)
 
 
 def acting(dsn: str | None) -> AbstractAsyncContextManager[Session]:
-    """A session for a command that changes something; the limits are those of the server (LCK-11)."""
+    """Open a session for a command that writes, with the same timeouts as the server (LCK-11)."""
     return _session(dsn, _ACTING)
 
 
 async def changed(dsn: str | None, change: Callable[[Database], Awaitable[ResultT]]) -> ResultT:
-    """What a change of an operator returned; a transaction that lost a race is repeated (LCK-11)."""
+    """Run `change` on the database and return its result; transactions are retried after a conflict (LCK-11)."""
     async with Database(dsn_of(dsn), part=PART, size_max=1) as database:
         return await change(database)

@@ -1,4 +1,4 @@
-"""The exit codes of every command of `orbit`: 0 only when everything that was asked is done (F85, MIG-08, MIG-20)."""
+"""Exit codes of the `orbit` commands; 0 means that all requested work was done (F85, MIG-08, MIG-20)."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Final
 
 
 class ExitCode(IntEnum):
-    """What a command ended with; a released number keeps its meaning."""
+    """The exit code of a command. Released numbers keep their meaning."""
 
     DONE = 0
     FAILED = 1

@@ -1,4 +1,4 @@
-"""Commands that need more than the base installation say so before they start."""
+"""Checks that the optional dependencies of a command are installed."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""From an exception to one line for a person and an exit code for a program (F85).
+"""Maps an exception to a one-line message and an exit code (F85).
 
-What the kernel's program knows to tell, it tells here as well; only the exit codes are Orbit's, and the sentences that
-name a command.
+Errors that the `seapost` CLI handles get the same message here. Only the exit codes and the messages that name a
+command are specific to Orbit.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _UNREACHABLE: Final = frozenset({ErrorCode.SERVICE_BUSY, ErrorCode.SERVICE_NOT_R
 
 
 def failure_of(error: BaseException) -> Failure:
-    """What to tell about an exception."""
+    """Return the exit code and message for an exception."""
     match error:
         case OrbitError():
             return Failure(_code_of(error.code), str(error.code), " ".join(f"{error.code}: {error.detail}".split()))
@@ -42,7 +42,7 @@ def failure_of(error: BaseException) -> Failure:
             message = f"The schema does not match this release: {text}; run `orbit migrate up`."
             return Failure(ExitCode.HISTORY, type(error).__name__, message)
         case BaseExceptionGroup():
-            return failure_of(error.exceptions[0])  # a group exists only around its first cause
+            return failure_of(error.exceptions[0])  # report only the first cause
         case _:
             kernel = kernel_failure_of(error)
             code = _OF_KERNEL.get(KernelExitCode(kernel.code), ExitCode.FAILED)

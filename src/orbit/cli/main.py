@@ -1,4 +1,4 @@
-"""`orbit`: reads the command line, runs one command, and turns whatever happens into an exit code (F85)."""
+"""The `orbit` program: parses the command line, runs one command and maps the outcome to an exit code (F85)."""
 
 from __future__ import annotations
 

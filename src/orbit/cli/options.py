@@ -1,4 +1,4 @@
-"""Options that several commands share, so that they are called and explained alike."""
+"""Options shared by several commands."""
 
 from __future__ import annotations
 
@@ -62,10 +62,10 @@ AuditDirectoryOption = Annotated[
 
 
 def dsn_of(given: str | None) -> str:
-    """The connection string of a flag, else of the environment.
+    """Return the connection string from the option, or else from the environment.
 
     Raises:
-        InvalidSetting: there is none, or it cannot be read; it is never quoted.
+        InvalidSetting: it is missing or malformed. The message never includes it.
     """
     found = given or os.environ.get(DATABASE_VARIABLE) or fallback_dsn(os.environ)
     if not found:

@@ -1,4 +1,4 @@
-"""`orbit bench`: how fast results are confirmed and delivered here (P6-05)."""
+"""`orbit bench`: measure how fast results are confirmed and delivered (P6-05)."""
 
 from __future__ import annotations
 

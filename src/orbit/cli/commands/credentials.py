@@ -1,4 +1,4 @@
-"""`orbit bootstrap` and `orbit credentials`: who may use Orbit. A token is shown once, and kept only as its digest."""
+"""`orbit bootstrap` and `orbit credentials`. A token is shown once, and only its digest is stored."""
 
 from __future__ import annotations
 
@@ -174,6 +174,6 @@ def revoke(credential: CredentialArgument, dsn: DsnOption = None, as_json: JsonO
 
 
 def _show_once(members: dict[str, object]) -> ExitCode:
-    """The one time that a token is seen."""
+    """Print a new credential as JSON. This is the only time that its token is shown."""
     Output(as_json=True).emit(members)
     return ExitCode.DONE

@@ -1,4 +1,4 @@
-"""`orbit demo`: real flights as tasks, subscribers under a chaos loop, and the evidence that nothing was lost."""
+"""`orbit demo`: run a sample workload under fault injection and verify that nothing was lost."""
 
 from __future__ import annotations
 

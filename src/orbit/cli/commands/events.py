@@ -1,4 +1,4 @@
-"""`orbit events`: how streams and subscriptions stand, and whether a recorded history keeps its promises."""
+"""`orbit events`: show the status of streams and subscriptions, and verify recorded histories."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ MOVING: Final = "moving"
 
 @dataclass(frozen=True, slots=True)
 class Picture:
-    """What `events status` shows at one moment."""
+    """One snapshot of the data that `events status` shows."""
 
     at: datetime
     streams: Sequence[StreamRecord]
@@ -74,7 +74,7 @@ def status(
 
 
 async def _watch(output: Output, connection: Session, namespace: str | None, every: float) -> None:
-    """Until interrupted; lines of JSON for a machine, one picture that changes for a person."""
+    """Refresh until interrupted: in place on a terminal, otherwise by printing each snapshot."""
     if output.as_json or not output.is_terminal:
         while True:
             picture = await _picture(connection, namespace)
@@ -98,7 +98,7 @@ async def _picture(connection: Session, namespace: str | None) -> Picture:
 
 
 def _document(picture: Picture) -> dict[str, object]:
-    """Member names as in the HTTP interface and the specification."""
+    """Return the JSON output, with the member names of the HTTP API and the specification."""
     return {
         "at": picture.at,
         "streams": [asdict(one) for one in picture.streams],
@@ -164,7 +164,7 @@ def _blocks(picture: Picture) -> list[Block]:
 
 
 def why(one: SubscriptionRecord) -> str:
-    """The reason with what belongs to it."""
+    """Format a subscription's reason with its details."""
     match one.reason:
         case None:
             return MOVING

@@ -1,4 +1,4 @@
-"""`orbit events verify` and `orbit events export`: hold a recorded history against what this document promises."""
+"""`orbit events verify` and `orbit events export`: check a recorded history against the delivery guarantees."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def export(
 
 
 def verdict_document(verdict: Verdict) -> dict[str, object]:
-    """A verdict for a program."""
+    """Return the verdict as a JSON object."""
     return {
         "holds": verdict.holds,
         "lines": verdict.lines,

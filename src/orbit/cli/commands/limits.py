@@ -1,4 +1,4 @@
-"""`orbit queues` and `orbit quotas`: where tasks may wait, and how many."""
+"""`orbit queues` and `orbit quotas`: manage queues and the limits on open tasks."""
 
 from __future__ import annotations
 

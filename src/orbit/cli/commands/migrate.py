@@ -1,4 +1,4 @@
-"""`orbit migrate`: bring a database to this release, look at its history, and settle a step that stopped (OPS-02)."""
+"""`orbit migrate`: upgrade the schema, show the migration history and resolve an interrupted migration (OPS-02)."""
 
 from __future__ import annotations
 
@@ -111,7 +111,7 @@ def resolve(
 
 
 def _verdict(found: list[MigrationStatus]) -> ExitCode:
-    """The exit code for a database that differs."""
+    """Choose the exit code for a schema that does not match this release."""
     if any(one.state is MigrationState.DIRTY for one in found):
         return ExitCode.DIRTY
     newest = max((one.version for one in found if one.state is not MigrationState.PENDING), default=0)

@@ -1,4 +1,4 @@
-"""`orbit serve`: HTTP and the event connection over one database."""
+"""`orbit serve`: run the HTTP and WebSocket server on one database."""
 
 from __future__ import annotations
 

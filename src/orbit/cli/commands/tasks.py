@@ -157,7 +157,7 @@ def recover(
 
 
 async def _round(connection: Session) -> int:
-    """Recover what is lost at this moment; an attempt that somebody else recovers first is not counted."""
+    """Recover all expired attempts. Attempts that another process recovers first are not counted."""
     recovered = 0
     while True:
         lost = await store.expired(connection, BATCH)
