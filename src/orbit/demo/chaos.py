@@ -1,7 +1,7 @@
-"""The chaos: a plan made from a seed, and the hand that carries it out.
+"""Fault injection: a plan generated from a seed, and the loop that executes it.
 
-All blows fall in the first seconds. A delivery that was leased to a killed process comes back when its lease of 30
-seconds is over, and that cannot be made shorter, so the run ends soon after the last of these leases.
+All faults are injected in the first seconds. A delivery leased to a killed process is redelivered when its fixed
+30-second lease expires, so the run ends soon after the last such lease.
 """
 
 from __future__ import annotations
@@ -30,19 +30,19 @@ CLEAN_SECONDS_MAX: Final = 20.0
 CLEAN_RETRY_SECONDS: Final = 0.5
 IN_FLIGHT_SECONDS_MAX: Final = 3.0
 IN_FLIGHT_MIN: Final = 3
-"""A blow that hits nothing proves nothing."""
+"""A kill tests redelivery only if the subscriber holds deliveries."""
 LOOK_SECONDS: Final = 0.02
 
 _FRESH: Final = """
 select count(*) from orbit.event_deliveries
 where subscription_id = %s and state = 'LEASED' and lease_expires_at > clock_timestamp() + interval '29.5 seconds'"""
-"""Leases of the last half second: older ones may belong to a process that is dead."""
+"""Counts leases of the last half second; older ones may belong to a killed process."""
 
 
 def make_plan(seed: int, *, kills: int, seconds: float = BLOWS_SECONDS) -> list[Fault]:
-    """Kill the one subscriber again and again, each worker once and the server once; pause and resume the other one.
+    """Plan `kills` kills of one subscriber, one of each worker and the server, a pause, a rotation and a cleanup.
 
-    Without kills of the subscriber nobody is killed, and the run need not wait for any lease.
+    If `kills` is 0, no process is killed and the run does not have to wait for leases to expire.
     """
     rng = random.Random(seed)
     victims = [KILLED.name] * kills + [*WORKERS, SERVER] if kills else []

@@ -1,4 +1,4 @@
-"""The judgement: what the database, the inboxes and the flights say, held against each other after the run."""
+"""Verifies a finished run by comparing the database, the inboxes and the input flights."""
 
 from __future__ import annotations
 
@@ -26,14 +26,14 @@ _TASKS: Final = "select task_id, input_json, state, result_json from orbit.tasks
 
 @dataclass(slots=True)
 class Evidence:
-    """What a run came to.
+    """The counts of a finished run.
 
     Attributes:
-        lost: flights without their task or their right end, results that an inbox lacks or has with another text,
-            deliveries that nobody acknowledged.
-        applied_twice: business changes beyond one for a result, and those of results that are not in the journal.
-        met: results that came again and were found in an inbox.
-        defects: the first of them, for a person.
+        lost: flights without a task or with a wrong outcome, results that are missing or differ in an inbox, and
+            unacknowledged deliveries.
+        applied_twice: repeated applications of a result, and applications of results that are not in the journal.
+        met: redelivered results that an inbox deduplicated.
+        defects: descriptions of the first defects found.
     """
 
     tasks: int = 0
@@ -49,7 +49,7 @@ class Evidence:
 
     @property
     def holds(self) -> bool:
-        """Whether nothing was lost and nothing applied twice, and there was something to lose."""
+        """Whether there were deliveries, and none was lost or applied twice."""
         return self.lost == 0 and self.applied_twice == 0 and self.deliveries > 0
 
     def line(self) -> str:
@@ -60,12 +60,12 @@ class Evidence:
         )
 
     def lose(self, what: str, count: int = 1) -> None:
-        """Note a loss."""
+        """Record a loss."""
         self.lost += count
         self._keep(what)
 
     def double(self, what: str, count: int = 1) -> None:
-        """Note an effect that should not be."""
+        """Record a duplicate or unexpected effect."""
         self.applied_twice += count
         self._keep(what)
 
@@ -75,7 +75,7 @@ class Evidence:
 
 
 def judge(platform: Platform, flights: Sequence[Flight], *, kills: int) -> Evidence:
-    """Hold the run against the flights; nothing is asked of a process or a counter of one."""
+    """Verify the run against the flights, using only stored data and no counters of the processes."""
     evidence = Evidence(kills=kills)
     with psycopg.connect(platform.dsn, autocommit=True) as connection:
         tasks = connection.execute(_TASKS).fetchall()
@@ -95,7 +95,7 @@ def judge(platform: Platform, flights: Sequence[Flight], *, kills: int) -> Evide
 
 
 def expected_end(flight: Flight) -> tuple[TaskState, str | None]:
-    """The state that a flight's task must end in, and the exact text of its result."""
+    """Return the expected final state of a flight's task and the exact text of its result."""
     match fate_of(flight.task_input):
         case Fate.CANCELLED:
             return TaskState.CANCELLED, None
@@ -110,7 +110,7 @@ def expected_end(flight: Flight) -> tuple[TaskState, str | None]:
 
 
 def judge_tasks(evidence: Evidence, flights: Sequence[Flight], tasks: Sequence[tuple[Any, ...]]) -> None:
-    """Every flight is one task with the right end, and its result has the right digits."""
+    """Check that each flight has exactly one task, with the expected state and result text."""
     evidence.tasks = len(tasks)
     found: dict[int, tuple[str, str | None]] = {}
     for task_id, input_json, state, result_json in tasks:
@@ -125,7 +125,7 @@ def judge_tasks(evidence: Evidence, flights: Sequence[Flight], tasks: Sequence[t
 
 
 def judge_deliveries(evidence: Evidence, deliveries: Sequence[tuple[str, int, int]]) -> None:
-    """Count deliveries by their end; whatever is not acknowledged is lost."""
+    """Count deliveries by state; an unacknowledged delivery counts as lost."""
     for state, attempts, count in deliveries:
         evidence.deliveries += count
         evidence.redelivered += max(0, attempts - 1) * count
@@ -136,7 +136,7 @@ def judge_deliveries(evidence: Evidence, deliveries: Sequence[tuple[str, int, in
 
 
 def judge_inbox(evidence: Evidence, role: Role, contents: Contents, journal: Mapping[str, Entry]) -> None:
-    """An inbox is exactly its queue's journal, text for text, and each result was applied once."""
+    """Check that an inbox matches its queue's journal exactly, and that each result was applied once."""
     for event_id, entry in journal.items():
         if contents.entries.get(event_id) != entry:
             evidence.lose(f"{role.name} has a missing or different copy of result {entry.sequence}")

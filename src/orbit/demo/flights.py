@@ -1,4 +1,4 @@
-"""The input: flights of 2013 from a public data package, and what must become of the task that each one is.
+"""The demo's input (flights of 2013 from a public data package) and the expected outcome of each task.
 
 The worker, the operator and the final check all derive the expected outcome from `fate_of`.
 """
@@ -22,9 +22,9 @@ NEW_YORK: Final = "new-york"
 QUEUES: Final = (NEWARK, NEW_YORK)
 
 REVIEW_MINUTES: Final = 60
-"""A flight this late owes its passengers money; whether the letter went out must be looked at by a person."""
+"""A flight with this delay requires a compensation letter, and an operator must check whether it was sent."""
 REQUEUED_EVERY: Final = 23
-"""Every so many flights the first attempt finds its source busy and asks to be tried again."""
+"""For one flight in this many, the first attempt fails with a retryable error."""
 LATE_MINUTES: Final = 15
 EARLY_MINUTES: Final = -30
 
@@ -32,7 +32,7 @@ Row = Mapping[str, str]
 
 
 class Fate(StrEnum):
-    """What becomes of a flight's task."""
+    """The expected outcome of a flight's task."""
 
     CLASSED = "classed"
     REQUEUED = "requeued, then classed"
@@ -43,12 +43,12 @@ class Fate(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Flight:
-    """One flight as one task.
+    """A flight, submitted as one task.
 
     Attributes:
-        number: place in the file; the key of everything.
-        queue: by airport: Newark, or New York's two.
-        row: the line of the file.
+        number: row number in the file, which identifies the flight.
+        queue: chosen by origin: Newark, or either New York airport.
+        row: the row of the file.
     """
 
     number: int
@@ -57,7 +57,7 @@ class Flight:
 
     @property
     def key(self) -> str:
-        """What a person calls it."""
+        """The carrier code and flight number."""
         return f"{self.row['carrier']}{self.row['flight']}"
 
     @property
@@ -68,20 +68,20 @@ class Flight:
 
 
 def fate_of(task_input: Mapping[str, str | int]) -> Fate:
-    """What must become of a flight, from the task's input alone."""
+    """Derive the expected outcome from the task's input."""
     if _is_absent(task_input["dep_time"]):
         return Fate.CANCELLED
     if _is_absent(task_input["arr_delay"]):
-        return Fate.FAILED  # it left, and nobody wrote down where it arrived
+        return Fate.FAILED  # departed, but no arrival was recorded
     if _minutes(task_input) < EARLY_MINUTES:
-        return Fate.FAILED  # nobody flies that fast: a clock was wrong
+        return Fate.FAILED  # implausibly early, so the recorded time is wrong
     if _minutes(task_input) >= REVIEW_MINUTES:
         return Fate.REVIEWED
     return Fate.REQUEUED if int(task_input["number"]) % REQUEUED_EVERY == 0 else Fate.CLASSED
 
 
 def result_text_of(task_input: Mapping[str, str | int]) -> str:
-    """The exact text of a result: numbers keep their digits, longer ones than a float has and trailing zeros too."""
+    """Return the exact result text. It includes trailing zeros and a number that a float cannot represent."""
     minutes, distance = _minutes(task_input), float(task_input["distance"])
     kind = "early" if minutes < 0 else "on time" if minutes < LATE_MINUTES else "late"
     name = json.dumps(f"{task_input['carrier']}{task_input['flight']}")
@@ -93,15 +93,15 @@ def result_text_of(task_input: Mapping[str, str | int]) -> str:
 
 
 def failure_text_of(task_input: Mapping[str, str | int]) -> str:
-    """What is said of a flight without an arrival that can be believed."""
+    """Return the result text for a flight without a plausible arrival time."""
     return f'{{"reason":"no arrival to believe","to":{json.dumps(task_input["dest"])}}}'
 
 
 def read_flights(count: int) -> list[Flight]:
-    """So many flights, spread over many days: the file ends each day with those that were cancelled.
+    """Read `count` flights, spread over many days because the file lists cancelled flights last in each day.
 
     Raises:
-        DataMissing: the package is not installed, or not with this file in it; the message says what to do.
+        DataMissing: the package is not installed or lacks the file.
     """
     flights: list[Flight] = []
     step = max(1, min(STEP_MAX, FLIGHTS_MAX // count))

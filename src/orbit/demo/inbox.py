@@ -1,6 +1,6 @@
-"""A subscriber's inbox: one file, with the result and the business change in one transaction.
+"""A subscriber's SQLite inbox, which stores a result and its business change in one transaction.
 
-`applied` has no key and never refuses a row: a result that was applied twice is there twice, and is found.
+`applied` has no unique key, so a result that is applied twice leaves two rows for the final check to find.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ create table if not exists tasks (task_id text primary key, revision integer not
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One result as the subscriber has it."""
+    """A result as stored by the subscriber."""
 
     sequence: int
     event_type: str
@@ -42,7 +42,7 @@ class Inbox:
         self._database.executescript(_TABLES).close()
 
     def apply(self, event: ReceivedEvent, task_id: str, revision: int, state: str) -> bool:
-        """Store a result and move its task forward; return False when it was there already."""
+        """Store a result and update its task; return False if it is a duplicate."""
         entry = (event.event_id, event.sequence, event.event_type, task_id, event.snapshot_text)
         database = self._database
         database.execute("begin immediate").close()
@@ -70,13 +70,13 @@ class Inbox:
 
 @dataclass(frozen=True, slots=True)
 class Contents:
-    """What an inbox holds in the end.
+    """The final contents of an inbox.
 
     Attributes:
-        entries: results by event id.
-        applied: how many business changes there were.
-        distinct: of how many results.
-        met: how often a result came that was there already.
+        entries: results by event ID.
+        applied: number of business changes.
+        distinct: number of distinct results applied.
+        met: number of duplicates received.
         states: last known state by task.
     """
 
@@ -88,7 +88,7 @@ class Contents:
 
 
 def read_inbox(file: Path) -> Contents:
-    """Read an inbox that nobody writes any more."""
+    """Read an inbox after its subscriber has stopped."""
     with closing(sqlite3.connect(file)) as database:
         database.executescript(_TABLES).close()
         rows = database.execute("select event_id, sequence, event_type, task_id, snapshot_text from inbox").fetchall()

@@ -1,7 +1,6 @@
-"""The people of the demo: a producer who submits flights and cancels some, and an operator who decides on the unclear.
+"""The demo's clients: a producer that submits and cancels tasks, and an operator that resolves those in review.
 
-Both speak HTTP, with idempotency keys made from the flight's number: whatever the chaos does to the server, a request
-that is repeated has one effect.
+Both use HTTP with deterministic idempotency keys, so a request that is retried after a server crash has one effect.
 """
 
 from __future__ import annotations
@@ -23,28 +22,28 @@ PAUSE_SECONDS: Final = 0.2
 LOOK_SECONDS: Final = 0.3
 SUBMITTERS: Final = 6
 ATTEMPTS_MAX: Final = 20
-"""Enough for every worker that dies over a flight."""
+"""High enough that killed workers cannot exhaust a task's attempts."""
 
 _UNCLEAR: Final = "select task_id, revision, input_json from orbit.tasks where state = 'needs_review'"
 
 
 def resolution_of(number: int) -> Resolution:
-    """What the operator finds out about an unclear flight."""
+    """Return the outcome that the operator assigns to a flight in review."""
     return (Resolution.SUCCEEDED, Resolution.FAILED, Resolution.CANCELLED)[number % 3]
 
 
 class Office:
-    """Sends requests for one of them until they are answered.
+    """Sends the requests of the producer or operator, retrying until they are answered.
 
     Args:
-        client: with base address and token.
+        client: configured with the base URL and token.
     """
 
     def __init__(self, client: httpx.AsyncClient) -> None:
         self._client = client
 
     async def ask(self, path: str, body: str, *, key: str | None = None) -> tuple[int, dict[str, Any]]:
-        """Post a body, again and again with the same key while the server is away; return status and answer."""
+        """Post a body, retrying with the same key while the server is unavailable; return the status and response."""
         headers = {"Content-Type": "application/json"} | ({} if key is None else {"Idempotency-Key": key})
         while True:
             try:
@@ -59,11 +58,11 @@ class Office:
 
 
 class UnexpectedAnswer(DemoFailed):
-    """The service refused what it must not refuse."""
+    """The server rejected a request that should have succeeded."""
 
 
 async def produce(office: Office, flights: Sequence[Flight], *, seconds: float) -> None:
-    """Submit every flight, spread over some time, a few requests at once, and cancel those that never left.
+    """Submit all flights concurrently over `seconds`, and cancel those that never departed.
 
     Raises:
         UnexpectedAnswer: a submission or a cancellation was refused.
@@ -98,7 +97,7 @@ async def _submit(office: Office, flight: Flight) -> None:
 
 
 async def _cancel(office: Office, task_id: str, revision: int) -> None:
-    """Cancel a task, whatever revision a worker has brought it to meanwhile."""
+    """Cancel a task, retrying with the current revision after a conflict."""
     while True:
         body = json.dumps({"expected_revision": revision, "reason": "the flight was cancelled"})
         status, answer = await office.ask(f"/v1/tasks/{task_id}/cancel", body, key=f"cancel-{task_id}-{revision}")
@@ -110,10 +109,10 @@ async def _cancel(office: Office, task_id: str, revision: int) -> None:
 
 
 async def review(office: Office, observer: AsyncConnection[Any]) -> None:
-    """Decide on every task that needs review, until cancelled.
+    """Resolve every task that needs review, until cancelled.
 
     Raises:
-        UnexpectedAnswer: a decision was refused.
+        UnexpectedAnswer: a resolution was rejected.
     """
     while True:
         rows = await (await observer.execute(_UNCLEAR)).fetchall()

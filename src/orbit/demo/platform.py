@@ -1,4 +1,4 @@
-"""The platform of a run: a PostgreSQL of its own with Orbit's schema, queues, and one credential for each part."""
+"""The environment of a run: a database with Orbit's schema, the queues and one credential per component."""
 
 from __future__ import annotations
 
@@ -32,9 +32,9 @@ class Role:
     """A subscriber of the demo.
 
     Attributes:
-        queue: whose results it gets.
-        capacity: results that it handles at once.
-        pause_ms: how long it takes over one.
+        queue: the queue whose results it receives.
+        capacity: results that it handles concurrently.
+        pause_ms: handling time per result.
         max_pending: its window.
     """
 
@@ -53,11 +53,11 @@ ROLES: Final = (SLOW, KILLED, PAUSED)
 
 @dataclass(frozen=True, slots=True)
 class Platform:
-    """Where everything is.
+    """The addresses, files and tokens of a run.
 
     Attributes:
-        dsn: the database with all rights; `orbit serve` takes on a role with fewer.
-        tokens: credential by part: `operator`, `worker`, and each subscriber's name.
+        dsn: a superuser connection string; `orbit serve` sets a less privileged role.
+        tokens: tokens by component: `operator`, `worker` and each subscriber's name.
     """
 
     folder: Path
@@ -66,7 +66,7 @@ class Platform:
     tokens: dict[str, str]
 
     def __repr__(self) -> str:
-        """Tokens stay out of sight."""
+        """Omit the tokens."""
         return f"Platform(port={self.port})"
 
     @property
@@ -80,13 +80,13 @@ class Platform:
 
     @property
     def client_history(self) -> Path:
-        """What workers and subscribers write down, beside the inboxes."""
+        """The history file that workers and subscribers write."""
         return self.folder / "clients.jsonl"
 
 
 @contextmanager
 def open_database(folder: Path, server_dsn: str | None) -> Generator[str, None, None]:
-    """A migrated database, on the user's server or on one made for the run and as durable as any; gone afterwards."""
+    """Yield a temporary migrated database, on the given server or on a durable embedded one."""
     name = f"orbit_demo_{secrets.token_hex(4)}"
     if server_dsn is None:
         with EmbeddedServer(folder / "data", settings=SERVER_SETTINGS) as server:
@@ -106,7 +106,7 @@ def open_database(folder: Path, server_dsn: str | None) -> Generator[str, None, 
 
 
 async def set_up(folder: Path, dsn: str) -> Platform:
-    """Make namespace, application and queues, and a credential for each part that allows what it needs."""
+    """Create the namespace, application and queues, and a credential with the needed actions for each component."""
     async with Database(dsn, size_max=2) as database:
         made = await administration.bootstrap(
             database, namespace=NAMESPACE, application=APPLICATION, queues=("spare",), credential_name="set-up"

@@ -1,4 +1,4 @@
-"""What a person reads when a run is over."""
+"""The report printed at the end of a run."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def show(
     verdict: Verdict,
     seconds: float,
 ) -> None:
-    """Print incidents, processes, the history's verdict and what is wrong, if anything is."""
+    """Print the injected faults, the processes, the history's verdict and any defects."""
     happened = Table("second", "fault", "target", "effect", title="injected faults", title_justify="left")
     for incident in incidents:
         happened.add_row(f"{incident.at_seconds:.1f}", incident.what, incident.target, incident.effect)

@@ -1,4 +1,4 @@
-"""One run from set-up to evidence: a database, `orbit serve`, two workers, three subscribers, and the chaos."""
+"""Runs the demo: a database, `orbit serve`, two workers, three subscribers, fault injection and verification."""
 
 from __future__ import annotations
 
@@ -36,23 +36,23 @@ FLIGHTS_DEFAULT: Final = 800
 KILLS_DEFAULT: Final = 8
 READY_SECONDS_MAX: Final = 30.0
 STANDSTILL_SECONDS_MAX: Final = 50.0
-"""Longer than a lease and its backoff, during which nothing need move."""
+"""Longer than a lease plus its backoff, during which a run may make no progress."""
 LOOK_SECONDS: Final = 0.25
 ORBIT: Final = "from orbit.cli.main import main; main()"
-"""The `orbit` program, wherever this Python finds it."""
+"""Runs the `orbit` program with the current interpreter."""
 PAUSE_SECONDS: Final = 0.05
 
 
 @dataclass(frozen=True, slots=True)
 class DemoSettings:
-    """What a run does.
+    """Settings of a run.
 
     Attributes:
-        flights: how many of the year's flights become tasks.
-        seed: of the plan of blows.
-        kills: how often the one subscriber is killed; workers and server come on top, unless it is 0.
-        seconds: over which flights and blows are spread.
-        server_dsn: a PostgreSQL to work on, as a superuser; None makes one for the run.
+        flights: number of flights to submit as tasks.
+        seed: seed of the fault plan.
+        kills: times to kill one subscriber; unless 0, each worker and the server are also killed once.
+        seconds: the period over which submissions and faults are spread.
+        server_dsn: superuser connection string of a server; None starts an embedded one.
     """
 
     flights: int = FLIGHTS_DEFAULT
@@ -68,24 +68,24 @@ class DemoSettings:
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What a run came to: the evidence of the inboxes, and the verdict on the history."""
+    """The result of a run: the inbox checks and the verdict on the history."""
 
     evidence: Evidence
     verdict: Verdict
 
     @property
     def holds(self) -> bool:
-        """Whether every promise was kept."""
+        """Whether all guarantees held."""
         return self.evidence.holds and self.verdict.holds
 
 
 def run_demo(settings: DemoSettings, console: Console) -> Outcome:
-    """Run the demo, print its report, and leave nothing behind; the caller prints `evidence.line()` last.
+    """Run the demo, print its report and clean up; the caller prints `evidence.line()` last.
 
     Raises:
-        DataMissing: the flights are not installed.
-        DemoFailed: it could not be run to its end.
-        KeyboardInterrupt: interrupted; everything that it started has been ended.
+        DataMissing: the flight data is not installed.
+        DemoFailed: the run could not be completed.
+        KeyboardInterrupt: interrupted; all started processes have been stopped.
     """
     flights = read_flights(settings.flights)
     reviewed = sum(fate_of(flight.task_input) is Fate.REVIEWED for flight in flights)
@@ -119,7 +119,7 @@ def run_demo(settings: DemoSettings, console: Console) -> Outcome:
 
 
 def _verify(platform: Platform) -> Verdict:
-    """Check what workers and subscribers wrote down together with what the database says."""
+    """Check the clients' history together with an export of the database."""
     facts = platform.folder / "database.jsonl"
     with psycopg.connect(platform.dsn) as connection:
         _ = export_history(connection, facts)
@@ -129,7 +129,7 @@ def _verify(platform: Platform) -> Verdict:
 async def _deliver(
     settings: DemoSettings, console: Console, platform: Platform, processes: Supervisor, flights: Sequence[Flight]
 ) -> list[Incident]:
-    """Submit, work, deliver and strike until every subscriber has everything."""
+    """Run the workload and inject faults until every subscriber has acknowledged all results."""
     await _start_server(platform, processes)
     subscriptions = await _subscribe(platform)
     _start_others(platform, processes, subscriptions)
@@ -160,9 +160,10 @@ async def _watch(
     *,
     tasks: int,
 ) -> None:
-    """Show how far it is until all is done, or nothing has moved for longer than a lease.
+    """Show progress until the run is complete.
 
-    What is missing then is for the evidence to say.
+    Raises:
+        DemoFailed: there was no progress for `STANDSTILL_SECONDS_MAX`.
     """
     moved_at, before = time.monotonic(), None
     with View(console, tasks=tasks) as view:
@@ -204,7 +205,7 @@ async def _start_server(platform: Platform, processes: Supervisor) -> None:
 
 
 async def _subscribe(platform: Platform) -> dict[str, str]:
-    """Make the subscriptions, each by its own subscriber's credential, from the beginning of the journal."""
+    """Create each subscription with its subscriber's credential, starting at the beginning of the journal."""
     subscriptions: dict[str, str] = {}
     for role in ROLES:
         async with AsyncManagementClient(platform.base_url, platform.tokens[role.name]) as client:
@@ -235,6 +236,6 @@ def _start_others(platform: Platform, processes: Supervisor, subscriptions: dict
 
 @asynccontextmanager
 async def _observer(platform: Platform) -> AsyncGenerator[AsyncConnection[Any]]:
-    """A session that only looks."""
+    """Open a session for monitoring queries."""
     async with await AsyncConnection.connect(platform.dsn, autocommit=True, application_name=OBSERVER) as connection:
         yield connection

@@ -1,4 +1,4 @@
-"""How far a run is, counted in its database, and what is seen of it meanwhile."""
+"""Reads the progress of a run from its database and displays it."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from orbit.event_subscriptions as s"""
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """How far one subscriber is: results acknowledged, leased to it now, and in its queue's journal."""
+    """Progress of one subscriber: results acknowledged, currently leased, and in its queue's journal."""
 
     status: str = "ACTIVE"
     acked: int = 0
@@ -37,7 +37,7 @@ class Share:
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """How far everything is: tasks with a final state, all tasks, results in the journal, and each subscriber."""
+    """Progress of a run: finished tasks, all tasks, results in the journal, and each subscriber's progress."""
 
     final: int
     tasks: int
@@ -45,17 +45,17 @@ class Standing:
     shares: dict[str, Share]
 
     def is_done(self, tasks: int) -> bool:
-        """Whether every task has its end and every subscriber has acknowledged everything."""
+        """Whether all tasks are finished and every subscriber has acknowledged all results."""
         caught_up = all(share.acked == share.results for share in self.shares.values())
         return self.final == tasks and len(self.shares) == len(ROLES) and caught_up
 
     def share(self, role: Role) -> Share:
-        """One subscriber's share."""
+        """Return the progress of one subscriber."""
         return self.shares.get(role.name, Share())
 
 
 async def look(observer: AsyncConnection[Any]) -> Standing:
-    """Count."""
+    """Read the current progress."""
     tasks = await (await observer.execute(_TASKS)).fetchone()
     rows = await (await observer.execute(_SUBSCRIPTIONS)).fetchall()
     final, all_tasks, results = tasks or (0, 0, 0)
@@ -70,7 +70,7 @@ class View(LiveProgress):
         self._tasks = tasks
 
     def refresh(self, standing: Standing, note: str) -> None:
-        """Show a standing, and the last thing that happened beside it."""
+        """Show the progress and the latest incident."""
         self.bar("tasks", standing.final, self._tasks, note)
         for role in ROLES:
             share = standing.share(role)

@@ -1,7 +1,7 @@
 """A subscriber process: `python -m orbit.demo.subscriber BASE_URL SUBSCRIPTION FILE CAPACITY PAUSE_MS`.
 
-The token is in ORBIT_TOKEN. It writes down what it got, stores each result in its inbox and returns; the consumer then
-acknowledges. It may be killed at any moment, and does nothing about results that come again but to look into the inbox.
+The token is in ORBIT_TOKEN. The handler records each delivery in the history and stores the result in its inbox; the
+consumer then acknowledges. The process may be killed at any time and relies on the inbox for deduplication.
 """
 
 from __future__ import annotations
@@ -28,10 +28,10 @@ TOKEN_WAIT_SECONDS = 0.5
 
 @dataclass(frozen=True, slots=True)
 class Subscriber:
-    """The handler.
+    """The result handler.
 
     Attributes:
-        pause_seconds: how long it takes over a result.
+        pause_seconds: handling time per result.
     """
 
     inbox: Inbox
@@ -47,7 +47,7 @@ class Subscriber:
         await asyncio.sleep(self.pause_seconds / 2)
 
     def _write_down(self, event: ReceivedEvent) -> None:
-        """Write down what was leased to this process, its proof and snapshot as digests."""
+        """Record the delivery in the history, with digests of its proof and snapshot."""
         until = datetime.fromisoformat(event.lease_expires_at)
         leased = Leased(
             delivery=event.delivery_id,

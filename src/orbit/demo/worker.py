@@ -1,7 +1,7 @@
 """A worker process: `python -m orbit.demo.worker BASE_URL NAME HISTORY`, token in ORBIT_TOKEN.
 
-It classes flights, says of some that it cannot, of others that it does not know whether its letter went out, and writes
-down each confirmation with its begin and end. It may be killed at any moment.
+It classifies flights, reports some as failed and some as having an unknown effect, and records the start and end of
+each confirmation in the history. It may be killed at any time.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ IDLE_SECONDS: Final = 0.1
 
 
 class FlightWorker:
-    """Claims from both queues and confirms what each flight's fate says."""
+    """Claims tasks from both queues and confirms each with its expected outcome."""
 
     def __init__(self, worker: AsyncWorker, recorder: HistoryRecorder) -> None:
         self._worker = worker
@@ -40,12 +40,12 @@ class FlightWorker:
     async def _work(self, claim: TaskClaim) -> None:
         fate = fate_of(claim.input)
         if fate is Fate.CANCELLED:
-            return  # the flight will be cancelled any moment; there is nothing to say of it
+            return  # the producer is about to cancel this task
         operation = self._recorder.begin(Confirm, task=claim.task_id, attempt=claim.attempt_id)
         try:
             receipt = await self._confirm(claim, fate)
         except OrbitApiError:
-            return  # the attempt was lost while this process was slow or the server away; somebody else has the task
+            return  # the lease was lost while this process was slow or the server was down
         _ = self._recorder.end(
             operation,
             event=receipt.event_id,
@@ -67,7 +67,7 @@ class FlightWorker:
 
 
 async def main(base_url: str, name: str, history: Path) -> None:
-    """Work until SIGTERM; an unreachable server is waited for."""
+    """Process tasks until SIGTERM, retrying while the server is unreachable."""
     stop = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
     with HistoryRecorder(history, process=name) as recorder:
