@@ -1,8 +1,8 @@
-"""The checker: every invariant over one history, in time that grows with its length (and one sort of it).
+"""Checks all invariants of a history in linear time, apart from sorting.
 
-A total order of results exists by construction, the stream's, so no search for an order is needed: each invariant is a
-walk. Operations without an end may or may not have happened; nothing is concluded from them. What an invariant needs
-and the history does not hold is not checked, and `Verdict.checked` says so with a 0.
+The stream defines a total order of results, so no search for an order is needed. Nothing is concluded from an
+unfinished operation, which may or may not have taken effect. An invariant for which the history has no data is not
+checked, and its count in `Verdict.checked` is 0.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from orbit.history.verdict import Verdict
 
 
 def check_history(history: History) -> Verdict:
-    """Return what the history keeps and what it breaks."""
+    """Check the history against all invariants."""
     verdict = Verdict(lines=history.lines, open_operations=history.open_operations, aged=len(history.aged))
     check_journal(history, verdict)
     check_subscriptions(history, verdict)

@@ -1,4 +1,4 @@
-"""Writes what a database says into a history file, so that an operator can check the own data."""
+"""Exports the database state as a history file, so that operators can verify their own data."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ MODE: Final = 0o600
 
 
 def export_history(connection: psycopg.Connection[Any], path: Path, *, namespace: str | None = None) -> int:
-    """Write the durable facts of one namespace, or of all, to a new file; return the number of lines.
+    """Write the stored facts of one namespace, or of all, to a new file; return the number of lines.
 
-    Digests stand for snapshots; neither secrets nor results leave the database. The connection is for this alone.
+    Snapshots are exported as digests; secrets and results are not exported. Use a dedicated connection.
 
     Raises:
-        FileExistsError: the file is there already; a history is never overwritten.
+        FileExistsError: the file exists; a history is never overwritten.
     """
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, MODE)
     with open(descriptor, "w", encoding="utf-8") as file:  # noqa: PTH123 - a descriptor has no path

@@ -1,4 +1,4 @@
-"""H1, H2 and H8: the journal, and whether everybody tells the same of it."""
+"""H1, H2 and H8: the journal is complete and ordered, and all records agree with it."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ H1, H2, H8 = Invariant.H1, Invariant.H2, Invariant.H8
 
 @dataclass(frozen=True, slots=True)
 class _Mention:
-    """What one line says of an event; None is nothing."""
+    """An event as one history line describes it; None means not recorded."""
 
     event: str
     sequence: int
@@ -26,7 +26,7 @@ class _Mention:
 
 
 def check_journal(history: History, verdict: Verdict) -> None:
-    """Hold the journal against H1, H2 and H8."""
+    """Check the journal against H1, H2 and H8."""
     journal = {result.event: result for result in history.results}
     _check_sequences(history, verdict)
     _check_content(history, journal, verdict)
@@ -34,7 +34,7 @@ def check_journal(history: History, verdict: Verdict) -> None:
 
 
 def _check_sequences(history: History, verdict: Verdict) -> None:
-    """H1: sequences of a namespace are retained_from to the head, each once; an event is one row."""
+    """H1: each sequence from retained_from to the head occurs once per namespace, and each event occurs once."""
     streams = {stream.namespace: stream for stream in history.streams}
     by_namespace: defaultdict[str, list[ResultFact]] = defaultdict(list)
     events: set[str] = set()
@@ -57,7 +57,7 @@ def _check_sequences(history: History, verdict: Verdict) -> None:
 
 
 def _mentions(history: History) -> Iterator[_Mention]:
-    """What clients, deliveries and audit say of events."""
+    """Yield every reference to an event in confirmations, claims and deliveries."""
     for confirm in history.confirms:
         if confirm.event is not None and confirm.sequence is not None:
             yield _Mention(
@@ -73,7 +73,7 @@ def _mentions(history: History) -> Iterator[_Mention]:
 
 
 def _check_content(history: History, journal: dict[str, ResultFact], verdict: Verdict) -> None:
-    """H8: what is spoken of is in the journal; H1: everybody says the same of it."""
+    """H8: every referenced event is in the journal. H1: all references to an event agree."""
     known = {
         result.event: _Mention(result.event, result.sequence, result.event_type, result.snapshot)
         for result in history.results
@@ -92,10 +92,10 @@ def _check_content(history: History, journal: dict[str, ResultFact], verdict: Ve
 
 
 def _check_order(history: History, journal: dict[str, ResultFact], verdict: Verdict) -> None:
-    """H2, for each kind of clock: clients' own, and the database's.
+    """Check H2 separately for the clients' clock and the database's.
 
-    In the database a result begins with its state event and ends with its journal row, which is written under the lock
-    of the stream: who begins after that end comes later.
+    In the database, a result begins with its state event and ends with its journal row, which is written under the
+    stream lock. A result that begins after that end must have a higher sequence.
     """
     spans: defaultdict[tuple[str, bool], list[tuple[datetime, datetime, int]]] = defaultdict(list)
     for confirm in history.confirms:
@@ -114,7 +114,7 @@ def _namespace_of(confirm: Confirm, journal: dict[str, ResultFact]) -> str:
 
 
 def _sweep(namespace: str, group: list[tuple[datetime, datetime, int]], verdict: Verdict) -> None:
-    """Walk by begin; whatever ended before must have a smaller sequence than what begins now."""
+    """In order of start time, check that each result has a higher sequence than all that ended before it began."""
     ended = sorted((end, sequence) for _, end, sequence in group)
     place = greatest = 0
     for begin, _, sequence in sorted(group):

@@ -1,4 +1,4 @@
-"""H5, H6 and H9: leases of a delivery one after another, and the one ACK that counts."""
+"""H5, H6 and H9: the leases of a delivery do not overlap, and only one ACK takes effect."""
 
 from __future__ import annotations
 
@@ -20,19 +20,19 @@ H5, H6, H9 = Invariant.H5, Invariant.H6, Invariant.H9
 
 @dataclass(frozen=True, slots=True)
 class _Handout:
-    """One lease of one delivery: by whom it was given, when, and what it said."""
+    """One lease of a delivery and the claim that granted it."""
 
     claim: Claim
     leased: Leased
 
     @property
     def end(self) -> datetime:
-        """The latest moment at which it can have been given."""
+        """The latest time at which the lease can have been granted."""
         return self.claim.end or self.claim.begin
 
 
 def check_leases(history: History, verdict: Verdict) -> None:
-    """Hold each delivery against H5, H6 and H9."""
+    """Check each delivery against H5, H6 and H9."""
     handouts: defaultdict[tuple[str, bool], list[_Handout]] = defaultdict(list)
     for claim in history.claims:
         for leased in claim.leased:
@@ -50,7 +50,7 @@ def check_leases(history: History, verdict: Verdict) -> None:
 
 
 def _check_epochs(delivery: str, leases: list[_Handout], verdict: Verdict) -> None:
-    """H5: no epoch twice, and a later epoch is not given before an earlier one."""
+    """H5: each epoch is issued once, in ascending order."""
     verdict.count(H5, len(leases))
     for earlier, later in pairwise(leases):
         if earlier.leased.epoch == later.leased.epoch:
@@ -60,7 +60,7 @@ def _check_epochs(delivery: str, leases: list[_Handout], verdict: Verdict) -> No
 
 
 def _moments(operations: Sequence[Aged | Retry]) -> defaultdict[str, list[datetime]]:
-    """When something was done to a delivery, in order."""
+    """Group the start times of the operations by delivery."""
     moments: defaultdict[str, list[datetime]] = defaultdict(list)
     for operation in operations:
         moments[operation.delivery].append(operation.begin)
@@ -68,7 +68,7 @@ def _moments(operations: Sequence[Aged | Retry]) -> defaultdict[str, list[dateti
 
 
 def _happened(moments: list[datetime], earlier: _Handout, later: _Handout) -> bool:
-    """Whether one of these moments lies between two leases."""
+    """Whether one of the timestamps lies between two leases."""
     place = bisect_left(moments, earlier.claim.begin)
     return place < len(moments) and moments[place] <= later.end
 
@@ -85,7 +85,7 @@ def _check_times(
     """H5: a lease ends before the next begins; H9: the backoff lies between them, unless an operator intervened."""
     for earlier, later in pairwise(leases):
         if later.leased.epoch != earlier.leased.epoch + 1:
-            continue  # this clock has not seen the one between
+            continue  # the lease in between was not recorded with this clock
         if _happened(aged, earlier, later):
             continue
         over = earlier.leased.lease_expires_at
@@ -100,12 +100,12 @@ def _check_times(
 
 
 def backoff(attempts: int) -> timedelta:
-    """The pause after so many attempts: 1, 2, 4, 8, 16, then 30 seconds (LSE-13)."""
+    """Return the delay after `attempts` attempts: 1, 2, 4, 8, 16, then 30 seconds (LSE-13)."""
     return timedelta(seconds=min(2 ** min(attempts - 1, 5), BACKOFF_SECONDS_MAX))
 
 
 def _check_agreement(history: History, handouts: dict[tuple[str, bool], list[_Handout]], verdict: Verdict) -> None:
-    """H5: what a client was given under an epoch is what the audit log says of it."""
+    """H5: each lease that a client recorded matches the audit log."""
     for (delivery, by_database), leases in handouts.items():
         if by_database or (delivery, True) not in handouts:
             continue
@@ -144,7 +144,7 @@ def _check_acks(history: History, handouts: dict[tuple[str, bool], list[_Handout
 
 
 def _check_proof(ack: Ack, leases: list[_Handout], verdict: Verdict) -> None:
-    """H6: the proof is that of a lease which no later one had replaced, and no lease follows the acknowledgement."""
+    """H6: the proof belongs to a lease that had not been superseded, and no lease follows the acknowledgement."""
     given = [each for each in leases if each.leased.epoch == ack.epoch]
     if leases:
         matches = any(ack.proof is None or each.leased.proof in {None, ack.proof} for each in given)

@@ -1,13 +1,13 @@
-"""The lines of a history: what clients asked and were answered, and what the database says of it afterwards.
+"""The lines of a history: client requests with their responses, and the final state of the database.
 
-A history is a file of JSON Lines. A line is an *operation* of a client (it has an id, a process, a begin and, once it
-was answered, an end) or a *fact* that a database shows when all is over. An operation may have two lines, one when it
-begins and one when it ends: the last line of an id counts, so that a process that dies in between leaves an operation
-without an end behind, and nothing has to be repaired.
+A history is a JSON Lines file. Each line is a client *operation* (with an ID, a process, a start time and, once
+answered, an end time) or a *fact* read from the database afterwards. An operation may be written twice, when it begins
+and when it ends. The last line of an ID applies, so a process that dies in between leaves an unfinished operation and
+the file needs no repair.
 
-Lines made from the audit log carry the process `database`. Their begin and end are one moment inside the transaction,
-under the lock that orders it; those of clients are the client's own clock. Secrets and result bodies never enter a
-history: proofs, keys, receipts and snapshots are digests (`digest_of`).
+Lines derived from the audit log have the process `database`. Their begin and end are the same timestamp, taken inside
+the transaction under the lock that orders it; client lines use the client's clock. A history contains no secrets or
+result bodies: proofs, keys, receipts and snapshots are stored as digests (`digest_of`).
 """
 
 from __future__ import annotations
@@ -37,18 +37,18 @@ def digest_of(content: str) -> str:
 
 
 class Line(BaseModel):
-    """One line of a history; unknown members are refused, because they would not be checked."""
+    """One line of a history. Unknown members are rejected because they would not be checked."""
 
     model_config = ConfigDict(strict=True, frozen=True, extra="forbid")
 
 
 class Operation(Line):
-    """Something that was asked for.
+    """A request.
 
     Attributes:
-        id: joins the two lines of one operation.
-        process: who asked, or `database`.
-        begin, end: before the request left and after the answer came; no end: nobody knows what became of it.
+        id: links the two lines of one operation.
+        process: the requesting process, or `database`.
+        begin, end: taken before sending and after the response; without an end, the outcome is unknown.
     """
 
     id: str
@@ -77,7 +77,7 @@ class Confirm(Operation):
 
 
 class Create(Operation):
-    """A subscription was made; `from_sequence` is the border that the answer names."""
+    """The creation of a subscription; `from_sequence` is the start position given in the response."""
 
     op: Literal["create"] = "create"
     subscription: str | None = None
@@ -87,10 +87,10 @@ class Create(Operation):
 
 
 class Leased(Line):
-    """One delivery as a claim handed it out.
+    """A delivery as returned by a claim.
 
     Attributes:
-        proof: digest of the lease secret; the audit log knows none.
+        proof: digest of the lease secret; absent in lines from the audit log.
         snapshot: digest of the snapshot's exact text.
     """
 
@@ -106,7 +106,7 @@ class Leased(Line):
 
 
 class Claim(Operation):
-    """Deliveries were leased to a connection; the counts are those of the end of the pull, if the client saw it."""
+    """Deliveries were leased to a connection; the counts come from `pull_done`, if the client received it."""
 
     op: Literal["claim"] = "claim"
     subscription: str
@@ -117,7 +117,7 @@ class Claim(Operation):
 
 
 class Ack(Operation):
-    """A proof was sent back; `acked_at` is the server's time of the one effective ACK."""
+    """An acknowledgement; `acked_at` is the server time of the one ACK that took effect."""
 
     op: Literal["ack"] = "ack"
     subscription: str
@@ -158,7 +158,7 @@ class Switch(Operation):
 
 
 class Aged(Operation):
-    """Somebody moved a lease's deadline by hand, as tests do that cannot wait; its times prove nothing any more."""
+    """A test changed a lease's deadline directly to avoid waiting, so the lease's times cannot be checked."""
 
     op: Literal["aged"] = "aged"
     delivery: str
@@ -207,7 +207,7 @@ class SubscriptionFact(Line):
 
 
 class DeliveryFact(Line):
-    """One delivery, as its row shows it; `created_at` is when it was materialised."""
+    """One delivery row; `created_at` is when it was materialised."""
 
     op: Literal["delivery"] = "delivery"
     delivery: str
@@ -239,4 +239,4 @@ AnyLine = Annotated[
 ]
 
 LINE: Final[TypeAdapter[AnyLine]] = TypeAdapter(AnyLine)
-"""Reads one line, and tells what is wrong with it."""
+"""Parses and validates one line."""

@@ -29,19 +29,19 @@ from orbit.history.operations import (
 )
 
 LINE_BYTES_MAX: Final = 4_194_304
-"""Longer lines are no history of ours; a claim of 32 deliveries needs some 10 kB."""
+"""Upper bound for a valid line; a claim of 32 deliveries needs about 10 kB."""
 
 
 class HistoryUnreadable(Exception):
-    """A line is not what a history may hold; the message names the line and the member."""
+    """A line is invalid; the message names the line and the member."""
 
 
 @dataclass(slots=True)
 class History:
-    """Lines by kind; operations in the order in which they began.
+    """Lines by kind, with operations ordered by start time.
 
     Attributes:
-        open_operations: operations that nobody saw the end of.
+        open_operations: number of operations without a recorded end.
     """
 
     confirms: list[Confirm] = field(default_factory=list[Confirm])
@@ -60,7 +60,7 @@ class History:
 
     @classmethod
     def of(cls, lines: Iterable[AnyLine]) -> History:
-        """Sort lines into their places; the last line of an operation's id counts."""
+        """Group lines by kind; the last line of each operation ID applies."""
         operations: dict[str, Confirm | Create | Claim | Ack | Release | Retry | Switch | Aged] = {}
         history = cls()
         for line in lines:
@@ -121,10 +121,10 @@ class History:
 
 
 def parse_line(text: str, *, where: str) -> AnyLine:
-    """Read one line.
+    """Parse one line.
 
     Raises:
-        HistoryUnreadable: it is none; `where` says which.
+        HistoryUnreadable: the line is invalid; the message starts with `where`.
     """
     try:
         return LINE.validate_json(text)
@@ -135,10 +135,10 @@ def parse_line(text: str, *, where: str) -> AnyLine:
 
 
 def read_history(*paths: Path) -> History:
-    """Read one history out of its files, for instance what clients recorded and what the database says.
+    """Merge files, such as client recordings and a database export, into one history.
 
     Raises:
-        HistoryUnreadable: a file holds something else.
+        HistoryUnreadable: a file contains an invalid line.
         OSError: a file cannot be read.
     """
 

@@ -1,4 +1,4 @@
-"""H7 and H13: receipts that repeat, and the audit log beside the state that it explains."""
+"""H7 and H13: repeated requests return the same receipt, and the audit log matches the stored state."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ H7, H13 = Invariant.H7, Invariant.H13
 
 
 def check_records(history: History, verdict: Verdict) -> None:
-    """Hold receipts against H7, and the audit log against H13, where the history holds what the database says."""
+    """Check receipts against H7 and, if the history includes the audit log, check that against H13."""
     _check_receipts(history, verdict)
     if any(each.process == DATABASE for each in (*history.confirms, *history.creates, *history.claims)):
         _check_results(history, verdict)
@@ -22,7 +22,7 @@ def check_records(history: History, verdict: Verdict) -> None:
 
 
 def _check_receipts(history: History, verdict: Verdict) -> None:
-    """H7: one key of one process, or one attempt, has one receipt."""
+    """H7: each idempotency key and each attempt has only one receipt."""
     receipts: dict[str, str] = {}
     keyed = [(f"{each.op} {each.key}", each.receipt) for each in (*history.creates, *history.retries) if each.key]
     keyed += [(f"{each.op} {each.subscription} {each.key}", each.receipt) for each in history.switches if each.key]

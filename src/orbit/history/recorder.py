@@ -1,7 +1,7 @@
-"""Writes a history while it happens: a line when an operation begins, and one when its answer has come.
+"""Records a history: one line when an operation begins, and one when its response arrives.
 
-Each line leaves with one write to a file opened for appending, so that several processes may share a file and a killed
-one leaves whole lines behind. The end of a killed operation stays unknown, which is what the checker must be told.
+Each line is appended with a single write, so several processes can share a file and a killed process leaves only
+complete lines. An interrupted operation has no end, which tells the checker that its outcome is unknown.
 """
 
 from __future__ import annotations
@@ -67,6 +67,6 @@ class HistoryRecorder:
         self.close()
 
     def _write(self, operation: Operation) -> None:
-        # `op` has a default and must be written nevertheless: it names the kind.
+        # `op` identifies the kind of line, so it must be written even though it has a default.
         line = operation.model_dump_json(exclude_none=True) + "\n"
         _ = os.write(self._file, line.encode("utf-8", "surrogatepass"))

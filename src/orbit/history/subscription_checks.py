@@ -1,4 +1,4 @@
-"""H3, H4 and H12: what a subscription got, how much at once, and when it was paused."""
+"""H3, H4 and H12: a subscription receives the right results, respects its window, and is idle while paused."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ H3, H4, H12 = Invariant.H3, Invariant.H4, Invariant.H12
 
 
 def check_subscriptions(history: History, verdict: Verdict) -> None:
-    """Hold each subscription against H3, H4 and H12."""
+    """Check each subscription against H3, H4 and H12."""
     deliveries: defaultdict[str, list[DeliveryFact]] = defaultdict(list)
     for delivery in history.deliveries:
         deliveries[delivery.subscription].append(delivery)
@@ -33,7 +33,7 @@ def check_subscriptions(history: History, verdict: Verdict) -> None:
 
 
 def _matching(subscription: SubscriptionFact, queue: list[ResultFact], last: int) -> dict[int, str]:
-    """Sequence and event of what a subscription must have up to a sequence; the journal rows are in order."""
+    """Return the events, by sequence, that a subscription must receive up to `last`; `queue` must be sorted."""
     first = bisect_right(queue, subscription.from_sequence, key=lambda result: result.sequence)
     end = bisect_right(queue, last, key=lambda result: result.sequence)
     wanted = frozenset(subscription.types)
@@ -47,7 +47,7 @@ def _check_completeness(
     retained_from: int,
     verdict: Verdict,
 ) -> None:
-    """H3 by the database's facts: exactly the matching rows from the start to the cursor, each once."""
+    """H3 from the stored rows: each matching result from the start to the cursor has exactly one delivery."""
     expected = _matching(subscription, queue, subscription.cursor)
     seen: dict[int, str] = {}
     for delivery in deliveries:
@@ -63,7 +63,7 @@ def _check_completeness(
 
 
 def _check_claimed_prefix(history: History, by_queue: dict[str, list[ResultFact]], verdict: Verdict) -> None:
-    """H3 by the audit log: first leases come in ascending order, so nothing below the greatest one may be missing."""
+    """H3 from the audit log: first leases are granted in ascending order, so none below the highest may be missing."""
     subscriptions = {subscription.subscription: subscription for subscription in history.subscriptions}
     claimed: defaultdict[str, set[int]] = defaultdict(set)
     for claim in history.claims:
@@ -81,7 +81,7 @@ def _check_claimed_prefix(history: History, by_queue: dict[str, list[ResultFact]
 
 
 def _check_window(subscription: SubscriptionFact, deliveries: list[DeliveryFact], verdict: Verdict) -> None:
-    """H4 by the database's facts: one step up for each delivery made, one down for each acknowledged."""
+    """H4 from the stored rows: replay creations and acknowledgements and track the pending count."""
     steps = [(delivery.created_at, 1) for delivery in deliveries]
     steps += [(delivery.acked_at, -1) for delivery in deliveries if delivery.acked_at is not None]
     pending = 0
@@ -99,7 +99,7 @@ def _check_window(subscription: SubscriptionFact, deliveries: list[DeliveryFact]
 
 
 def _check_reported_windows(history: History, verdict: Verdict) -> None:
-    """H4 by what clients were told."""
+    """H4 from the counts reported to clients."""
     for claim in history.claims:
         if claim.pending_count is not None and claim.max_pending is not None:
             within = claim.pending_count <= claim.max_pending
@@ -129,9 +129,9 @@ def _check_pauses(history: History, verdict: Verdict) -> None:
 
 
 def _pauses(switches: list[Switch]) -> list[tuple[datetime, datetime | None]]:
-    """From the answer of each pause to the begin of the next resume; None: never resumed.
+    """Return the intervals from each pause's response to the start of the next resume (None if never resumed).
 
-    Pauses whose answer is unknown prove nothing. An answered resume without an end still ends the pause.
+    A pause without a recorded response is ignored. A resume without one still ends the pause.
     """
     spans: list[tuple[datetime, datetime | None]] = []
     for switch in switches:

@@ -1,4 +1,4 @@
-"""The invariants, and what a check of them came to."""
+"""The invariants and the result of checking them."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ VIOLATIONS_KEPT_MAX: Final = 20
 
 
 class Invariant(StrEnum):
-    """What a history must keep. H10 and H11 speak of projections, which Orbit does not have."""
+    """The invariants of a history. H10 and H11 concern projections, which Orbit does not have."""
 
     H1 = "H1"
     H2 = "H2"
@@ -48,7 +48,7 @@ PROMISES: Final[dict[Invariant, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class Violation:
-    """One promise that this history breaks; `subject` is the id of what broke it."""
+    """A violation of an invariant; `subject` is the ID of the offending object."""
 
     invariant: Invariant
     subject: str
@@ -57,13 +57,13 @@ class Violation:
 
 @dataclass(slots=True)
 class Verdict:
-    """What the checks found.
+    """The result of checking a history.
 
     Attributes:
-        checked: how many things each invariant was held against; 0 is no proof, the history holds nothing for it.
-        violations: the first ones of each invariant.
-        found: how many there are in all, by invariant.
-        lines, open_operations, aged: size of the history, operations without an end, leases aged by hand.
+        checked: number of checks per invariant; 0 means that the history does not exercise it.
+        violations: the first violations of each invariant.
+        found: total number of violations per invariant.
+        lines, open_operations, aged: numbers of lines, unfinished operations and leases changed by tests.
     """
 
     lines: int = 0
@@ -75,21 +75,21 @@ class Verdict:
 
     @property
     def holds(self) -> bool:
-        """Whether nothing is broken."""
+        """Whether no invariant is violated."""
         return not any(self.found.values())
 
     def count(self, invariant: Invariant, number: int = 1) -> None:
-        """Note that so many things were held against an invariant."""
+        """Count `number` checks of an invariant."""
         self.checked[invariant] += number
 
     def refuse(self, invariant: Invariant, subject: str, detail: str) -> None:
-        """Note a violation."""
+        """Record a violation."""
         self.found[invariant] += 1
         if self.found[invariant] <= VIOLATIONS_KEPT_MAX:
             self.violations.append(Violation(invariant, subject, detail))
 
     def expect(self, holds: bool, invariant: Invariant, subject: str, detail: str) -> None:  # noqa: FBT001 - the point
-        """Hold one thing against an invariant."""
+        """Count one check of an invariant, and record a violation unless `holds` is true."""
         self.count(invariant)
         if not holds:
             self.refuse(invariant, subject, detail)
