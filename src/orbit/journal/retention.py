@@ -16,7 +16,7 @@ from seapost.errors import InvalidSetting
 
 ACKED_SECONDS_DEFAULT: Final = 3600
 BATCH_MIN: Final = 500
-"""A smaller batch is the last of its round. Under load, waiting for an empty one would chase rows as they age."""
+"""A smaller batch ends the round. Under load, more rows keep expiring, so an empty batch might never come."""
 LARGE_BATCH_MIN: Final = 30
 """The same for batches that also stop at 64 MiB."""
 

@@ -1,11 +1,8 @@
-"""Wake-ups inside one process: who committed a result, a resume or a retry tells the pulls that wait here (WSS-17).
+"""In-process wake-ups for waiting pulls after a result, a resume or a retry is committed (WSS-17).
 
-A wake-up is only a hint. Whoever waits looks into the database by itself from time to time (WSS-08), so a lost one
-costs that time and nothing else; other processes never hear of it. The hub starts no task and holds nothing but the
-listeners that are open.
-
-Everything here belongs to one event loop: call `wake_queue` and `wake_subscription` after the commit, from a
-coroutine of that loop.
+A wake-up is only a hint and does not reach other processes. Waiting pulls also poll the database (WSS-08), so a lost
+wake-up costs at most one polling interval. The hub starts no task and stores only the open listeners. It belongs to one
+event loop: call `wake_queue` and `wake_subscription` from that loop, after the commit.
 """
 
 from __future__ import annotations
@@ -16,7 +13,7 @@ from contextlib import contextmanager
 
 
 class Listener:
-    """One waiting pull. A wake-up that comes while nobody waits is kept for the next `wait`."""
+    """The listener of one pull. A wake-up that arrives outside `wait` is kept for the next call."""
 
     __slots__ = ("_waiter", "_woken")
 
@@ -25,16 +22,16 @@ class Listener:
         self._waiter: asyncio.Future[None] | None = None
 
     def wake(self) -> None:
-        """End the present or the next `wait`."""
+        """End the current or the next `wait`."""
         self._woken = True
         if self._waiter is not None:
             _release(self._waiter)
 
     async def wait(self, timeout_seconds: float) -> bool:
-        """Wait for a wake-up, at most `timeout_seconds`; one waiter at a time.
+        """Wait up to `timeout_seconds` for a wake-up. Only one caller may wait at a time.
 
         Returns:
-            Whether there was a wake-up, before or during the wait; it is used up by this.
+            Whether a wake-up arrived before or during the wait. The call consumes it.
         """
         if not self._woken and timeout_seconds > 0:
             loop = asyncio.get_running_loop()
@@ -50,7 +47,7 @@ class Listener:
 
 
 class WakeHub:
-    """Brings the wake-ups of a process to its listeners."""
+    """Routes the wake-ups of a process to its listeners."""
 
     def __init__(self) -> None:
         self._of_queue: dict[str, set[Listener]] = {}
@@ -62,18 +59,18 @@ class WakeHub:
         return sum(len(listeners) for listeners in self._of_subscription.values())
 
     def wake_queue(self, queue_id: str | None) -> None:
-        """A result of the queue was committed; None (no result was made) wakes nobody."""
+        """Wake the queue's listeners after a result is committed; None (no result) does nothing."""
         for listener in self._of_queue.get(queue_id or "", ()):
             listener.wake()
 
     def wake_subscription(self, subscription_id: str | None) -> None:
-        """The subscription was resumed or one of its deliveries retried; None wakes nobody."""
+        """Wake the subscription's listeners after a resume or a retry; None does nothing."""
         for listener in self._of_subscription.get(subscription_id or "", ()):
             listener.wake()
 
     @contextmanager
     def listen(self, queue_id: str, subscription_id: str) -> Generator[Listener]:
-        """Hear of the queue's results and the subscription's changes until the block ends."""
+        """Listen for the queue's results and the subscription's changes until the block ends."""
         listener = Listener()
         places = ((self._of_queue, queue_id), (self._of_subscription, subscription_id))
         for listeners, key in places:
