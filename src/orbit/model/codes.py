@@ -1,7 +1,7 @@
-"""The error codes of the specification, section 20: one row each, with what HTTP, the WebSocket and SQL say.
+"""The error codes of specification section 20, with their HTTP status, WebSocket close code and SQLSTATE.
 
-Codes are stable and never renamed. SQL raises them by SQLSTATE of class `OB`, which the SQL standard leaves to
-implementations; clients decide on `code` only.
+Codes are stable and never renamed. SQL functions raise them as SQLSTATEs of the implementation-defined class `OB`.
+Clients should match on `code` only.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class ErrorCode(StrEnum):
-    """Every code that a client can meet."""
+    """The error codes that a client can receive."""
 
     MALFORMED_REQUEST = "MALFORMED_REQUEST"
     INVALID_MESSAGE = "INVALID_MESSAGE"
@@ -65,13 +65,13 @@ class ErrorCode(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class CodeFacts:
-    """What belongs to a code.
+    """The attributes of an error code.
 
     Attributes:
         title: short English sentence without a full stop.
-        status: HTTP status; None where the code never leaves over HTTP.
-        close: WebSocket close code after this error; None where it does not close the connection.
-        sqlstate: what the database functions raise; None where they do not.
+        status: HTTP status, or None if the code is never sent over HTTP.
+        close: WebSocket close code, or None if the error does not close the connection.
+        sqlstate: SQLSTATE that the SQL functions raise, or None if they do not raise this error.
     """
 
     title: str

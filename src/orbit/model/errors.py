@@ -1,4 +1,4 @@
-"""The one exception of Orbit's server: a code of the specification, a sentence, and members for a program."""
+"""The exception of Orbit's server, with an error code, a message and machine-readable details."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ if TYPE_CHECKING:
 
 
 class OrbitError(Exception):
-    """A request, a frame or a command was refused.
+    """A request, frame or command was rejected.
 
     Attributes:
-        code: what programs decide on.
-        detail: one sentence for a person, without secrets.
-        extensions: members of the problem, for instance `current_revision` (API-05).
+        code: the error code for programs to match on.
+        detail: one human-readable sentence, without secrets.
+        extensions: additional members of the problem document, such as `current_revision` (API-05).
     """
 
     def __init__(self, code: ErrorCode, detail: str | None = None, **extensions: object) -> None:
@@ -27,5 +27,5 @@ class OrbitError(Exception):
 
     @property
     def facts(self) -> CodeFacts:
-        """What HTTP and the WebSocket say to this code."""
+        """The HTTP status, close code and other attributes of the error code."""
         return CODES[self.code]

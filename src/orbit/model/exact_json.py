@@ -1,10 +1,10 @@
-"""Exact text of JSON values (SRC-19, SDK-06): where a member's value starts and ends, how deep it nests, what it is.
+"""Handles JSON values as exact text (SRC-19, SDK-06): their boundaries, nesting depth and lossless value.
 
-A result is never parsed and written again on its way: the text that its producer sent is sliced out of the body, the
-frame, the snapshot. Python's own scanner (in C) finds the ends, so that a text of 1 MiB costs milliseconds; regular
-expressions step over what lies between. All of it is linear in the length of the text.
+A result is never parsed and serialized again in transit: the producer's text is sliced out of the body, frame or
+snapshot. Python's C scanner finds the end of each value, so 1 MiB takes milliseconds, and regular expressions skip the
+separators. All functions take linear time.
 
-Errors are `ValueError` with a sentence that quotes no content: a body may hold secrets.
+Errors are `ValueError`s whose messages quote no content, because a body may contain secrets.
 """
 
 from __future__ import annotations
@@ -26,10 +26,10 @@ DEPTH_AROUND_RESULT: Final = 2
 """A result lies inside its body, or inside a snapshot inside a frame; its own depth is at most `JSON_DEPTH_MAX`."""
 
 DEPTH_AROUND_INPUT: Final = 3
-"""An input lies inside a claim, inside the list of items, inside the answer."""
+"""An input is nested in a claim, the list of items and the response."""
 
 INT_DIGITS_MAX: Final = 4300
-"""Python refuses to read longer text as an int unless told otherwise; reading is quadratic in the length too."""
+"""Python's default limit for converting text to int; the conversion also takes quadratic time."""
 
 ValueT = TypeVar("ValueT")
 
@@ -39,7 +39,7 @@ _NAME: Final = re.compile(r'"([^"\\\x00-\x1f]*+)"[ \t\r\n]*+:[ \t\r\n]*+')
 _COLON: Final = re.compile(r"[ \t\r\n]*+:[ \t\r\n]*+")
 _BETWEEN: Final = re.compile(r"[ \t\r\n]*+([,}])[ \t\r\n]*+")
 _NOT_A_BRACKET: Final = re.compile(r'(?:[^"\[\]{}]++|"(?:[^"\\]++|\\.)*+(?:"|\\?\Z))++', re.DOTALL)
-"""Everything but brackets, strings with the brackets in them included; a string may lack its end."""
+"""Matches everything except brackets outside strings; a string may be unterminated."""
 _STEPS: Final = {"[": 1, "{": 1, "]": -1, "}": -1}
 
 
@@ -85,25 +85,24 @@ def _decimal(text: str) -> Decimal | RawNumber:
 
 
 _ENDS: Final = json.JSONDecoder(parse_int=str, parse_float=str, parse_constant=_no_constant)
-"""Finds where a value ends; what it makes of the value is thrown away, numbers are not even read."""
+"""Finds the end of a value. The decoded value is discarded, so numbers are not converted."""
 _VALUES: Final = json.JSONDecoder(parse_int=_integer, parse_float=_decimal, parse_constant=_no_constant)
 
 
 def depth(text: str) -> int:
     """Deepest nesting of arrays and objects; brackets inside strings do not count.
 
-    The text need not be valid JSON: what is unbalanced is counted as it stands and refused by whoever reads it.
+    The text need not be valid JSON: unbalanced brackets are counted as they are, and the parser rejects them later.
     """
     brackets = _NOT_A_BRACKET.sub("", text)
     return max(accumulate(map(_STEPS.__getitem__, brackets)), default=0)
 
 
 def raw_members(text: str, *, around: int = DEPTH_AROUND_RESULT) -> dict[str, str]:
-    """Map each member of a JSON object to the exact text of its value, in the order of the text.
+    """Map each member of a JSON object to the exact text of its value, in document order.
 
-    White space around a value is not part of it. Refused with ValueError: what is not one JSON object and nothing
-    else, a member that occurs twice, the constants NaN and Infinity, and nesting beyond what a result of
-    `JSON_DEPTH_MAX` levels needs inside `around` further levels.
+    Surrounding white space is not part of a value. Raises ValueError for anything but one JSON object, a duplicate
+    member, NaN, Infinity, or nesting deeper than `JSON_DEPTH_MAX` plus `around` levels.
     """
     _check_depth(text, around)
     try:
@@ -113,7 +112,7 @@ def raw_members(text: str, *, around: int = DEPTH_AROUND_RESULT) -> dict[str, st
 
 
 def raw_elements(text: str, most: int) -> list[str]:
-    """The exact text of each element of an array that `raw_members` has returned, and so has checked.
+    """Return the exact text of each element of an array that `raw_members` has returned and validated.
 
     Raises ValueError for another kind of value, or for more than `most` elements.
     """
@@ -137,12 +136,12 @@ def raw_elements(text: str, most: int) -> list[str]:
         return _on_a_fresh_stack(elements)
 
 
-def value_of(text: str) -> Any:  # noqa: ANN401 - whatever the text says
-    """The value of a JSON text: integers exact, other numbers `decimal.Decimal`, the rest as `json.loads` gives it.
+def value_of(text: str) -> Any:  # noqa: ANN401 - any JSON value
+    """Parse JSON without loss: like `json.loads`, but numbers other than integers are `decimal.Decimal`.
 
-    Integers of more than `INT_DIGITS_MAX` digits are `Decimal` as well (SDK-06), and a number with an exponent beyond
-    10**18 is a `RawNumber`. Refused with ValueError: what is not one JSON value, NaN and Infinity, and nesting beyond
-    what an input of `JSON_DEPTH_MAX` levels needs inside an answer.
+    Integers of more than `INT_DIGITS_MAX` digits are also `Decimal` (SDK-06), and a number with an exponent beyond
+    10**18 is a `RawNumber`. Raises ValueError for anything but one JSON value, NaN, Infinity, or nesting deeper than
+    `JSON_DEPTH_MAX` plus `DEPTH_AROUND_INPUT` levels.
     """
     _check_depth(text, DEPTH_AROUND_INPUT)
     try:
@@ -152,9 +151,9 @@ def value_of(text: str) -> Any:  # noqa: ANN401 - whatever the text says
 
 
 def text_of(value: object) -> str:
-    """The JSON text of a value, `decimal.Decimal` as the number it stands for: what `value_of` gives can be sent.
+    """Serialize a value as JSON, writing `decimal.Decimal` as a number; accepts any result of `value_of`.
 
-    Raises ValueError for NaN and Infinity, TypeError for what JSON does not have.
+    Raises ValueError for NaN and Infinity, and TypeError for types that JSON cannot represent.
     """
     # Escaped where it fits: the text is part of a request's fingerprint, which must not change between versions.
     text = _text_of(value, ensure_ascii=True)
@@ -236,7 +235,7 @@ def _scan(text: str, start: int) -> tuple[object, int]:
     try:
         return _ENDS.raw_decode(text, start)
     except json.JSONDecodeError as error:
-        # Its own exception would carry the whole text.
+        # JSONDecodeError would carry the whole text, which may contain secrets.
         raise ValueError(f"{error.msg} at character {error.pos}") from None
 
 
@@ -246,9 +245,9 @@ def _after(pattern: re.Pattern[str], text: str, at: int) -> int:
 
 
 def _on_a_fresh_stack(work: Callable[[], ValueT]) -> ValueT:
-    """Do the work in a thread: up to Python 3.11 the scanner's depth counts together with the caller's frames.
+    """Run `work` in a new thread, because up to Python 3.11 the scanner shares the caller's recursion limit.
 
-    A caller far down its own stack would otherwise see text refused that another one reads.
+    Otherwise the depth of the caller's stack would decide whether a text is accepted.
     """
     outcome: Future[ValueT] = Future()
 

@@ -33,14 +33,14 @@ class EffectPolicy(StrEnum):
 
 
 class Outcome(StrEnum):
-    """What a worker says of its attempt."""
+    """The outcome that a worker reports for its attempt."""
 
     SUCCEEDED = "succeeded"
     FAILED = "failed"
 
 
 class Resolution(StrEnum):
-    """What an operator says of a task that needs review (TSK-14)."""
+    """The outcome that an operator assigns to a task that needs review (TSK-14)."""
 
     SUCCEEDED = "succeeded"
     FAILED = "failed"
