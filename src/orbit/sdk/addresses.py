@@ -1,4 +1,4 @@
-"""Where the server is, and who asks: the base URL, checked, and the token, which no text shows (SDK-08, WSS-02)."""
+"""The validated base URL and the token, which never appears in a repr or message (SDK-08, WSS-02)."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ CertificateAuthority = str | os.PathLike[str] | ssl.SSLContext | None
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """A server and a credential.
+    """A server address and a credential.
 
     Attributes:
-        http_url: base of HTTP requests, without a slash at the end.
-        events_url: where the event connection is opened.
-        loopback: the server is this machine; plain text is allowed, and no proxy is asked.
+        http_url: base URL of HTTP requests, without a trailing slash.
+        events_url: URL of the event connection.
+        loopback: the server is on this machine, so plain HTTP is allowed and no proxy is used.
         tls: the context for a private certificate authority, or None.
     """
 
@@ -67,7 +67,7 @@ _WEBSOCKET: Final = {"http": "ws", "https": "wss"}
 
 
 def segment(name: str) -> str:
-    """One segment of a path; an identifier with a slash does not reach another path."""
+    """Quote an identifier as one path segment, so that it cannot address another path."""
     return quote(name, safe="") if name not in {"", ".", ".."} else "%00"
 
 

@@ -1,4 +1,4 @@
-"""From an answer to its value or its error; the same for HTTP and for a refused handshake of the event connection."""
+"""Converts a response to a value or an error, for HTTP requests and rejected WebSocket handshakes."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ class RawAnswer(NamedTuple):
 
 
 def reading(model: type[ModelT]) -> Callable[[Any], ModelT]:
-    """A reader of one body."""
+    """Return a parser for a response with one object."""
     return model.model_validate
 
 
 def reading_page(model: type[ModelT]) -> Callable[[Any], Page[ModelT]]:
-    """A reader of a part of a list."""
+    """Return a parser for one page of a list."""
 
     def read(body: Any) -> Page[ModelT]:  # noqa: ANN401
         return Page(tuple(map(model.model_validate, body["items"])), body["next_cursor"])
@@ -40,7 +40,7 @@ def reading_page(model: type[ModelT]) -> Callable[[Any], Page[ModelT]]:
 
 
 def reading_items(model: type[ModelT]) -> Callable[[Any], list[ModelT]]:
-    """A reader of a list without pagination."""
+    """Return a parser for a list without pagination."""
     return lambda body: [model.model_validate(item) for item in body["items"]]
 
 
@@ -50,13 +50,13 @@ ValueT = TypeVar("ValueT")
 def value_in(
     status: int, headers: Mapping[str, str], body: bytes, read: Callable[[Any], ValueT], *, raw: bool = False
 ) -> ValueT:
-    """What a successful answer says; any other raises its error."""
+    """Parse a successful response, or raise the error of an unsuccessful one."""
     if not HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES:
         raise error_in(status, headers, body)
     try:
         return read(RawAnswer(body.decode(), headers) if raw else value_of(body.decode()))
     except (ValidationError, ValueError, KeyError, TypeError):
-        # Their texts may quote the answer.
+        # The messages of these exceptions may quote the response.
         raise OrbitApiError(
             status,
             f"HTTP_{status}",
@@ -66,7 +66,7 @@ def value_in(
 
 
 def error_in(status: int, headers: Mapping[str, str], body: bytes) -> OrbitApiError:
-    """The error that an answer stands for; a body that is no problem is not quoted."""
+    """Return the exception for an error response. A body that is not a problem document is not quoted."""
     request_id = headers.get(REQUEST_ID_HEADER)
     try:
         members = {name: value_of(text) for name, text in raw_members(body.decode()).items()}

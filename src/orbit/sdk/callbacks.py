@@ -22,7 +22,7 @@ _LAZY: Final = (Generator, AsyncGenerator, ContextDecorator, AsyncContextDecorat
 
 
 def check_callback(name: str, callback: object) -> None:
-    """Raise TypeError for a callback that can be seen never to run."""
+    """Raise TypeError if the callback is not callable or is a generator function."""
     if not callable(callback):
         raise TypeError(f"{name} must be callable, not {type(callback).__name__}")
     for function in (callback, type(callback).__call__):

@@ -1,7 +1,7 @@
-"""The requests of one event connection and their answers, without a socket: frames go in and out as text.
+"""Matches the requests of one event connection with their responses. Does no I/O; frames are passed as text.
 
-The asynchronous and the synchronous connection differ in their futures only. A pull whose caller has gone is not
-lost: what it brings is given to the next pull.
+The synchronous and asynchronous connections differ only in their type of future. If the caller abandons a pull, its
+events are returned by the next pull.
 """
 
 from __future__ import annotations
@@ -26,13 +26,13 @@ class Future(Protocol):
 
 
 class Calls:
-    """Who waits for what.
+    """Tracks the pending requests of a connection.
 
     Args:
-        new_future: makes the future that a caller will wait for.
+        new_future: creates the future that a caller waits for.
 
     Attributes:
-        problem: code of the fatal error that the server sent; the connection ends after it.
+        problem: code of the fatal error that the server sent before closing the connection.
     """
 
     def __init__(self, new_future: Callable[[], Future]) -> None:
@@ -50,7 +50,7 @@ class Calls:
         return frames.hello(request_id, subscription_id, capacity, CLIENT_NAME), future
 
     def pull(self, most: int, wait: float) -> tuple[str | None, Future]:
-        """The frame, or None where an earlier pull serves this one too, and the future of the events."""
+        """The frame, or None if an abandoned pull is reused, and the future of the events."""
         if self._pull is not None and self._waiting[self._pull[0]].done():
             self._pull = (self._pull[0], most)
             future = self._waiting[self._pull[0]] = self._new_future()
@@ -80,7 +80,7 @@ class Calls:
         return frames.ping(request_id), future
 
     def received(self, text: str | bytes) -> None:
-        """Give an answer to whoever waits for it. Raises BadFrame."""
+        """Handle a server frame, completing the future of its request. Raises BadFrame."""
         frame = frames.read(text)
         match frame:
             case None:
@@ -97,7 +97,7 @@ class Calls:
                 self._answer(frame.request_id, frame)
 
     def ended(self, error: Exception) -> None:
-        """The connection is gone: everybody who waits, and who still asks, gets the error."""
+        """Fail all pending and future requests with `error` after the connection has closed."""
         self._ended = error
         for request_id in list(self._waiting):
             self._answer(request_id, error)
@@ -143,7 +143,7 @@ class Calls:
 
 
 def ack_outcome(answer: AckAnswer) -> AckResult | DeliveryLeaseLost | OrbitApiError:
-    """What an `ack_result` means to the caller of `ack`."""
+    """Convert an `ack_result` to the return value or exception of `ack`."""
     if answer.acked_at is not None:
         return AckResult(answer.acked_at, answer.duplicate)
     if answer.code == ErrorCode.DELIVERY_LEASE_LOST:
@@ -153,6 +153,6 @@ def ack_outcome(answer: AckAnswer) -> AckResult | DeliveryLeaseLost | OrbitApiEr
 
 
 def refusal_of(frame: ErrorFrame) -> OrbitApiError:
-    """What an `error` frame that does not end the connection means."""
+    """Convert a non-fatal `error` frame to an exception."""
     extensions = frame.model_dump(include={"cursor_sequence", "retained_from_sequence"}, exclude_none=True)
     return api_error(status_of(frame.code), frame.code, frame.message, frame.request_id, extensions)

@@ -1,7 +1,7 @@
-"""The two ways to carry out a call, and the classes that every HTTP client of the SDK is made of.
+"""The synchronous and asynchronous base classes of the SDK's HTTP clients.
 
-An operation is a function that makes a Call; `operation` and `async_operation` turn it into a method with the same
-name, parameters and documentation. So both clients have the same methods, because they have the same functions.
+An operation is a function that builds a Call. `operation` and `async_operation` turn it into a method with the same
+name, parameters and docstring, so both clients have the same methods.
 """
 
 from __future__ import annotations
@@ -151,7 +151,7 @@ class HttpClient:
 def operation(
     make: Callable[ParametersT, Call[ValueT]],
 ) -> Callable[Concatenate[HttpClient, ParametersT], ValueT]:
-    """The method of the synchronous client that carries out what `make` describes."""
+    """Return a method for the synchronous client that sends the call built by `make`."""
 
     @functools.wraps(make)
     def method(self: HttpClient, *args: ParametersT.args, **kwargs: ParametersT.kwargs) -> ValueT:
@@ -163,7 +163,7 @@ def operation(
 def async_operation(
     make: Callable[ParametersT, Call[ValueT]],
 ) -> Callable[Concatenate[AsyncHttpClient, ParametersT], Coroutine[Any, Any, ValueT]]:
-    """As `operation`, a coroutine function of the asynchronous client."""
+    """As `operation`, but return a coroutine method for the asynchronous client."""
 
     @functools.wraps(make)
     async def method(self: AsyncHttpClient, *args: ParametersT.args, **kwargs: ParametersT.kwargs) -> ValueT:

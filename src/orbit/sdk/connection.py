@@ -1,8 +1,8 @@
-"""The event connection: pull, acknowledge, ping, by hand. `orbit.sdk.consumer` does it for you.
+"""The event connection with manual pull, acknowledgement and ping; `orbit.sdk.consumer` automates these.
 
-Both classes do the same; the synchronous one may be used by several threads at once. Closing changes no delivery:
-leases run on, and their proofs stay usable over another connection (WSS-13, LSE-30). Nothing is acknowledged by
-itself, neither by leaving the context manager nor by being forgotten (F58).
+Both classes behave alike, and the synchronous one is thread-safe. Closing a connection changes no delivery: leases
+continue, and their proofs remain valid on another connection (WSS-13, LSE-30). Nothing is acknowledged implicitly,
+whether by leaving the context manager or by garbage collection (F58).
 """
 
 from __future__ import annotations
@@ -31,11 +31,11 @@ from orbit.wire.nack import NACK_PROTOCOL
 WAIT_SECONDS_MAX: Final = PULL_WAIT_MS_MAX / 1000
 
 Request = Callable[[Calls], tuple[str | None, Future]]
-"""Makes a frame and the future of its answer."""
+"""Builds a frame and the future of its response."""
 
 
 def checked_capacity(capacity: int) -> int:
-    """A capacity that the server takes; ValueError otherwise."""
+    """Return the capacity, or raise ValueError if the server would reject it."""
     if not 1 <= capacity <= CAPACITY_MAX:
         raise ValueError(f"capacity must be 1 to {CAPACITY_MAX}")
     return capacity
@@ -66,7 +66,7 @@ class AsyncEventConnection:
     connection_id: str
 
     def __init__(self, socket: AsyncSocket, *, timeout: float) -> None:
-        """Use `connect`; this is for it alone."""
+        """Internal; use `connect`."""
         self._socket = socket
         self._timeout = timeout
         self._calls = Calls(asyncio.get_running_loop().create_future)
@@ -174,7 +174,7 @@ class EventConnection:
     connection_id: str
 
     def __init__(self, socket: Socket, *, timeout: float) -> None:
-        """Use `connect`; this is for it alone."""
+        """Internal; use `connect`."""
         self._socket = socket
         self._timeout = timeout
         self._calls = Calls(concurrent.futures.Future)

@@ -1,7 +1,7 @@
-"""Opening the event connection with the `websockets` library, asynchronous and synchronous, and what its ends mean.
+"""Opens the event connection with the `websockets` library and maps its failures to SDK errors.
 
-Compression is off, because frames carry secrets; a frame may have the 2 MiB that the server may send (WSS-16). The
-library writes frames and headers into its own log at debug level, so it gets a logger that has no debug level (SDK-08).
+Compression is off because frames carry secrets. The maximum frame size is the server's 2 MiB (WSS-16). The library logs
+frames and headers at debug level, so it is given a logger with that level disabled (SDK-08).
 """
 
 from __future__ import annotations
@@ -34,15 +34,15 @@ from orbit.wire.nack import NACK_PROTOCOL
 LOST: Final = 1006
 """The code of a connection that ended without one (RFC 6455)."""
 BROKEN: Final = 1002
-"""The code with which a connection is closed whose other side does not keep to the protocol."""
+"""The close code that is sent when the server violates the protocol."""
 CLOSE_SECONDS: Final = 5.0
 
 RECONNECT_CODES: Final = frozenset({1000, 1001, 1005, LOST, 1011, 1012, 1013, 1014, 4408, 4503})
-"""Reconnect with backoff (section 16): the server or the way to it was at fault; the rest would only happen again."""
+"""Close codes of transient server or network failures, after which to reconnect with backoff (section 16)."""
 
 
 _PASSING: Final = frozenset({HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_EARLY, HTTPStatus.TOO_MANY_REQUESTS})
-"""What something between client and server may answer, and will not answer for ever."""
+"""Transient 4xx statuses that a proxy may return."""
 
 
 class _QuietLogger(logging.LoggerAdapter[logging.Logger]):
@@ -53,7 +53,7 @@ class _QuietLogger(logging.LoggerAdapter[logging.Logger]):
 
 
 class _Connect(connect_async):
-    """Follows no redirect: the token is for the host that was named."""
+    """Follows no redirect, so that the token is sent only to the configured host."""
 
     def process_redirect(self, exc: Exception) -> Exception:
         return exc
@@ -90,8 +90,8 @@ def _options(access: Access, timeout: float) -> dict[str, Any]:
     }
 
 
-async def dial_async(access: Access, timeout: float) -> AsyncSocket:  # noqa: ASYNC109 - is the library's own
-    """An open socket that speaks the protocol; raises OrbitApiError or Unreachable."""
+async def dial_async(access: Access, timeout: float) -> AsyncSocket:  # noqa: ASYNC109 - passed to the library
+    """Open a socket with a supported subprotocol; raises OrbitApiError or Unreachable."""
     try:
         socket = await _Connect(access.events_url, **_options(access, timeout))
     except (OSError, InvalidHandshake, InvalidMessage, EOFError) as error:
@@ -106,7 +106,7 @@ def dial(access: Access, timeout: float) -> Socket:
     """As `dial_async`."""
     options = _options(access, timeout) | {"create_connection": _Socket}
     try:
-        # Entered at once: what newer versions of the library give before that is no socket yet.
+        # Enter the context at once: in newer versions of the library, `connect` does not return the socket itself.
         socket = cast("Callable[..., Socket]", connect)(access.events_url, **options).__enter__()
     except (OSError, InvalidHandshake, InvalidMessage, EOFError) as error:
         raise _refusal(error) from error
@@ -130,13 +130,13 @@ def _refusal(error: Exception) -> OrbitSdkError:
 
 
 def pause_asked_by(error: Exception) -> float:
-    """Seconds that the server which refused the handshake asks to wait; 0 where it does not."""
+    """Return the `Retry-After` delay of a rejected handshake in seconds, or 0 if there is none."""
     cause = error.__cause__
     return retry_after(cause.response.headers) if isinstance(cause, InvalidStatus) else 0.0
 
 
 def closing(error: SocketClosed, problem: str | None) -> ConnectionClosed:
-    """What the end of a socket means; the fatal error that came before it counts more than how it was closed."""
+    """Return the exception for a closed socket; a preceding fatal error takes precedence over the close code."""
     if problem is not None:
         return ended_by(problem)
     close = error.rcvd or error.sent
@@ -144,20 +144,20 @@ def closing(error: SocketClosed, problem: str | None) -> ConnectionClosed:
 
 
 def ended_by(problem: str) -> ConnectionClosed:
-    """The end of a connection after a fatal error, whether or not the close frame arrived."""
+    """Return the exception for a connection ended by a fatal error, whether or not the close frame arrived."""
     code = CODES[ErrorCode(problem)].close if problem in CODES else None
     return ConnectionClosed(LOST if code is None else code, problem)
 
 
 def broken(error: BadFrame) -> ConnectionClosed:
-    """The end of a connection whose server does not keep to the protocol."""
+    """Return the exception for a connection whose server violated the protocol."""
     closed = ConnectionClosed(BROKEN)
     closed.__cause__ = error
     return closed
 
 
 def is_terminal(error: OrbitSdkError) -> bool:
-    """Whether the automatic consumer stops: it would meet the same again (SDK-14)."""
+    """Whether the automatic consumer stops because a retry would fail in the same way (SDK-14)."""
     if isinstance(error, ConnectionClosed):
         return error.code not in RECONNECT_CODES
     if isinstance(error, OrbitApiError):

@@ -1,4 +1,4 @@
-"""What the SDK raises (SDK-05). No text of an error holds a token, a lease secret, an input or a result."""
+"""The SDK's exceptions (SDK-05). No message contains a token, lease secret, input or result."""
 
 from __future__ import annotations
 
@@ -125,7 +125,7 @@ _BY_STATUS: Final[Mapping[int, type[OrbitApiError]]] = MappingProxyType(
 def api_error(
     status: int, code: str, detail: str, request_id: str | None = None, extensions: Mapping[str, object] = _NOTHING
 ) -> OrbitApiError:
-    """The error for an answer, of the class that its status has."""
+    """Build the exception for an error response, choosing its class by HTTP status."""
     return _BY_STATUS.get(status, OrbitApiError)(status, code, detail, request_id, extensions)
 
 

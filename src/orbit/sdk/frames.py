@@ -1,9 +1,9 @@
-"""Frames of `orbit.events.v1` to text and back, as the models of `orbit.wire.frames` say.
+"""Encodes and decodes `orbit.events.v1` frames, as defined by the models of `orbit.wire.frames`.
 
-A `delivery` and an `ack_result` in the compact layout that the server writes are read by one regular expression each.
-It accepts nothing that the model refuses (a test compares them); what it does not match is read by the model. The
-snapshot is the exception: it is looked at when the handler asks for it, so that a result of 1 MiB costs nothing to
-whoever only passes its text on, and no result can stop a connection.
+`delivery` and `ack_result` frames in the server's compact layout are parsed by one regular expression each; other
+frames are parsed by the models. The expressions accept nothing that the models reject (a test compares them), except in
+the snapshot. It is parsed only when the handler accesses it, so forwarding the text of a 1 MiB result costs no parsing,
+and no result can break a connection.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from orbit.wire.nack import NackResult
 
 
 class AckAnswer(NamedTuple):
-    """An `ack_result`; `acked_at` where it was accepted, else `code` says why not."""
+    """An `ack_result`, with `acked_at` if it was accepted and otherwise the error `code`."""
 
     request_id: str
     delivery_id: str
@@ -52,7 +52,7 @@ _KNOWN_TYPES: Final = frozenset({"hello_ok", "delivery", "pull_done", "ack_resul
 
 
 class BadFrame(ValueError):
-    """The server sent what the protocol does not know."""
+    """The server sent a frame that violates the protocol."""
 
 
 def hello(request_id: str, subscription_id: str, capacity: int, client: str) -> str:
@@ -90,7 +90,7 @@ def ping(request_id: str) -> str:
 
 
 def read(text: str | bytes) -> Incoming | None:
-    """What a server frame says; None for a type of a later version. Raises BadFrame."""
+    """Parse a server frame; return None for an unknown type from a later version. Raises BadFrame."""
     if not isinstance(text, str):
         raise BadFrame("the server sent a binary frame")
     acked = _ACKED.fullmatch(text)
@@ -148,7 +148,7 @@ def _by_model(text: str) -> Incoming | None:
 
 
 def _plain(value: object) -> object:
-    """JSON Schema calls 1.0 an integer, and so do the models if it is a float."""
+    """Convert Decimal to float: JSON Schema treats 1.0 as an integer, and the models do so only for a float."""
     return float(value) if isinstance(value, Decimal) else value
 
 

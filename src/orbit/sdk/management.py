@@ -1,5 +1,6 @@
-"""The management clients: subscriptions, their deliveries, manual retries (section 17). What a method sends stands in
-`subscriptions.py`; here the same operations are given to an asynchronous and to a synchronous client.
+"""The management clients for subscriptions, deliveries, manual retries and tasks (section 17).
+
+The requests are defined in `subscriptions.py` and `task_management.py`; this module adds them to both clients.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""One HTTP call and how often it is tried, without a client: both clients drive the same generator (SDK-03, SDK-04).
+"""An HTTP call and its retry policy, as a generator without I/O that both clients drive (SDK-03, SDK-04).
 
-A call is repeated after connection errors, timeouts, 502, 503 and 504, with the same key and body, and not before what
-`Retry-After` asks for. A call that may have been carried out although no answer came, and carries no key, is repeated
-only if it was certainly not carried out.
+A call is retried after connection errors, timeouts, 502, 503 and 504, with the same key and body, and no sooner than
+`Retry-After` specifies. A call that is not repeatable is retried only if it certainly had no effect.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ ValueT = TypeVar("ValueT")
 
 RETRIES_MAX: Final = 5
 RETRY_AFTER_SECONDS_MAX: Final = 300.0
-"""A server that asks for more gets no repetition; the caller is told instead."""
+"""If the server asks for a longer delay, the error is raised instead of retrying."""
 KEY_BYTES: Final = 16
 _GATEWAY_ERRORS: Final = frozenset({HTTPStatus.BAD_GATEWAY, HTTPStatus.GATEWAY_TIMEOUT})
 """The proxy got no response, so the server may have carried the request out."""
@@ -36,11 +35,11 @@ class Call(Generic[ValueT]):
     """One request.
 
     Attributes:
-        path: below the base URL.
-        read: makes the value of the answer's body.
-        body: JSON text, not shown: it may hold a secret.
+        path: relative to the base URL.
+        read: converts the response body to the return value.
+        body: JSON text; left out of the repr because it may contain a secret.
         key: value of `Idempotency-Key`, or None.
-        repeatable: repeating it does no harm even if the first try was carried out.
+        repeatable: a retry is safe even if the first try took effect.
         raw: `read` gets a RawAnswer instead of the parsed body.
     """
 
@@ -55,7 +54,7 @@ class Call(Generic[ValueT]):
 
 
 def get(path: str, read: Callable[[Any], ValueT], **query: object) -> Call[ValueT]:
-    """A call that reads; parameters that are None are left out, and a list is repeated."""
+    """Build a GET call. None parameters are omitted, and a list becomes a repeated parameter."""
     pairs: list[tuple[str, str]] = []
     for name, value in query.items():
         values = value if isinstance(value, list | tuple) else [value]  # pyright: ignore[reportUnknownVariableType]
@@ -64,7 +63,7 @@ def get(path: str, read: Callable[[Any], ValueT], **query: object) -> Call[Value
 
 
 def keyed(path: str, read: Callable[[Any], ValueT], members: Mapping[str, object], key: str | None) -> Call[ValueT]:
-    """A call that changes something, under the caller's key or one of its own."""
+    """Build a POST call with the given idempotency key, or a generated one."""
     return Call("POST", path, read, body=body_of(members), key=secrets.token_hex(KEY_BYTES) if key is None else key)
 
 
@@ -74,7 +73,7 @@ def body_of(members: Mapping[str, object]) -> str:
 
 
 def with_member(call: Call[ValueT], name: str, text: str) -> Call[ValueT]:
-    """The call with one more member, whose JSON text is sent as it stands. Raises ValueError for what is no value."""
+    """Add a body member whose JSON text is sent unchanged. Raises ValueError unless it is one JSON value."""
     raw = raw_members(f'{{"{name}":{text}}}')
     if list(raw) != [name] or call.body is None:
         raise ValueError(f"{name} must be one JSON value")
@@ -84,7 +83,7 @@ def with_member(call: Call[ValueT], name: str, text: str) -> Call[ValueT]:
 def exchange(
     call: Call[ValueT], retries_max: int, backoff: Backoff
 ) -> Generator[Call[ValueT] | float, httpx.Response | Exception | None, ValueT]:
-    """Carry a call out: yields it to be sent, and seconds to be waited; gets the response or what httpx raised."""
+    """Run a call with retries. Yields the call to send or seconds to wait; receives the response or httpx error."""
     for tries_left in range(retries_max, -1, -1):
         outcome = yield call
         if isinstance(outcome, httpx.Response):
@@ -105,7 +104,7 @@ def exchange(
 
 
 def client_options(access: Access, timeout: float) -> dict[str, Any]:
-    """What both HTTP clients are made with."""
+    """Return the constructor arguments of both httpx clients."""
     return {
         "base_url": access.http_url,
         "headers": access.headers() | {"User-Agent": CLIENT_NAME, "Accept": "application/json"},
@@ -117,7 +116,7 @@ def client_options(access: Access, timeout: float) -> dict[str, Any]:
 
 
 def request_options(call: Call[Any]) -> dict[str, Any]:
-    """What both HTTP clients send."""
+    """Return the httpx request arguments for a call."""
     headers = {} if call.body is None else {"Content-Type": "application/json"}
     if call.key is not None:
         headers["Idempotency-Key"] = call.key

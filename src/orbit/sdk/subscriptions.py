@@ -1,4 +1,4 @@
-"""The operations of the management interface (section 15), each as the call that it is."""
+"""The requests of the subscription management interface (section 15)."""
 
 from __future__ import annotations
 

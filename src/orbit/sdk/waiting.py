@@ -1,7 +1,7 @@
-"""How long to wait before the next try: exponential bounds, full jitter, and what `Retry-After` asks for.
+"""Retry delays: exponential backoff with full jitter, and `Retry-After`.
 
-Jitter is drawn below the bound at every step, at the cap and at the first step too, so that clients that were cut off
-together do not come back together (F59, SDK-14).
+Jitter applies at every step, including the first and the cap, so that clients that were disconnected together do not
+reconnect together (F59, SDK-14).
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ STABLE_SECONDS: Final = 60.0
 
 
 class Backoff:
-    """Waits between 0 and a bound that doubles with every failure.
+    """Draws delays between 0 and a bound that doubles after each failure.
 
     Args:
-        first: the first bound; `most` is the last, both in seconds.
-        draw: gives a number from 0 to 1, uniformly.
+        first: the initial bound, and `most` the maximum, in seconds.
+        draw: returns a uniformly distributed number from 0 to 1.
     """
 
     def __init__(
@@ -43,12 +43,12 @@ class Backoff:
         return wait
 
     def reset(self) -> None:
-        """Things have gone well for long enough: the next failure is a first one."""
+        """Restore the initial bound, after a period without failures."""
         self._bound = self._first
 
 
 def retry_after(headers: Mapping[str, str]) -> float:
-    """Seconds that the server asks to wait, given as a number or as a date; 0 where it does not ask."""
+    """Return the `Retry-After` delay in seconds, from a number or a date; 0 if it is missing or invalid."""
     text = headers.get("Retry-After", "").strip()
     if text.isascii() and text.isdecimal():
         return float(text)

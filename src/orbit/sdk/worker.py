@@ -1,4 +1,4 @@
-"""Clients for those who submit tasks and those who work on them (section 17)."""
+"""Clients for task producers and workers (section 17)."""
 
 from __future__ import annotations
 
