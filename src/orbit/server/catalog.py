@@ -1,4 +1,4 @@
-"""The log events of the server by name. The names are public: what reads logs is built on them."""
+"""The names of the server's log events. They are public, because log processing depends on them."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from enum import StrEnum
 
 
 class LogEvent(StrEnum):
-    """What happened."""
+    """The name of a log event."""
 
     SERVER_STARTED = "orbit.server_started"
     SERVER_STOPPING = "orbit.server_stopping"

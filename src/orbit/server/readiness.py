@@ -1,8 +1,7 @@
-"""Whether requests are served (OPS-05): the database answers, and its schema is the one this code was written for.
+"""The readiness check (OPS-05): the database responds and its schema matches this release.
 
-States of what is known: nothing → checking → fresh (up to 1 s) → ageing (a check runs behind the requests, which still
-go by the old result) → stale (after 2 s: requests wait for the check). An unreachable database is a reason like any
-other; a check that takes too long is one too.
+A result is used for 1 s. For the next second, requests still use it while a new check runs in the background. After 2
+s, requests wait for the check. An unreachable database and a check that times out both count as not ready.
 """
 
 from __future__ import annotations
@@ -28,10 +27,10 @@ Check = Callable[[], Awaitable[tuple[str, ...]]]
 
 
 class Readiness:
-    """Keeps the result of a check for at most 2 seconds.
+    """Caches the result of a check for at most 2 seconds.
 
-    `check` returns the reasons against serving, none when all is well; what it raises counts as an unreachable
-    database. `clock` gives seconds.
+    `check` returns the reasons for not serving, or none if the server is ready. An exception other than SERVICE_BUSY
+    counts as an unreachable database. `clock` returns seconds.
     """
 
     def __init__(self, check: Check, *, clock: Callable[[], float] = monotonic) -> None:
@@ -43,7 +42,7 @@ class Readiness:
 
     @property
     def known(self) -> tuple[str, ...] | None:
-        """The reasons as last found, at most 2 s ago; None when somebody must look. An ageing result is renewed."""
+        """The cached reasons, or None if they are missing or 2 s old. After 1 s, starts a background check."""
         if self._at is None:
             return None
         age = self._clock() - self._at
@@ -54,7 +53,7 @@ class Readiness:
         return self._reasons
 
     async def reasons(self) -> tuple[str, ...]:
-        """The reasons against serving; checks when what is known is stale."""
+        """Return the reasons for not serving, waiting for a check if the cached result is stale."""
         known = self.known
         if known is None:
             await asyncio.shield(self._start())
@@ -62,7 +61,7 @@ class Readiness:
         return known
 
     async def close(self) -> None:
-        """End a check that runs."""
+        """Cancel a running check."""
         if self._running is not None:
             _ = self._running.cancel()
             _ = await asyncio.gather(self._running, return_exceptions=True)
@@ -77,9 +76,9 @@ class Readiness:
             async with asyncio.timeout(CHECK_SECONDS_MAX):
                 found = await self._check()
         except OrbitError as error:
-            # A database that is only busy is there, and nothing says that its schema has changed.
+            # A busy database is reachable and gives no sign of a schema change, so keep the last result.
             found = self._reasons if error.code is ErrorCode.SERVICE_BUSY else (UNREACHABLE,)
-        except Exception as error:  # noqa: BLE001 - whatever keeps the answer from us, the service is not ready
+        except Exception as error:  # noqa: BLE001 - any other failure means that the service is not ready
             found = (UNREACHABLE,)
             _log.warning(LogEvent.NOT_READY, reasons=found, exc_info=error)
         if found != self._reasons:

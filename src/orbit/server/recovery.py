@@ -1,4 +1,4 @@
-"""Recovers lost attempts every 10 s, whether or not anybody claims from their queues (TSK-12)."""
+"""Recovers lost attempts every 10 s, even in queues from which no worker claims (TSK-12)."""
 
 from __future__ import annotations
 
@@ -14,23 +14,23 @@ _log: Final = get_logger("orbit.server", database_messages=False)
 
 
 class Recovery:
-    """The loop; `recover` recovers what is lost at that moment and returns how many attempts that were."""
+    """The recovery loop; `recover` recovers all lost attempts and returns their number."""
 
     def __init__(self, recover: Callable[[], Awaitable[int]], *, every_seconds: float = RECOVER_EVERY_SECONDS) -> None:
         self._recover = recover
         self._every_seconds = every_seconds
 
     async def run(self) -> None:
-        """Run until cancelled; a round that fails is logged, and the next one comes."""
+        """Run until cancelled. A failed round is logged, and the next one tries again."""
         while True:
             _ = await self.run_once()
             await asyncio.sleep(self._every_seconds)
 
     async def run_once(self) -> int:
-        """One round; 0 when it failed."""
+        """Run one round; return the number of recovered attempts, or 0 after a failure."""
         try:
             recovered = await self._recover()
-        except Exception as error:  # noqa: BLE001 - whatever failed now may work in the next round
+        except Exception as error:  # noqa: BLE001 - the next round tries again
             _log.warning(LogEvent.RECOVER_FAILED, exc_info=error)
             return 0
         if recovered:

@@ -1,8 +1,8 @@
-"""The server's process: its socket, its loops, and how it stops (OPS-03, WSS-14).
+"""The server process: its socket, background loops and shutdown (OPS-03, WSS-14).
 
-States: starting → serving → stopping (no new connection or request; running requests and acknowledgements end) →
-stopped. After 10 s what is still open is cut; a second order cuts at once. What is cut leaves nothing half done: every
-change is one transaction, and a client repeats with its key or its proof.
+On a stop request, the server accepts no new connection or request and finishes running requests and acknowledgements.
+It closes the remaining connections after 10 s, or at once on a second stop request. This leaves no partial change: each
+change is one transaction, and the client retries with its key or proof.
 """
 
 from __future__ import annotations
@@ -33,14 +33,14 @@ _log: Final = get_logger("orbit.server")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServerSettings:
-    """How a server runs.
+    """Settings of a server.
 
     Attributes:
-        port: 0 takes a free one.
-        pool_size: connections to the database at most.
-        role: role that every session of the database takes on.
-        commit_mode: whether results wait for the disk one by one or together.
-        access_log: whether each request is one log record.
+        port: 0 selects a free port.
+        pool_size: maximum database connections.
+        role: database role to set on each session.
+        commit_mode: whether each result is flushed separately or several share a flush.
+        access_log: whether to log every request.
         recovers: whether this process recovers lost attempts every 10 s.
         allowed_origins: browser origins that may open the event connection besides the host itself.
         retention_every_seconds: pause before each round of the retention policy; 0 leaves it to other processes.
@@ -62,12 +62,12 @@ class ServerSettings:
     metrics_names: bool = False
 
     def __repr__(self) -> str:
-        """The connection string stays out of sight."""
+        """Omit the connection string."""
         return f"ServerSettings(host={self.host!r}, port={self.port!r})"
 
 
 class OrbitServer:
-    """One server; `run` once. `started` is set when it listens, at `address`."""
+    """A server that can be run once. `started` is set when it listens on `address`."""
 
     def __init__(self, settings: ServerSettings) -> None:
         self._settings = settings
@@ -77,7 +77,7 @@ class OrbitServer:
         self.address = ""
 
     def stop(self) -> None:
-        """The first order ends in order, the second cuts what runs; from the loop's thread."""
+        """Start a graceful shutdown; a second call forces it. Call from the event loop's thread."""
         if self._serving is None:
             self._early_stops += 1
             return

@@ -1,4 +1,4 @@
-"""What the server is made of, opened together and closed together."""
+"""The services of a server process, which are opened and closed together."""
 
 from __future__ import annotations
 
@@ -27,10 +27,10 @@ READINESS_PART: Final = "server-readiness"
 
 @dataclass(slots=True)
 class Services:
-    """The rooms of one process.
+    """The services of one process.
 
     Attributes:
-        stopping: the order to stop has come; new requests and connections are refused.
+        stopping: shutdown has begun; new requests and connections are rejected.
     """
 
     database: Database
@@ -56,19 +56,19 @@ async def open_services(
     commit_mode: CommitMode = CommitMode.PLAIN,
     metrics_names: bool = False,
 ) -> AsyncGenerator[Services]:
-    """Open the rooms over one database; it need not be reachable yet, nor migrated (OPS-05).
+    """Open the services on one database, which need not be reachable or migrated yet (OPS-05).
 
     Args:
-        dsn: of the database; the server's sessions are called `orbit-server` there (OPS-03).
-        pool_size: connections at most.
-        role: role that every session takes on, when the login role is only a member of it.
-        commit_mode: whether results wait for the disk one by one or together.
+        dsn: connection string; the sessions have the application name `orbit-server` (OPS-03).
+        pool_size: maximum connections.
+        role: role to set on each session, if the login role is only a member of it.
+        commit_mode: whether each result is flushed separately or several share a flush.
         metrics_names: label metrics with names instead of IDs.
     """
     wakes = WakeHub()
     async with (
         Database(session_dsn(dsn, commit_mode), size_max=pool_size, role=role) as database,
-        Database(dsn, part=READINESS_PART, size_max=1, role=role) as beside,  # busy sessions must not look like none
+        Database(dsn, part=READINESS_PART, size_max=1, role=role) as beside,  # a full pool must not fail readiness
     ):
 
         async def check() -> tuple[str, ...]:

@@ -1,4 +1,4 @@
-"""Turning what a handler returns or raises into a response; nothing but our own bodies leaves (API-05, API-12)."""
+"""Converts a handler's result or error to a response; framework error bodies are never sent (API-05, API-12)."""
 
 from __future__ import annotations
 
@@ -61,17 +61,17 @@ def public_prefix(scope: Scope) -> str:
 
 
 def ok(body: str, status: int = 200, headers: Mapping[str, str] | None = None) -> Response:
-    """An answer whose body the database composed; it is passed through untouched."""
+    """Return a response whose body the database composed; it is passed through unchanged."""
     return Response(body, status, headers, "application/json")
 
 
 def answered(answer: Answer, collection: str | None = None, member: str = "") -> Response:
-    """The response to a call that changed something, or that was changed by an earlier one.
+    """Return the response to a write request, or to its replay.
 
     Args:
         answer: what the transaction returned.
-        collection: the path under which what was made is found; it becomes `Location` (IDM-09).
-        member: the member of the body that names it.
+        collection: the path of the created resource's collection, for `Location` (IDM-09).
+        member: the body member that holds the resource's ID.
     """
     headers: dict[str, str] = {}
     if answer.replayed:
@@ -101,7 +101,7 @@ def problem_members(scope: Scope, error: OrbitError) -> dict[str, Any]:
 
 
 def path_id(request: Request, name: str) -> str:
-    """An id from the path; text that no id has becomes one that belongs to nothing, and so is not found."""
+    """Return an ID from the path. A malformed one is replaced by `-`, which matches nothing."""
     text: str = request.path_params[name]
     plain = len(text) <= ID_LENGTH_MAX and text.isascii() and text.replace("_", "").isalnum()
     return text if plain else "-"

@@ -1,4 +1,4 @@
-"""The ASGI application: the operations of the table, problems for everything else (sections 14, 15, 19, 20)."""
+"""The ASGI application: routes for `OPERATIONS`, and problem details for all else (sections 14, 15, 19, 20)."""
 
 from __future__ import annotations
 
@@ -33,10 +33,10 @@ OPENAPI_PATH: Final = "/openapi.json"
 
 
 def create_app(services: Services, *, access_log: bool = False, lifespan: Lifespan | None = None) -> FastAPI:
-    """The application over these services.
+    """Create the application.
 
-    The routes are plain ones: every body, parameter and answer has its own reader here, and the document is made from
-    the same models, so the framework's validation would only do the work twice.
+    It uses plain routes. Bodies and parameters have their own parsers, and the OpenAPI document is generated from the
+    same models, so FastAPI's validation would duplicate the work.
     """
     app = FastAPI(openapi_url=None, docs_url=None, redoc_url=None, redirect_slashes=False, lifespan=lifespan)
     handlers = _handlers(services)
@@ -88,7 +88,7 @@ def _handlers(services: Services) -> Mapping[str, Handler]:
 
 
 def _answering(operation: Operation, handler: Handler) -> Handler:
-    """The endpoint of an operation: the handler, whose refusals become problems."""
+    """Wrap a handler so that its errors become problem responses."""
 
     async def endpoint(request: Request) -> Response:
         remember_route(request.scope, operation.path)
@@ -108,7 +108,7 @@ async def _openapi(request: Request) -> Response:
 
 
 async def _refused(request: Request, error: Exception) -> Response:
-    """What the router found wrong, in our own words, with every method of the path in `Allow` (API-12)."""
+    """Convert a routing error to a problem response; a 405 lists the path's methods in `Allow` (API-12)."""
     status = error.status_code if isinstance(error, HTTPException) else HTTPStatus.INTERNAL_SERVER_ERROR
     if status == HTTPStatus.NOT_FOUND and request.scope["path"] == EVENTS_PATH:
         detail = "This is a WebSocket endpoint. A proxy must use HTTP/1.1 and forward Upgrade and Connection."

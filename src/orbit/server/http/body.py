@@ -1,4 +1,4 @@
-"""Reading a request body with a limit on its type, its bytes and its time, before anything else is done with it."""
+"""Reads a request body, enforcing limits on its media type, size and duration before any parsing."""
 
 from __future__ import annotations
 
@@ -12,22 +12,21 @@ from orbit.model.errors import OrbitError
 
 BODY_SECONDS_MAX: Final = 30.0
 DISCARDED_BYTES_MAX: Final = 8_388_608
-"""How much of a body that is too large is still taken off the wire, so that its sender reads the answer and not a
-reset connection."""
+"""How much of an oversized body is read and discarded, so that the client gets the response and not a reset."""
 DISCARD_SECONDS_MAX: Final = 5.0
 _DIGITS_MAX: Final = 18
 
 
 class BodyCutOff(Exception):
-    """The client went away before its body was complete; there is nobody to answer."""
+    """The client disconnected before its body was complete."""
 
 
 async def read_body(request: Request, *, bytes_max: int) -> bytes:
-    """The body of a JSON request.
+    """Read the body of a JSON request.
 
     Raises:
-        OrbitError: UNSUPPORTED_MEDIA_TYPE another type or a content coding, REQUEST_TOO_LARGE too many bytes,
-            MALFORMED_REQUEST it did not arrive in time.
+        OrbitError: UNSUPPORTED_MEDIA_TYPE for another type or a content coding, REQUEST_TOO_LARGE for too many bytes,
+            MALFORMED_REQUEST if it did not arrive in time.
         BodyCutOff: the client disconnected.
     """
     _check_type(request)

@@ -1,7 +1,7 @@
-"""What every call begins with, in the order in which it is checked (SUB-25): query, body, token, key.
+"""Reads the common parts of a request, in the order of validation (SUB-25): query, body, token, key.
 
-Whether the token is known and may do this is decided inside the transaction that does the work (AUT-11); here only its
-form is looked at, so that a request without one costs no transaction.
+The token is authenticated and authorized inside the transaction that does the work (AUT-11). Only its format is checked
+here, so that a request without a well-formed token costs no transaction.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ BodyT_co = TypeVar("BodyT_co", bound=RequestBody, covariant=True)
 
 
 class Identity(TypedDict):
-    """What makes a repetition recognisable (IDM-07, IDM-10)."""
+    """The values that identify a repeated request (IDM-07, IDM-10)."""
 
     idempotency_key: str
     request_sha256: str
@@ -38,7 +38,7 @@ class Call(Generic[BodyT_co]):
 
 @dataclass(frozen=True, slots=True)
 class KeyedCall(Generic[BodyT_co]):
-    """A call that may be repeated under its key."""
+    """A call with an idempotency key."""
 
     token: TokenDigest
     body: BodyT_co

@@ -1,8 +1,8 @@
-"""Opaque cursors of lists (API-08, F49).
+"""Opaque pagination cursors (API-08, F49).
 
-A cursor is the key of the last row of a page, unique in its list, with a code over what it belongs to: the list, its
-filters and the caller, by HMAC-SHA256 under the digest of the caller's token. A cursor of another list, filter, owner
-or form therefore does not verify; one that its own owner makes up can only point elsewhere in the owner's own list.
+A cursor is the unique key of a page's last row plus an HMAC-SHA256 over that key, the list and its filters, keyed with
+the digest of the caller's token. A cursor of another list, filter, caller or format therefore fails verification. A
+caller who forges one can only select another position in its own list.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _ID_LENGTH_MAX: Final = 64
 
 
 class CursorScope:
-    """What the cursors of one request belong to."""
+    """The caller, list and filters to which a request's cursors are bound."""
 
     def __init__(self, token: TokenDigest, *parts: object) -> None:
         self._key = token.sha256
@@ -37,10 +37,10 @@ class CursorScope:
         return base64.urlsafe_b64encode(self._code(list(key)) + _bytes(list(key))).decode().rstrip("=")
 
     def read(self, cursor: str) -> list[Any]:
-        """The key in a cursor.
+        """Return the key in a cursor.
 
         Raises:
-            OrbitError: INVALID_CURSOR it was not made for this request.
+            OrbitError: INVALID_CURSOR if it was not issued for this scope.
         """
         try:
             if not cursor.isascii() or len(cursor) > CURSOR_LENGTH_MAX:
@@ -59,7 +59,7 @@ class CursorScope:
 
 
 def read_time_key(scope: CursorScope, cursor: str) -> tuple[datetime, str]:
-    """The key of a list in the order of creation: time and id."""
+    """Return the key (time and ID) from the cursor of a list in creation order."""
     key = scope.read(cursor)
     match key:
         case [str(at), str(row_id)] if len(row_id) <= _ID_LENGTH_MAX and row_id.isprintable():
@@ -73,7 +73,7 @@ def read_time_key(scope: CursorScope, cursor: str) -> tuple[datetime, str]:
 
 
 def read_sequence_key(scope: CursorScope, cursor: str) -> int:
-    """The key of a list in the order of sequence."""
+    """Return the key from the cursor of a list in sequence order."""
     match scope.read(cursor):
         case [int(sequence)] if not isinstance(sequence, bool) and 0 <= sequence <= SEQUENCE_MAX:
             return sequence

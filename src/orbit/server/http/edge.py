@@ -1,6 +1,6 @@
-"""The outermost layer of HTTP: the request's id, readiness, the access log, and the last word on every failure.
+"""The outermost HTTP middleware: request IDs, the readiness check, the access log and unhandled exceptions.
 
-The log names the route, never the address: addresses hold query strings and what people put there (AUT-14, F87).
+The log names the route, never the URL, whose query string may contain secrets (AUT-14, F87).
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ class Edge:
                 await self._app(scope, receive, send_marked)
             else:
                 await problem(scope, refusal)(scope, receive, send_marked)
-        except Exception as error:  # noqa: BLE001 - nobody gets a stack trace, and no message that may quote a body
+        except Exception as error:  # noqa: BLE001 - clients get no stack trace, and no message that may quote a body
             _log.error(LogEvent.REQUEST_FAILED, request_id=request_id, route=route_of(scope), exc_info=error)
             if not status:
                 await problem(scope, OrbitError(ErrorCode.INTERNAL))(scope, receive, send_marked)
@@ -73,7 +73,7 @@ class Edge:
                 )
 
     async def _refusal(self, scope: Scope) -> OrbitError | None:
-        """Why no request is served at this moment (OPS-05)."""
+        """Return the error for an API request while the server is stopping or not ready, else None (OPS-05)."""
         if not scope["path"].startswith(_OVER_HTTP):
             return None
         if self._services.stopping:

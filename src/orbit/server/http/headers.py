@@ -1,4 +1,4 @@
-"""What requests say in headers: who asks, and under which idempotency key (API-03, AUT-14, IDM-07)."""
+"""Reads the bearer token and the idempotency key from request headers (API-03, AUT-14, IDM-07)."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ _KEY: Final = re.compile(KEY_PATTERN.removeprefix("^").removesuffix("$"), re.ASC
 
 
 def bearer(request: HTTPConnection) -> TokenDigest:
-    """The digest of the caller's token; whether it is known is decided by the transaction that does the work.
+    """Return the digest of the caller's token; the transaction that does the work authenticates it.
 
     Raises:
-        OrbitError: UNAUTHENTICATED no token, more than one, or none of our form.
+        OrbitError: UNAUTHENTICATED if the token is missing, repeated or malformed.
     """
     given = request.headers.getlist("authorization")
     scheme, _, token = given[0].partition(" ") if len(given) == 1 else ("", "", "")
@@ -33,10 +33,10 @@ def bearer(request: HTTPConnection) -> TokenDigest:
 
 
 def idempotency_key(request: Request) -> str:
-    """The key under which the request may be repeated.
+    """Return the request's idempotency key.
 
     Raises:
-        OrbitError: IDEMPOTENCY_KEY_REQUIRED it is missing, VALIDATION_FAILED it is malformed or given twice.
+        OrbitError: IDEMPOTENCY_KEY_REQUIRED if it is missing, VALIDATION_FAILED if it is malformed or repeated.
     """
     given = request.headers.getlist(IDEMPOTENCY_KEY)
     if not given:

@@ -15,18 +15,18 @@ _OK = '{"status":"ok"}'
 
 
 class HealthEndpoints:
-    """What machines ask that watch the process."""
+    """The endpoints for monitoring systems."""
 
     def __init__(self, readiness: Readiness, own_metrics: Metrics | None = None) -> None:
         self._own_metrics = own_metrics
         self._readiness = readiness
 
     async def live(self, _request: Request) -> Response:
-        """The process lives; says nothing of the database, so that its outage restarts nobody."""
+        """Report liveness. The database is not checked, so that its outage does not cause restarts."""
         return ok(_OK)
 
     async def ready(self, _request: Request) -> Response:
-        """Requests are served, or why not."""
+        """Report readiness, or the reasons why the server is not ready."""
         reasons = await self._readiness.reasons()
         if reasons:
             raise OrbitError(ErrorCode.SERVICE_NOT_READY, reasons=list(reasons))

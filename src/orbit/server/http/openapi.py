@@ -1,7 +1,7 @@
-"""The published description of the HTTP interface, OpenAPI 3.1, made from the table of operations (GEN-10).
+"""Generates the OpenAPI 3.1 document from the table of operations (GEN-10).
 
-Bodies, answers and problems are the models that read and describe them; limits are in their schemas. Each status of an
-operation names the codes that it may carry.
+The schemas of bodies, responses and problems, including their limits, come from the wire models. Each status of an
+operation lists its possible error codes.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ def published_text() -> str:
 
 
 def document() -> dict[str, Any]:
-    """The document."""
+    """Build the OpenAPI document."""
     paths: dict[str, dict[str, Any]] = {}
     for operation in OPERATIONS:
         paths.setdefault(operation.path, {})[operation.method.lower()] = _operation(operation)
@@ -111,7 +111,7 @@ def _schemas() -> dict[str, Any]:
 
 
 def _plain(schema: Any) -> Any:  # noqa: ANN401 - a JSON Schema is any JSON
-    """Without the titles that repeat names; members called `title` stay."""
+    """Remove generated titles and null defaults from a schema; properties called `title` are kept."""
     if isinstance(schema, list):
         return [_plain(item) for item in cast("list[Any]", schema)]
     if not isinstance(schema, dict):
@@ -174,13 +174,13 @@ def _responses(operation: Operation) -> dict[str, Any]:
 
 
 def _refusals(operation: Operation) -> list[tuple[ErrorCode, ...]]:
-    """The codes of an operation, those of one status together."""
+    """Return the error codes of an operation, grouped by HTTP status."""
     return [tuple(codes) for _, codes in groupby(operation.problems, key=lambda code: CODES[code].status)]
 
 
 @cache
 def _shared_refusals() -> dict[tuple[ErrorCode, ...], str]:
-    """The refusals that several operations have, and the names of their descriptions."""
+    """Name the groups of error codes that several operations share."""
     uses = Counter(codes for operation in OPERATIONS for codes in _refusals(operation))
     names: dict[tuple[ErrorCode, ...], str] = {}
     numbers: Counter[int] = Counter()

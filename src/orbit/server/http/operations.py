@@ -1,4 +1,4 @@
-"""Every operation of the HTTP interface, once: routes, checks and the published document are made from this table."""
+"""The table of HTTP operations, from which the routes, checks and OpenAPI document are generated."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ class Parameter:
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """One operation.
+    """One HTTP operation.
 
     Attributes:
-        action: what the credential must be granted; None where nobody is asked for a token.
+        action: the action that the credential needs, or None if no token is required.
         keyed: whether the request carries an idempotency key.
-        codes: the problems of its own, beside those that every operation of its kind has.
-        located: the member of the answer that `Location` is made from.
+        codes: its specific error codes, in addition to those common to its kind.
+        located: the response member from which `Location` is built.
     """
 
     name: str
@@ -60,7 +60,7 @@ class Operation:
 
     @property
     def problems(self) -> tuple[ErrorCode, ...]:
-        """Every code that it may answer, in the order of their status."""
+        """All error codes that it can return, ordered by HTTP status."""
         found = {*self.codes, ErrorCode.INTERNAL}
         if self.path.startswith("/v1/"):
             found |= _OF_EVERY_REQUEST
@@ -395,4 +395,4 @@ OPERATIONS: Final = (
     ),
     Operation("getMetrics", "GET", "/metrics", "Metrics in the Prometheus text format", None, None),
 )
-"""In the order in which they are tried: the busiest first."""
+"""In routing order, with the most frequent first."""

@@ -1,4 +1,4 @@
-"""uvicorn's HTTP protocol, with a problem instead of a sentence for what is no HTTP (API-12).
+"""uvicorn's HTTP protocol, changed to answer invalid HTTP with problem details (API-12).
 
 Such a request never reaches the application. It has no path to name, so `instance` is `/`.
 """
@@ -29,7 +29,7 @@ class ProblemProtocol(H11Protocol):
 
     @override
     def send_400_response(self, msg: str) -> None:
-        """Say that the request is malformed, and close."""
+        """Send a 400 problem response and close the connection."""
         request_id = name_request({})
         error = OrbitError(ErrorCode.MALFORMED_REQUEST, "The request is not valid HTTP.")
         body = json.dumps(problem_of(error, instance="/", request_id=request_id)).encode()

@@ -14,7 +14,7 @@ DOCUMENTS: Final[Mapping[str, Callable[[], str]]] = {
     "schemas/orbit.openapi.json": published_text,
     "reference/orbit-http.md": reference_page,
 }
-"""Path below `docs` → its text."""
+"""Maps each path below `docs` to the function that generates its text."""
 
 
 def publish(docs: Path) -> None:

@@ -1,7 +1,7 @@
-"""Query parameters, read as strictly as bodies: no unknown one, none twice unless it may be repeated (API-04, API-08).
+"""Strict parsing of query parameters: unknown and unexpectedly repeated ones are rejected (API-04, API-08).
 
-No message repeats a name or a value that came in the address: people put tokens there, and they are not accepted
-anywhere but in the header (AUT-14, F87).
+Error messages never echo an unknown name or a value, because clients may mistakenly put a token in the URL; tokens are
+accepted only in the header (AUT-14, F87).
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ def read_query(request: Request, accepted: Collection[str], *, repeatable: Colle
     """The values of each accepted parameter, in the order given.
 
     Raises:
-        OrbitError: VALIDATION_FAILED an unknown or a repeated parameter, or not UTF-8.
+        OrbitError: VALIDATION_FAILED for an unknown or repeated parameter, or invalid UTF-8.
     """
     text = str(request.scope["query_string"], "latin-1")
     if not text:

@@ -1,4 +1,4 @@
-"""The page of the HTTP interface in the reference, made from the table of operations."""
+"""Generates the HTTP reference page from the table of operations."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ Deliveries are claimed and acknowledged over the WebSocket only.
 
 
 def reference_page() -> str:
-    """The page."""
+    """Return the page as Markdown."""
     lines = [_row(operation) for operation in sorted(OPERATIONS, key=lambda one: (one.path, one.method))]
     codes = [
         f"| `{code}` | {facts.status} | {facts.title} |"

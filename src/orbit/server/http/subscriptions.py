@@ -158,7 +158,7 @@ class SubscriptionEndpoints:
         try:
             after = None if cursor is None else read_sequence_key(scope, cursor)
         except OrbitError:
-            _ = await page(1, None)  # who may not read the list hears that, and nothing of cursors
+            _ = await page(1, None)  # an authorization error takes precedence
             raise
         found = await page(limit, after)
         return page_response(found.items, scope.write(*found.last) if found.more and found.last else None)

@@ -15,7 +15,7 @@ TASKS = "/v1/tasks"
 
 
 class TaskEndpoints:
-    """Submit, read, cancel and resolve; claim, keep and confirm attempts."""
+    """Submit, read, cancel and resolve tasks; claim, renew and confirm attempts."""
 
     def __init__(self, tasks: Tasks) -> None:
         self._tasks = tasks
@@ -66,7 +66,7 @@ class TaskEndpoints:
         return answered(answer)
 
     async def claim(self, request: Request) -> Response:
-        """Give a worker tasks."""
+        """Claim tasks for a worker."""
         call = await read_call(request, bodies.WorkerClaim)
         body = call.body
         return ok(
@@ -74,7 +74,7 @@ class TaskEndpoints:
         )
 
     async def heartbeat(self, request: Request) -> Response:
-        """Keep an attempt's lease."""
+        """Renew an attempt's lease."""
         call = await read_call(request, bodies.AttemptHeartbeat)
         expires_at = await self._tasks.heartbeat(
             call.token,

@@ -1,7 +1,7 @@
-"""A WebSocket as the session sees it: texts in, texts out, one end; every write has a time limit.
+"""Sends and receives the text frames of a session's WebSocket; every write has a timeout.
 
-Works on any ASGI server. Where the server offers `orbit.batch` (`protocol.py`), texts that belong together leave in
-one write, and a stop of the server is heard.
+Works on any ASGI server. If the server offers the `orbit.batch` extension (`protocol.py`), related frames are sent in
+one write and the session is notified of a server shutdown.
 """
 
 from __future__ import annotations
@@ -20,21 +20,21 @@ Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
 
 BATCH_CHARACTERS: Final = 262_144
-"""A write of several frames is cut near this size, so that a client that reads slowly fills one of them, not all."""
+"""Batches are split near this size, so that the write timeout applies to a limited amount of data."""
 REASON_BYTES_MAX: Final = 123
-"""What a close frame has room for."""
+"""The maximum length of the reason in a close frame."""
 
 
 class Gone(Exception):
-    """The client has left, or took nothing for `write_seconds`: nothing can be sent any more."""
+    """The client disconnected or read nothing for `write_seconds`, so no more frames can be sent."""
 
 
 @dataclass(frozen=True, slots=True)
 class Heard:
-    """What is no text frame.
+    """An incoming event other than a text frame.
 
     Attributes:
-        what: the client has left, it sent a binary frame, or the server is to stop.
+        what: the client disconnected, it sent a binary frame, or the server is shutting down.
     """
 
     what: Literal["left", "binary", "stop"]
@@ -52,7 +52,7 @@ class Channel:
         self.allows_nack = NACK_PROTOCOL in scope.get("subprotocols", ())
 
     async def accept(self) -> None:
-        """Answer the handshake."""
+        """Accept the handshake."""
         message = await self._receive()
         if message["type"] != "websocket.connect":
             self._gone = True
@@ -78,7 +78,7 @@ class Channel:
         """Send text frames in this order.
 
         Raises:
-            Gone: the client has left or does not read.
+            Gone: the client has disconnected or is not reading.
         """
         if self._batches:
             batch: list[str] = []
@@ -96,7 +96,7 @@ class Channel:
                 await self._deliver({"type": "websocket.send", "text": text})
 
     async def close(self, code: int, reason: str) -> None:
-        """Close with a code; a client that has left is not missed."""
+        """Close with a code; does nothing if the client has disconnected."""
         try:
             await self._deliver({"type": "websocket.close", "code": code, "reason": _short(reason)})
         except Gone:
@@ -108,7 +108,7 @@ class Channel:
         try:
             async with asyncio.timeout(self._write_seconds):
                 await self._send(message)
-        except OSError as error:  # TimeoutError is one too
+        except OSError as error:  # includes TimeoutError
             self._gone = True
             raise Gone from error
 

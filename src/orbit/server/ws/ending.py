@@ -15,12 +15,12 @@ NO_HELLO: Final = 4408
 
 @dataclass(frozen=True, slots=True)
 class Ending:
-    """What the client is told last.
+    """The last messages to the client.
 
     Attributes:
-        code: close code; None when nobody is there to be told.
+        code: close code, or None if the client has disconnected.
         reason: short text of the close frame.
-        frame: the fatal `error` that comes before it.
+        frame: the fatal `error` frame that precedes it.
     """
 
     code: int | None
@@ -29,7 +29,7 @@ class Ending:
 
 
 class Ended(Exception):
-    """The connection cannot go on."""
+    """Raised to close the connection."""
 
     def __init__(self, ending: Ending) -> None:
         self.ending = ending
@@ -40,7 +40,7 @@ LEFT: Final = Ending(None)
 
 
 def ending_of(error: OrbitError, request_id: str | None) -> Ending:
-    """The end that an error brings; one that closes nothing by the table has no place here and is a defect."""
+    """Return the ending for an error. A code without a close code is unexpected here and becomes INTERNAL."""
     code = error.facts.close
     if code is None:
         return defect(request_id)
@@ -48,5 +48,5 @@ def ending_of(error: OrbitError, request_id: str | None) -> Ending:
 
 
 def defect(request_id: str | None = None) -> Ending:
-    """Something failed that should not: no inner detail leaves the server."""
+    """Return the ending for an internal error, without any details."""
     return ending_of(OrbitError(ErrorCode.INTERNAL), request_id)

@@ -32,10 +32,10 @@ class EventEndpoint:
     """An ASGI application for one WebSocket path.
 
     Attributes:
-        limits: times of its sessions.
-        bounds: where claims of this process begin to look.
-        connections_max: how many connections may be open; more are told to come back (F59).
-        serving: how many connections are open.
+        limits: timeouts of its sessions.
+        bounds: the lower scan bounds of this process's claims.
+        connections_max: maximum open connections; further ones are rejected with SERVICE_BUSY (F59).
+        serving: number of open connections.
     """
 
     def __init__(self, services: Services, *, limits: SessionLimits, origin_rule: OriginRule) -> None:
@@ -53,7 +53,7 @@ class EventEndpoint:
         except OrbitError as error:
             await refuse(scope, receive, send, error)
             return
-        except Exception as error:  # noqa: BLE001 - nobody gets a stack trace
+        except Exception as error:  # noqa: BLE001 - clients get no stack trace
             _log.error(LogEvent.SESSION_FAILED, exc_info=error)
             await refuse(scope, receive, send, OrbitError(ErrorCode.INTERNAL))
             return
@@ -101,9 +101,9 @@ def add_event_endpoint(
     """Add the endpoint to the application.
 
     Args:
-        app: the application; `ws_options()` tells its server what the endpoint needs.
-        services: the rooms of this process.
-        limits: times of the sessions, for tests.
+        app: the application; `ws_options()` gives the uvicorn options that the endpoint needs.
+        services: the services of this process.
+        limits: session timeouts, for tests.
         allowed_origins: browser origins that may connect besides the host itself, for instance `https://a.example`.
     """
     endpoint = EventEndpoint(services, limits=limits or SessionLimits(), origin_rule=allow_origins(allowed_origins))

@@ -1,7 +1,7 @@
-"""What must be true before an event connection is accepted (WSS-02, WSS-03, F87).
+"""The checks made before an event connection is accepted (WSS-02, WSS-03, F87).
 
-Order: the service is ready, the subprotocol is named, the page behind the connection (if there is one) is allowed,
-the token is valid and has the action. A token counts in the header only; a query string is never looked at.
+In order: the service is ready, the subprotocol is offered, the Origin (if any) is allowed, and the token is valid and
+has the action. The token is read only from the header; the query string is ignored.
 """
 
 from __future__ import annotations
@@ -27,9 +27,9 @@ OriginRule = Callable[[str, str], bool]
 
 
 def allow_origins(allowed: Collection[str] = ()) -> OriginRule:
-    """The rule that lets in the listed origins and pages of the host itself, and nobody else.
+    """Return a rule that allows only the listed origins and the host itself.
 
-    Programs send no `Origin`; a browser always does, and a page of somebody else must not use what the browser knows.
+    Only browsers send `Origin`. The check keeps a page of another site from using the browser's credentials.
     """
     listed = frozenset(origin.rstrip("/").lower() for origin in allowed)
 
@@ -45,10 +45,10 @@ def allow_origins(allowed: Collection[str] = ()) -> OriginRule:
 
 
 def check_request(scope: Scope, origin_rule: OriginRule) -> TokenDigest:
-    """What the request itself says; gives the digest of its token.
+    """Check the subprotocol, the Origin and the token's format; return the token's digest.
 
     Raises:
-        OrbitError: the refusal.
+        OrbitError: a check failed.
     """
     if PROTOCOL not in scope.get("subprotocols", ()):
         raise OrbitError(ErrorCode.SUBPROTOCOL_REQUIRED)
@@ -63,7 +63,7 @@ def check_request(scope: Scope, origin_rule: OriginRule) -> TokenDigest:
 
 
 async def refuse(scope: Scope, receive: Receive, send: Send, error: OrbitError) -> None:
-    """Answer the handshake with a problem (API-05); where the server cannot, by refusing it."""
+    """Reject the handshake with problem details (API-05), or with a plain close if the server cannot send them."""
     if RESPONSE_EXTENSION in scope.get("extensions", {}):
         request_id = name_request(scope)
         await problem(scope, error, {REQUEST_ID: request_id})(scope, receive, send)

@@ -1,4 +1,4 @@
-"""What uvicorn must be told for `orbit.events.v1`; every server that carries the event endpoint uses it."""
+"""The uvicorn options for `orbit.events.v1`, required by every server that hosts the event endpoint."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class WebSocketOptions(TypedDict):
 
 
 def ws_options(*, ping_interval: float = PING_INTERVAL_SECONDS, pong_timeout: float = PONG_SECONDS) -> WebSocketOptions:
-    """The options: limits of frames and pongs (WSS-04, WSS-12); no compression, for frames carry secrets (WSS-16)."""
+    """Return the frame and pong limits (WSS-04, WSS-12), with compression off because frames carry secrets (WSS-16)."""
     return WebSocketOptions(
         ws=EventSocketProtocol,
         ws_max_size=CLIENT_FRAME_BYTES_MAX,

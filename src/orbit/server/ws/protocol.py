@@ -38,10 +38,10 @@ from orbit.server.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
 BATCH: Final = "orbit.batch"
-"""Extension: the scope names it when `orbit.send` and `websocket.shutdown` are known."""
+"""The ASGI extension that announces support for `orbit.send` and `websocket.shutdown`."""
 NO_PONG: Final = 4408
 LINGER_SECONDS: Final = 2.0
-"""How long a connection may stay after its last frame, for the client to read it."""
+"""How long a connection stays open after its last frame, so that the client can read it."""
 
 _log: Final = get_logger("orbit.server")
 

@@ -1,8 +1,8 @@
-"""Pulls of a connection (WSS-07, WSS-08, WSS-15): claim, send what was leased, or wait and claim again.
+"""Serves the pulls of a connection (WSS-07, WSS-08, WSS-15): claim and send, or wait and claim again.
 
-Nothing is sent before its claim has committed (LSE-22), and no claim begins before the ACKs that came before it are
-settled. A waiting pull claims again when it is woken, and looks by itself every 500 ms with a read that locks nothing.
-While frames of a claim are being sent, the turn is free: ACKs are settled meanwhile.
+A delivery is sent only after its claim has committed (LSE-22), and a claim starts only after earlier ACKs are
+processed. A waiting pull claims again when it is woken, and polls every 500 ms with a query that takes no locks. The
+connection's lock is not held while frames are sent, so ACKs can be processed meanwhile.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ class Puller:
         self.task: asyncio.Task[None] | None = None
 
     async def start(self, request: Pull) -> None:
-        """Open a pull, or say that one is open."""
+        """Start a pull, or send PULL_IN_PROGRESS if one is open."""
         if self.open:
             refused = OrbitError(ErrorCode.PULL_IN_PROGRESS)
             await self._connection.channel.send([writing.error(request.request_id, refused, fatal=False)])
@@ -62,7 +62,7 @@ class Puller:
     async def _pull(self, request: Pull) -> None:
         connection = self._connection
         ends_at = connection.loop.time() + request.wait_ms / 1000
-        await connection.listener.wait(0)  # whatever woke us before, the first claim sees it
+        await connection.listener.wait(0)  # discard earlier wake-ups; the first claim covers them
         try:
             claim, proofs = await self._claim(request.max)
             while not claim.deliveries and await self._again(claim, ends_at):
@@ -96,7 +96,7 @@ class Puller:
         return claim, [proof for proof, _ in secrets]
 
     async def _again(self, claim: Claim, ends_at: float) -> bool:
-        """Wait until another claim is worth while; False when the pull is over."""
+        """Wait until another claim might find work; return False when the pull is over."""
         connection = self._connection
         # Still behind the head (MAT-17), or found nothing within bounds only (LSE-35).
         if claim.scan_again or self._bounds.again_at_once:  # MAT-17; LSE-35
@@ -119,7 +119,7 @@ class Puller:
         )
 
     def _frames(self, request_id: str, claim: Claim, proofs: Sequence[str]) -> Iterator[str]:
-        """The deliveries of a claim and the end of the pull; made one by one, as they are sent."""
+        """Lazily generate a claim's `delivery` frames and the final `pull_done`."""
         head = writing.delivery_head(request_id, self._connection.subscription_id)
         texts: dict[datetime, str] = {}
         for leased, proof in zip(claim.deliveries, proofs, strict=False):

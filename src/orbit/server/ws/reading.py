@@ -1,8 +1,8 @@
-"""Reading client frames: a short way for well-formed `ack` and `pull` frames, the models of the wire for the rest.
+"""Parses client frames: a fast path for well-formed `ack` and `pull` frames, and the wire models for the rest.
 
-The short way accepts only what `CLIENT_FRAME` accepts, with the same values, and hands everything it is not sure of
-to the long way; a property test compares both with the published schema. Before a frame is held against the schema
-it must be one JSON object with unique members, valid Unicode and no number that JSON does not know.
+The fast path accepts only what `CLIENT_FRAME` accepts, with the same values, and otherwise falls back to the models; a
+property test compares both with the published schema. Before schema validation, a frame must be one JSON object with
+unique members, valid Unicode and no NaN or Infinity.
 """
 
 from __future__ import annotations
@@ -24,19 +24,19 @@ _is_id: Final = re.compile(r"[A-Za-z0-9._-]{1,64}", re.ASCII).fullmatch
 _is_proof: Final = re.compile(r"[A-Za-z0-9_-]{43}", re.ASCII).fullmatch
 
 _ACK_QUOTES: Final = 18
-"""Five names and four texts. No text of a valid `ack` holds a quotation mark, so one more is a member named twice."""
+"""Five names and four strings. No valid value contains a quotation mark, so more marks mean a duplicate member."""
 _PULL_QUOTES: Final = 12
-"""As for `ack`: four names and two texts; three names without `wait_ms`."""
+"""As for `ack`: four names and two strings; three names without `wait_ms`."""
 _SHORT_PULL_QUOTES: Final = 10
 
 AckWords = tuple[str, str, int, str]
-"""An `ack` as the hot path carries it: request_id, delivery_id, lease_epoch, lease_secret."""
+"""An `ack` as a tuple, for speed: request_id, delivery_id, lease_epoch, lease_secret."""
 
 ClientMessage = AckWords | Hello | Pull | Ping | Nack
 
 
 class FrameRefused(Exception):
-    """A frame breaks the protocol. `request_id` is the frame's, where it can be made out."""
+    """A frame violates the protocol. `request_id` is the frame's, if it could be read."""
 
     def __init__(self, detail: str, request_id: str | None = None) -> None:
         self.request_id = request_id
@@ -45,10 +45,10 @@ class FrameRefused(Exception):
 
 
 def read_frame(text: str, *, allows_nack: bool = False) -> ClientMessage:
-    """One client frame.
+    """Parse one client frame.
 
     Raises:
-        FrameRefused: the frame is not what the schema allows.
+        FrameRefused: the frame does not match the schema.
     """
     try:
         members = orjson.loads(text)
@@ -63,7 +63,7 @@ def read_frame(text: str, *, allows_nack: bool = False) -> ClientMessage:
                 "lease_epoch": int(epoch),
                 "lease_secret": str(proof),
             } as ack if (
-                len(ack) == 5  # noqa: PLR2004 - as many as stand above
+                len(ack) == 5  # noqa: PLR2004 - the members matched above
                 and epoch is not True
                 and 1 <= epoch <= SEQUENCE_MAX
                 and _is_id(request_id)
@@ -130,10 +130,11 @@ def _request_id(members: dict[str, Any]) -> str | None:
 
 
 def _first_reason(error: ValidationError) -> str:
-    """What is wrong, by place and rule; never by value, which may be a secret."""
+    """Describe the first error by field and rule, never by value, which may be a secret."""
     first = error.errors(include_url=False, include_input=False, include_context=False)[0]
     place = ".".join(str(step) for step in first["loc"])
-    # Unknown names are the client's own text; `type` says which rule broke, the first part of `loc` which frame.
+    # An unknown field name is client text and is not echoed. `type` is the violated rule; `loc` starts with the frame
+    # type.
     if first["type"] == "extra_forbidden":
         return "the frame has an unknown field"
     return f"{place}: {first['type'].replace('_', ' ')}" if place else first["type"].replace("_", " ")

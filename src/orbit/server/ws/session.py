@@ -1,15 +1,12 @@
-"""One event connection from `hello` to its close code (section 16).
+"""One event connection, from `hello` to its close code (section 16).
 
-States and authority: the database decides everything about deliveries, each transaction checks the credential again
-(AUT-12); a session only carries words. It is
+The database makes all decisions about deliveries, and each transaction checks the credential again (AUT-12); a session
+only relays requests. It first waits for `hello`. It then reads frames, with at most one task for a pull, one for ACKs,
+and one transaction at a time. An idle connection's authorization is checked every `check` seconds.
 
-1. *greeting*: accepted, waits for `hello`;
-2. *serving*: reads frames, with at most one task for a pull and one for ACKs, and no more than one transaction at a
-   time. A connection that does neither is checked for its rights every `check` seconds;
-3. *ending*: nothing new is begun; running transactions finish and ACKs that were received are settled and answered;
-   then comes the last frame and the close code.
-
-The first reason to end counts: the client left, a broken frame, a lost right, a stop of the server, a defect.
+When closing, it starts no new work, finishes running transactions, and processes and answers the ACKs already received,
+before it sends the last frame and the close code. The first reason to close applies: a disconnect, an invalid frame,
+lost authorization, a server shutdown or an internal error.
 """
 
 from __future__ import annotations
@@ -70,7 +67,7 @@ class Session:
             return
         except Ended as ended:
             ending = ended.ending
-        except Exception as error:  # noqa: BLE001 - whatever it is, the connection ends in order
+        except Exception as error:  # noqa: BLE001 - any error must close the connection cleanly
             ending = noted_defect(error, self._connection_id)
         await self._take_leave(ending)
 
@@ -159,7 +156,7 @@ class Session:
                     assert_never(frame)
 
     async def _watch(self, connection: Connection) -> None:
-        """Check the rights of a connection that has not used the database for a while."""
+        """Periodically check the authorization of an idle connection."""
         while True:
             await asyncio.sleep(connection.checked_at + self._limits.check - connection.loop.time())
             if connection.loop.time() < connection.checked_at + self._limits.check:
@@ -170,7 +167,7 @@ class Session:
             except OrbitError as error:
                 if error.code not in {ErrorCode.SERVICE_BUSY, ErrorCode.SERVICE_NOT_READY}:
                     raise
-            connection.confirmed()  # or the next try, when the database could not say
+            connection.confirmed()  # also after a transient error, to delay the next try
 
     async def _take_leave(self, ending: Ending) -> None:
         if ending.code is None:
@@ -200,7 +197,7 @@ def _wrong_order(detail: str) -> OrbitError:
 
 
 async def _stop(tasks: Iterable[asyncio.Task[None]]) -> None:
-    """Cancel what still runs and wait for it; `guard` has dealt with every failure."""
+    """Cancel the remaining tasks and wait for them; `guard` has handled their errors."""
     remaining = [task for task in tasks if not task.done()]
     for task in remaining:
         task.cancel()

@@ -1,9 +1,8 @@
-"""ACKs of a connection: those that arrived while a transaction ran are settled together (LSE-36).
+"""Processes the ACKs of a connection, batching those that arrive during a transaction (LSE-36).
 
-Answers leave in the order of the frames. A group waits for its turn and is taken when it has it, so it is as large
-as the wait was long, at most 32. A claim settles what has arrived before it, so that the places which these ACKs free
-are filled by this claim and not by one of its own. Whatever was received is settled, also when the client has left
-meanwhile: its proof counts, and nobody has to send it again.
+Responses are sent in the order of the frames. A batch is formed once the connection's lock is acquired, and has at most
+32 ACKs. A claim first processes earlier ACKs, so that it can use the capacity they free without a further claim.
+Received ACKs are processed even if the client has disconnected, so they need not be sent again.
 """
 
 from __future__ import annotations
@@ -25,11 +24,11 @@ from orbit.subscriptions.deliveries import Ack, AckAnswer, Deliveries
 from orbit.wire.nack import Nack, NackResult
 
 ACKS_WAITING_MAX: Final = 256
-"""So many unsettled ACKs stop the reading: the client feels it, the server's memory does not."""
+"""Reading pauses at this many unprocessed ACKs, which applies backpressure and bounds memory."""
 
 
 class Settler:
-    """Settles what `add` brings, in a task that lives as long as there is something to settle."""
+    """Processes queued ACKs and NACKs in a task that runs while the queue is not empty."""
 
     def __init__(self, connection: Connection, deliveries: Deliveries, bounds: ConnectionBounds) -> None:
         self._connection = connection
@@ -41,7 +40,7 @@ class Settler:
         self.task: asyncio.Task[None] | None = None
 
     async def add(self, ack: AckWords | Nack) -> None:
-        """Take one ACK or NACK; waits while too many are unsettled."""
+        """Queue one ACK or NACK; waits while the queue is full."""
         self._waiting.append(ack)
         if self.task is None or self.task.done():
             self.task = asyncio.create_task(self._connection.guard(self._settle()))
@@ -50,7 +49,7 @@ class Settler:
             await self._room.wait()
 
     async def settle_waiting(self) -> None:
-        """Settle and answer all that has arrived; the caller holds the turn."""
+        """Process and answer all queued frames; the caller must hold `Connection.turn`."""
         connection = self._connection
         while self._waiting:
             first = self._waiting.popleft()
@@ -73,7 +72,7 @@ class Settler:
                 await self.settle_waiting()
 
     async def _acknowledge(self, first: AckWords) -> list[str]:
-        """Settle this ACK and those directly behind it."""
+        """Process this ACK and the ACKs that directly follow it in one transaction."""
         connection, group = self._connection, [first]
         while self._waiting and len(group) < ACKS_PER_TRANSACTION_MAX and isinstance(ack := self._waiting[0], tuple):
             group.append(ack)

@@ -1,7 +1,7 @@
-"""Writing server frames as text, member by member in the order of the schema.
+"""Serializes server frames, with members in the order of the schema.
 
-Ids, codes and times are made of characters that JSON leaves alone, and ids of a client were checked by pattern, so
-they are set in as they are. A snapshot is set in unchanged (WSS-09): it is never parsed.
+IDs, codes and times need no JSON escaping (client IDs were validated by pattern), so they are inserted directly. A
+snapshot is inserted unchanged and never parsed (WSS-09).
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ def hello_ok(
 
 
 def delivery_head(pull_request_id: str, subscription_id: str) -> str:
-    """What the deliveries of one pull begin with."""
+    """The common prefix of the `delivery` frames of one pull."""
     return f'{{"type":"delivery","pull_request_id":"{pull_request_id}","subscription_id":"{subscription_id}"'
 
 
@@ -84,7 +84,7 @@ def pull_done(request_id: str, *, delivered: int, reason: str, pending_count: in
 
 
 def acked(request_id: str, delivery_id: str, acked_at: datetime, *, duplicate: bool) -> str:
-    """The ACK counts, now or already."""
+    """The `ack_result` of an accepted or duplicate ACK."""
     return (
         f'{{"type":"ack_result","request_id":"{request_id}","delivery_id":"{delivery_id}","outcome":"ACKED"'
         f',"acked_at":"{time_text(acked_at)}","duplicate":{"true" if duplicate else "false"},"code":null}}'
@@ -92,7 +92,7 @@ def acked(request_id: str, delivery_id: str, acked_at: datetime, *, duplicate: b
 
 
 def rejected(request_id: str, delivery_id: str, code: str) -> str:
-    """The ACK does not count."""
+    """The `ack_result` of a rejected ACK."""
     return (
         f'{{"type":"ack_result","request_id":"{request_id}","delivery_id":"{delivery_id}","outcome":"REJECTED"'
         f',"acked_at":null,"duplicate":false,"code":"{code}"}}'
@@ -105,7 +105,7 @@ def pong(request_id: str, server_time: datetime) -> str:
 
 
 def error(request_id: str | None, refused: OrbitError, *, fatal: bool) -> str:
-    """A refusal; of its extensions only those that the schema names are sent."""
+    """An `error` frame; only the extensions that the schema defines are sent."""
     members: dict[str, object] = {
         "type": "error",
         "request_id": request_id,
