@@ -30,7 +30,7 @@ async def bootstrap(
     actions: Sequence[str],
     max_open_tasks: int | None,
 ) -> str:
-    """Make what is missing and one new credential; the JSON body without the token (OPS-01)."""
+    """Create missing objects and a new credential; return the JSON body without the token (OPS-01)."""
     arguments = (
         namespace,
         application,
@@ -90,14 +90,14 @@ async def rotate_credential(
 
 
 async def revoke_credential(connection: Connection, *, credential_id: str) -> str:
-    """Revoke a credential; the JSON body with the moment (OPS-04)."""
+    """Revoke a credential; return the JSON body with the timestamp (OPS-04)."""
     return await _body(connection, "select orbit.credential_revoke_v1(%s)", (credential_id,))
 
 
 async def create_queue(
     connection: Connection, *, namespace: str, name: str, max_running: int | None, lease_seconds: int | None
 ) -> str:
-    """Make a queue; its JSON body (OPS-04). None stands for the usual limit."""
+    """Create a queue and return its JSON body (OPS-04). None selects the default limit."""
     return await _body(
         connection,
         "select orbit.queue_create_v1(%s, %s, %s::integer, %s::integer)",

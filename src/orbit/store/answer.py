@@ -1,4 +1,4 @@
-"""What a request that changes something is answered with: status and body as the database wrote them."""
+"""The response to a write request, with the status and body that the database produced."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The answer to one request, original or repeated (IDM-09).
+    """The response to a request or its replay (IDM-09).
 
     Attributes:
         status: HTTP status.
-        body: compact JSON text, to be sent as it is: it carries the exact text of results (SRC-19).
-        replayed: the effect is that of an earlier request; this one changed nothing.
+        body: compact JSON, sent unchanged because it contains the exact text of results (SRC-19).
+        replayed: this is the stored response of an earlier request; nothing was changed.
     """
 
     status: int
@@ -22,7 +22,7 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class Settled:
-    """An answer, and whom its commit concerns.
+    """A response, and the queue whose pulls to wake after the commit.
 
     Attributes:
         wake_queue_id: queue that has a new result; None when there is none (WSS-17).

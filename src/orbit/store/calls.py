@@ -28,8 +28,8 @@ async def call(
     """Run one statement and return its rows.
 
     Raises:
-        OrbitError: the function refused, with the detail and the extension members that it raised.
-        psycopg.Error: any other error of the database; `store.database` knows which of them to repeat.
+        OrbitError: the function raised an Orbit error; carries its detail and extension members.
+        psycopg.Error: any other database error; `store.database` decides which to retry.
     """
     cursor = AsyncCursor(connection, row_factory=tuple_row)
     try:
@@ -43,7 +43,7 @@ async def call(
 
 
 def orbit_error(error: psycopg.Error) -> OrbitError | None:
-    """What a database function meant by an error, or None when the error is not one of ours."""
+    """Convert an error with one of Orbit's SQLSTATEs to an OrbitError; return None for any other."""
     code = CODE_OF_SQLSTATE.get(error.sqlstate or "")
     if code is None:
         return None

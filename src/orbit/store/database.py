@@ -1,4 +1,4 @@
-"""The pool of a part of Orbit: named, limited in time, and repeating whole transactions that lost a race (LCK-11)."""
+"""The connection pool of an Orbit component, with timeouts and transaction retries after conflicts (LCK-11)."""
 
 from __future__ import annotations
 
@@ -30,26 +30,26 @@ BUSY_SQLSTATES: Final = frozenset({"57014", "53300", "53400"})
 CONNECTION_SECONDS: Final = 5.0
 """Longest wait for a free connection."""
 PAUSE_SECONDS: Final = 0.05
-"""Longest pause before the first repetition; it doubles."""
+"""Longest pause before the first retry; it doubles with each retry."""
 READ_ONLY: Final = "the database is read-only"
 _TIMEOUTS: Final = RoleTimeouts(STATEMENT_SECONDS, LOCK_SECONDS, IDLE_IN_TRANSACTION_SECONDS)
 
 
 class Database:
-    """Connections of one part of Orbit to one database; `async with` opens and closes them.
+    """A connection pool of one Orbit component; `async with` opens and closes it.
 
     Every connection is in autocommit mode: one statement is one transaction at READ COMMITTED, whatever the database's
     own default is (JRN-15).
     """
 
     def __init__(self, dsn: str, *, part: str = "server", size_max: int = 8, role: str | None = None) -> None:
-        """Describe the connections.
+        """Configure the pool.
 
         Args:
-            dsn: of a direct connection or a pooler in session mode.
+            dsn: a direct connection or a pooler in session mode.
             part: the sessions are called `orbit-<part>` in pg_stat_activity (OPS-03, MIG-08).
-            size_max: connections at most.
-            role: role that every session takes on, when the login role is only a member of it.
+            size_max: maximum connections.
+            role: role to set on each session, if the login role is only a member of it.
         """
         self._dsn = dsn
         self._part = part
@@ -85,15 +85,15 @@ class Database:
         return self._pool is not None and self._pool.unreachable
 
     async def run(self, work: Callable[[AsyncConnection[Any]], Awaitable[ResultT]]) -> ResultT:
-        """Run `work` on a connection; a transaction that lost a race is repeated whole, three times in all (LCK-11).
+        """Run `work` on a connection, retrying after a conflict, with three tries in all (LCK-11).
 
-        `work` is one call of one function, or more inside `connection.transaction()`; it has no effect outside the
-        database, since it may run more than once.
+        `work` makes one function call, or several inside `connection.transaction()`. It must have no effect outside the
+        database, because it may run more than once.
 
         Raises:
-            OrbitError: the code that a function raised; `SERVICE_BUSY` when every repetition lost, the statement took
-                too long or no connection became free; `SERVICE_NOT_READY` when the database cannot be reached. With
-                `SERVICE_NOT_READY` the transaction may have been committed.
+            OrbitError: the code that a function raised; `SERVICE_BUSY` if every try conflicted, the statement timed out
+                or no connection became free; `SERVICE_NOT_READY` if the database is unreachable, in which case the
+                transaction may have been committed.
         """
         if self._pool is None:
             raise RuntimeError("The database must be used inside its `async with` block.")
@@ -121,14 +121,14 @@ class Database:
         return await self.run(lambda connection: call(connection, query, arguments))
 
     def _no_connection(self) -> OrbitError:
-        """Busy when every connection is in use, not ready when there is none."""
+        """Return SERVICE_BUSY if all connections are in use, or SERVICE_NOT_READY if there are none."""
         if self._pool is not None and self._pool.connector is not None and self._pool.connector.slots.count:
             return OrbitError(ErrorCode.SERVICE_BUSY, "timed out waiting for a database connection; try again")
         return OrbitError(ErrorCode.SERVICE_NOT_READY, "the database cannot be reached")
 
 
 def _refused(error: psycopg.Error) -> OrbitError | None:
-    """The answer to an error of the database that is no defect of ours, or None."""
+    """Map a transient or availability error of the database to an OrbitError; return None for any other."""
     if error.sqlstate in BUSY_SQLSTATES:
         return OrbitError(ErrorCode.SERVICE_BUSY, "the database timed out; try again")
     if isinstance(error, psycopg.errors.ReadOnlySqlTransaction):

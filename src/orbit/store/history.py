@@ -1,4 +1,4 @@
-"""The history of a database: functions that show its durable facts as lines, all from one snapshot."""
+"""Reads the stored facts of a database as history lines, all from one snapshot."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _PARTS: Final[tuple[LiteralString, ...]] = (
 def history_lines(connection: psycopg.Connection[Any], *, namespace: str | None) -> Iterator[str]:
     """Yield the lines of one namespace, or of all, from one snapshot, a few thousand at a time.
 
-    The connection is for this alone: it is left with the isolation level that the snapshot needs.
+    Use a dedicated connection: it is left read-only and at REPEATABLE READ.
     """
     connection.autocommit = False
     connection.isolation_level = IsolationLevel.REPEATABLE_READ

@@ -1,7 +1,7 @@
-"""What `orbit migrate` does: up, status, verify, resolve (MIG-08, MIG-19 to MIG-21, OPS-02).
+"""Implements `orbit migrate` up, status, verify and resolve (MIG-08, MIG-19 to MIG-21, OPS-02).
 
-The kernel's installer does the work; this room adds the refusal of active writers, the exit codes of the specification
-and the comparison that an operator reads. Nothing here repairs a history.
+Seapost's installer does the work. This module adds the check for active writers, the specified exit codes and the
+status report. It never repairs a migration history.
 """
 
 from __future__ import annotations
@@ -60,23 +60,23 @@ limit 10"""
 
 
 class MigrationRefused(Exception):
-    """`orbit migrate` refused to go on, or a step failed.
+    """`orbit migrate` refused to continue, or a step failed.
 
     Attributes:
-        exit_code: what the command ends with.
+        exit_code: the exit code of the command.
     """
 
     exit_code: int = 1
 
 
 class WritersActive(MigrationRefused):
-    """Write nodes of Orbit are connected; stop them first (MIG-05, MIG-08)."""
+    """Orbit servers are connected and must be stopped first (MIG-05, MIG-08)."""
 
     exit_code = EXIT_ACTIVE_WRITERS
 
 
 class HistoryDirty(MigrationRefused):
-    """A migration stopped half-way; an operator decides what is true (MIG-20)."""
+    """A migration was interrupted, and an operator must resolve its state (MIG-20)."""
 
     exit_code = EXIT_DIRTY
 
@@ -88,7 +88,7 @@ class HistoryDiffers(MigrationRefused):
 
 
 class StepFailed(MigrationRefused):
-    """A migration failed in the database; it is marked as half-way."""
+    """A migration failed in the database and is marked dirty."""
 
 
 class MigrationState(StrEnum):
@@ -114,18 +114,18 @@ class MigrationStatus:
 def up(
     dsn: str, *, allow_active_writers: bool = False, tree: SqlTree | None = None, roles: str | None = None
 ) -> MigrationReport:
-    """Bring the database to this release, step by step; again changes nothing.
+    """Migrate the database to this release, one step at a time. Safe to repeat.
 
     Args:
-        dsn: a direct connection of a member of the owner role, or a superuser.
-        allow_active_writers: go on although connections of `orbit serve` exist.
-        tree: other files than the packaged ones, for tests.
+        dsn: a direct connection as a member of the owner role, or as a superuser.
+        allow_active_writers: continue even if `orbit serve` is connected.
+        tree: SQL files to use instead of the packaged ones, for tests.
         roles: install with, or convert to, `separate` roles or a `single` one.
 
     Raises:
         WritersActive, HistoryDirty, HistoryDiffers: refused; nothing was changed.
-        StepFailed: a migration failed; it is rolled back and marked, the ones before it stay.
-        SeapostError: what the installer refuses for other reasons (locks, rights, the server's version).
+        StepFailed: a migration was rolled back and marked dirty; earlier ones remain applied.
+        SeapostError: the installer refused for another reason (locks, privileges, server version).
     """
     tree = tree or orbit_tree()
     if not allow_active_writers:
@@ -149,7 +149,7 @@ def up(
 
 
 def status(dsn: str, *, tree: SqlTree | None = None) -> list[MigrationStatus]:
-    """Every migration that the files or the database know, by version; only reads."""
+    """List the migrations in the files or the database, by version. Changes nothing."""
     shipment = read_tree(tree or orbit_tree())
     state = _read(dsn, shipment)
     shipped = {one.key: one for one in shipment.migrations}
@@ -193,10 +193,10 @@ def verify(dsn: str, *, tree: SqlTree | None = None) -> list[str]:
 
 
 def resolve(dsn: str, *, version: int, state: Resolution | str, reason: str, tree: SqlTree | None = None) -> None:
-    """Settle the dirty marker of a migration and keep the reason (MIG-20).
+    """Resolve a dirty migration and record the reason (MIG-20).
 
     Raises:
-        InvalidSetting: that version did not stop half-way here, or the state or the reason is not allowed.
+        InvalidSetting: that version is not dirty, or the state or reason is invalid.
     """
     try:
         decided = Resolution(state)
@@ -206,9 +206,9 @@ def resolve(dsn: str, *, version: int, state: Resolution | str, reason: str, tre
 
 
 async def schema_faults(connection: psycopg.AsyncConnection[Any]) -> tuple[str, ...]:
-    """Why this schema cannot be served; empty when it is the code's, with the same checksums and nothing dirty.
+    """Return the reasons why this schema cannot be served; empty if it matches this release and is not dirty.
 
-    Reads views only, so that the role of the server may ask as often as readiness does (OPS-05).
+    Reads only views, so that the server's role can run it for every readiness check (OPS-05).
     """
     try:
         await check_schema_async(connection, tree=_packaged_shipment())

@@ -1,4 +1,4 @@
-"""Orbit's SQL as a tree for the installer: schema `orbit`, stepwise migrations, roles of its own (MIG-19, MIG-20)."""
+"""Orbit's SQL tree for the installer: the schema `orbit`, stepwise migrations and own roles (MIG-19, MIG-20)."""
 
 from __future__ import annotations
 
@@ -15,6 +15,6 @@ OWNER: Final = "orbit_owner"
 
 
 def orbit_tree(root: Traversable | None = None) -> SqlTree:
-    """Return the packaged SQL of Orbit, or the one below `root`: a test's shorter or damaged history."""
+    """Return Orbit's packaged SQL, or the SQL below `root`, which tests use for shorter or damaged histories."""
     root = files("orbit").joinpath("sql") if root is None else root
     return SqlTree(root, SCHEMA, OWNER, stepwise=True, allows_single_role=True)

@@ -1,7 +1,7 @@
-"""What operators ask: streams, subscriptions, and sessions that hold others up (OPS-06, F51, F77, F83).
+"""Status queries for operators: streams, subscriptions and blocking sessions (OPS-06, F51, F77, F83).
 
-Only reads, each bounded: the view `orbit.subscription_status` counts up to the window, the sessions are those of this
-database and at most a hundred. Looking must never cost the database more than a moment.
+All are read-only and bounded, to keep them cheap: the view `orbit.subscription_status` counts only up to the window,
+and at most 100 waiting sessions of this database are examined.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class StreamRecord:
 
 @dataclass(frozen=True, slots=True)
 class SubscriptionRecord:
-    """One subscription; `reason` says why nothing moves, and is None while something does.
+    """One subscription; `reason` says why it is not making progress, and is None if it is.
 
     `cursor_sequence` is how far the journal has been scanned, not what was acknowledged (SUB-16).
     """
@@ -68,7 +68,7 @@ class SubscriptionRecord:
 
 @dataclass(frozen=True, slots=True)
 class WaitRecord:
-    """A session that waits for a lock, and one that it waits for; pid 0 is a prepared transaction."""
+    """A session that waits for a lock, and one of its blockers; PID 0 is a prepared transaction."""
 
     process_id: int
     application: str | None
@@ -81,7 +81,7 @@ class WaitRecord:
 
 @dataclass(frozen=True, slots=True)
 class SnapshotRecord:
-    """A session whose snapshot is older than a minute: no row version that it may see can be removed."""
+    """A session whose snapshot is older than a minute and keeps vacuum from removing row versions."""
 
     process_id: int
     application: str | None
@@ -128,12 +128,12 @@ async def streams(connection: Connection, namespace: str | None) -> list[StreamR
 
 
 async def subscriptions(connection: Connection, namespace: str | None) -> list[SubscriptionRecord]:
-    """Each subscription, and why it stands still."""
+    """List the subscriptions, each with the reason why it is not making progress."""
     return await _records(connection, SubscriptionRecord, _SUBSCRIPTIONS, {"namespace": namespace, "rows": ROWS_MAX})
 
 
 async def waits(connection: Connection) -> list[WaitRecord]:
-    """Who waits for a lock in this database, and for whom; seen in full only by members of pg_read_all_stats."""
+    """List this database's blocked sessions and their blockers; full details require pg_read_all_stats."""
     return await _records(connection, WaitRecord, _WAITS, {})
 
 

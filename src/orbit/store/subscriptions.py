@@ -17,10 +17,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Managed:
-    """An answer, and whom its commit concerns.
+    """A response, and the subscription whose pulls to wake after the commit.
 
     Attributes:
-        wake_subscription_id: subscription whose waiting pulls should look again (WSS-17); None when there is none.
+        wake_subscription_id: subscription whose waiting pulls should claim again (WSS-17), or None.
     """
 
     answer: Answer
@@ -29,7 +29,7 @@ class Managed:
 
 @dataclass(frozen=True, slots=True)
 class Creation:
-    """What `subscription_create_v1` takes beside the token; None stands for an omitted member."""
+    """The arguments of `subscription_create_v1` other than the token; None means omitted."""
 
     name: str
     queue: str
@@ -43,7 +43,7 @@ class Creation:
 
 @dataclass(frozen=True, slots=True)
 class StatusChange:
-    """What pause and resume take beside the token."""
+    """The arguments, other than the token, common to pause, resume, close and rebind."""
 
     subscription_id: str
     expected_revision: int
@@ -54,7 +54,7 @@ class StatusChange:
 
 @dataclass(frozen=True, slots=True)
 class RetryOrder:
-    """What `delivery_retry_v1` takes beside the token."""
+    """The arguments of `delivery_retry_v1` other than the token."""
 
     subscription_id: str
     delivery_id: str
@@ -67,7 +67,7 @@ class RetryOrder:
 
 @dataclass(frozen=True, slots=True)
 class SubscriptionFilter:
-    """What a list of subscriptions is narrowed to and where it goes on.
+    """The filters and start position of a subscription list.
 
     Attributes:
         after: creation time and id of the last row that the caller has.
@@ -80,7 +80,7 @@ class SubscriptionFilter:
 
 @dataclass(frozen=True, slots=True)
 class Greeting:
-    """What a connection learns of its subscription before the first pull (WSS-06)."""
+    """The subscription data that `hello_ok` reports (WSS-06)."""
 
     subscription_id: str
     namespace_id: str
@@ -186,7 +186,7 @@ async def page(
 
 
 async def hello(connection: AsyncConnection[Any], token_sha256: bytes, subscription_id: str) -> Greeting:
-    """Check that the credential may consume a subscription, and read what the greeting says (TX-16)."""
+    """Check that the credential may consume a subscription, and read the data for `hello_ok` (TX-16)."""
     (row,) = await call(
         connection,
         "select subscription_id, namespace_id, status, revision, queue_id, types, max_pending, server_time"

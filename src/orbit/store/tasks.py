@@ -22,7 +22,7 @@ SUBMITTED_STATUS = 201
 
 @dataclass(frozen=True, slots=True)
 class Submission:
-    """What `task_submit_v1` takes beside the token; None stands for the default."""
+    """The arguments of `task_submit_v1` other than the token; None selects the default."""
 
     queue: str
     input_json: str
@@ -34,7 +34,7 @@ class Submission:
 
 @dataclass(frozen=True, slots=True)
 class Cancellation:
-    """What `task_cancel_v1` takes beside the token."""
+    """The arguments of `task_cancel_v1` other than the token."""
 
     task_id: str
     expected_revision: int
@@ -45,7 +45,7 @@ class Cancellation:
 
 @dataclass(frozen=True, slots=True)
 class ResolutionOrder:
-    """What `task_resolve_v1` takes beside the token; `result_given` tells an absent result from none (TSK-18)."""
+    """The arguments of `task_resolve_v1` other than the token; `result_given` tells omitted from null (TSK-18)."""
 
     task_id: str
     expected_revision: int
@@ -59,7 +59,7 @@ class ResolutionOrder:
 
 @dataclass(frozen=True, slots=True)
 class Confirmation:
-    """What `attempt_confirm_v1` takes beside the token; `result_json` None is an absent result."""
+    """The arguments of `attempt_confirm_v1` other than the token; `result_json` is None if there is no result."""
 
     attempt_id: str
     secret_sha256: bytes
@@ -71,11 +71,11 @@ class Confirmation:
 
 @dataclass(frozen=True, slots=True)
 class WorkerClaim:
-    """What `task_claim_v1` takes beside the token.
+    """The arguments of `task_claim_v1` other than the token.
 
     Attributes:
         secrets_sha256: one digest for each attempt that the claim may begin.
-        available_from: tasks that became available earlier are not looked at; None for all.
+        available_from: tasks that became available earlier are skipped; None means no bound.
     """
 
     queue: str
@@ -87,7 +87,7 @@ class WorkerClaim:
 
 @dataclass(frozen=True, slots=True)
 class ClaimedTask:
-    """One task that a worker got.
+    """A task claimed by a worker.
 
     Attributes:
         line: place in the claim, from 1; the secret with this number belongs to it.
@@ -106,7 +106,7 @@ class ClaimedTask:
 
 @dataclass(frozen=True, slots=True)
 class Recovery:
-    """What became of a lost attempt; all None when it was none any more."""
+    """The outcome of recovering an attempt; the optional fields are None if it no longer needed recovery."""
 
     recovered: bool
     event_type: str | None
@@ -115,7 +115,7 @@ class Recovery:
 
 
 async def submit(connection: AsyncConnection[Any], token_sha256: bytes, order: Submission) -> Answer:
-    """Take a task in (TX-01)."""
+    """Submit a task (TX-01)."""
     rows = await call(
         connection,
         "select response_status, response_json, replayed, wake_queue_id"
@@ -238,7 +238,7 @@ def _columns(kind: type[Submission | Confirmation], orders: Sequence[object]) ->
 async def heartbeat(
     connection: AsyncConnection[Any], token_sha256: bytes, attempt_id: str, secret_sha256: bytes
 ) -> datetime:
-    """Move the deadline of an attempt (TX-07); returns the new one."""
+    """Renew the lease of an attempt (TX-07) and return the new deadline."""
     ((deadline,),) = await call(
         connection, "select orbit.attempt_heartbeat_v1(%s, %s, %s)", (token_sha256, attempt_id, secret_sha256)
     )
@@ -266,13 +266,13 @@ async def claim(connection: AsyncConnection[Any], token_sha256: bytes, order: Wo
 async def expired(
     connection: AsyncConnection[Any], limit: int, token_sha256: bytes | None = None, queue: str | None = None
 ) -> list[str]:
-    """Ids of attempts whose lease has run out: of a queue, or without token and queue of the whole database."""
+    """List the IDs of attempts with an expired lease, in one queue or, without token and queue, in the database."""
     rows = await call(connection, "select * from orbit.attempt_expired_v1(%s, %s, %s)", (token_sha256, queue, limit))
     return [attempt_id for (attempt_id,) in rows]
 
 
 async def recover(connection: AsyncConnection[Any], attempt_id: str) -> Recovery:
-    """Take a task back from one lost attempt (TX-06)."""
+    """Recover the task of one lost attempt (TX-06)."""
     (row,) = await call(
         connection,
         "select recovered, event_type, sequence, wake_queue_id from orbit.attempt_recover_v1(%s)",
@@ -282,7 +282,7 @@ async def recover(connection: AsyncConnection[Any], attempt_id: str) -> Recovery
 
 
 async def fence(connection: AsyncConnection[Any]) -> None:
-    """Return when every commit before this is on disk."""
+    """Return when all earlier commits are flushed to disk."""
     await call(connection, "select orbit.journal_fence_v1()")
 
 
