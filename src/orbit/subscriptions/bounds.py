@@ -1,16 +1,16 @@
-"""Where claims of this process begin to look (LSE-35): hints that spare the walk over dead index entries.
+"""Lower bounds that let this process's claims skip dead index entries (LSE-35).
 
 An acknowledged delivery leaves entries in the indexes of ready and of leased deliveries until vacuum removes them,
-which an old snapshot prevents; a claim that began at the beginning would walk them all again. Three floors avoid that:
+which an old snapshot prevents; a claim without bounds scans them all. Three floors avoid that:
 
-- *lease floor*, per subscription: when this process last recycled; what ran out before then is recycled;
+- *lease floor*, per subscription: when this process last recycled; leases that expired earlier are recycled;
 - *ready floor*, per subscription: the lowest sequence that the last claim leased;
 - *held floor*, per connection: the earliest deadline among its leases that this process has not seen end. It is exact,
   because only the process that holds a connection leases under its id.
 
-They live in the process only. Another process, an operator or a backoff may make something ready below the floors, so
+They are in-memory hints. Another process, an operator or a backoff may make something ready below the floors, so
 a claim without bounds runs first, then at least every 2 s, and at once when a bounded claim delivered nothing, then at
-most once per second. That claim alone is what guarantees delivery.
+most once per second. Only the unbounded claim guarantees delivery.
 
 Everything here belongs to one event loop; the clock is that of the process.
 """
@@ -35,11 +35,11 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class _Subscription:
-    """What this process knows of a subscription.
+    """This process's bounds for one subscription.
 
     Attributes:
-        swept_at: when the last claim without bounds ran; None before the first.
-        connections: open connections; with the last one the knowledge goes.
+        swept_at: when the last unbounded claim ran; None before the first.
+        connections: open connections; the entry is removed when the last one closes.
     """
 
     lease_floor: datetime = EARLIEST
@@ -61,14 +61,14 @@ class ConnectionBounds:
     _greeted: bool = False
 
     def next(self) -> ClaimBounds:
-        """Bounds of the next claim, or of the look whether one is worth while."""
+        """Return the bounds for the next claim or poll."""
         if not self._greeted or self._sweep_is_due():
             return UNBOUNDED
         held_floor = min(self._held.values(), default=LATEST)
         return ClaimBounds(self._subscription.lease_floor, held_floor, self._subscription.ready_floor)
 
     def claimed(self, claim: Claim) -> None:
-        """Learn from a claim. One that failed teaches nothing, and unless it rolled back its connection ends."""
+        """Update the bounds after a claim. A failed claim changes none; unless it rolled back, its connection ends."""
         known = self._subscription
         self._greeted = True
         self._bounded = claim.bounded
@@ -85,7 +85,7 @@ class ConnectionBounds:
                 self._held[leased.delivery_id] = leased.lease_expires_at
 
     def settled(self, delivery_ids: Iterable[str]) -> None:
-        """These deliveries hold no lease any more."""
+        """Record that these deliveries are no longer leased."""
         for delivery_id in delivery_ids:
             self._held.pop(delivery_id, None)
 
@@ -114,8 +114,8 @@ class Bounds:
         """Keep bounds for a connection until the block ends.
 
         Args:
-            subscription_id: what it serves.
-            connection_id: its id, new for every connection.
+            subscription_id: the connection's subscription.
+            connection_id: unique for each connection.
         """
         known = self._subscriptions.setdefault(subscription_id, _Subscription())
         known.connections += 1

@@ -1,7 +1,7 @@
-"""Deliveries as the event connection uses them: claim, acknowledge, look whether a claim is worth while (section 9).
+"""The delivery operations of the event connection: claim, acknowledge, release and poll (section 9).
 
-Each is one transaction of its own. What a claim leased is committed when `claim` returns, so it may be sent (LSE-22).
-Secrets are made and hashed by the caller; only digests come here (LSE-34).
+Each is one transaction. Leases are committed when `claim` returns, so the deliveries may then be sent (LSE-22). The
+caller generates and hashes the secrets and passes only their digests (LSE-34).
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ __all__ = ["UNBOUNDED", "Ack", "AckAnswer", "Claim", "ClaimBounds", "Deliveries"
 class Deliveries:
     """The operations of section 24.4 and 24.5.
 
-    Every method raises OrbitError with the codes of AUT-11; a group of ACKs is refused as a whole by these only.
+    Every method raises OrbitError with the codes of AUT-11; only these reject a whole batch of ACKs.
     """
 
     def __init__(self, database: Database) -> None:
@@ -44,7 +44,7 @@ class Deliveries:
 
         Raises:
             OrbitError: also `EVENT_HISTORY_EXPIRED`, with nothing changed (MIG-18). After any other error the claim may
-                have been committed, so the connection must not go on with its bounds: it ends.
+                have been committed, so the connection must close, because its bounds may be wrong.
         """
         order = ClaimOrder(subscription_id, connection_id, capacity, requested, secrets_sha256, bounds)
         return await self._database.run(lambda connection: store.claim(connection, token.sha256, order))
@@ -52,17 +52,17 @@ class Deliveries:
     async def acknowledge(
         self, token: TokenDigest, *, subscription_id: str, connection_id: str, acks: Sequence[Ack]
     ) -> list[AckAnswer]:
-        """Settle ACKs together, each answered as if it had come alone, in their order (LSE-36)."""
+        """Process ACKs in one transaction, in order, each with the result that it would have alone (LSE-36)."""
         return await self._database.run(
             lambda connection: store.acknowledge(connection, token.sha256, subscription_id, connection_id, acks)
         )
 
     async def release(self, token: TokenDigest, *, subscription_id: str, proof: Ack) -> str | None:
-        """End a lease early, keeping backoff and budget (LSE-31); returns the code of a refusal, or None."""
+        """End a lease early, keeping backoff and budget (LSE-31); return the error code, or None on success."""
         return await self._database.run(
             lambda connection: store.release(connection, token.sha256, subscription_id, proof)
         )
 
     async def waiting(self, *, subscription_id: str, bounds: ClaimBounds = UNBOUNDED) -> bool:
-        """Whether a claim could do anything; reads without lock and proves nothing (WSS-08)."""
+        """Whether a claim could do anything. Takes no lock, so the result is only a hint (WSS-08)."""
         return await self._database.run(lambda connection: store.waiting(connection, subscription_id, bounds))

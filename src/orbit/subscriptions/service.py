@@ -1,7 +1,7 @@
-"""Subscriptions and their deliveries as HTTP manages them (sections 5, 10, 11, 15).
+"""Management of subscriptions and their deliveries for the HTTP API (sections 5, 10, 11, 15).
 
-Every change is one call of one SQL function (LCK-14). After the commit of a resume or a retry the pulls of this process
-that wait for the subscription are woken (WSS-17). Bodies leave as the database wrote them.
+Every change is one SQL function call (LCK-14). After a resume or a retry commits, this process's waiting pulls for the
+subscription are woken (WSS-17). Response bodies are passed on as the database wrote them.
 """
 
 from __future__ import annotations
@@ -31,8 +31,8 @@ class Page:
 
     Attributes:
         items: bodies, as JSON texts.
-        last: key of the last item, to go on behind it; None for an empty page.
-        more: whether there is anything behind it.
+        last: key of the last item, from which the next page continues; None for an empty page.
+        more: whether more items follow.
     """
 
     items: tuple[str, ...]
@@ -96,7 +96,7 @@ class Subscriptions:
         idempotency_key: str,
         request_sha256: str,
     ) -> Answer:
-        """Let a paused subscription go on with its backlog (PAU-04)."""
+        """Resume a paused subscription with its backlog (PAU-04)."""
         order = store.StatusChange(subscription_id, expected_revision, reason, idempotency_key, request_sha256)
         return await self._managed(lambda connection: store.resume(connection, token.sha256, order))
 
@@ -182,7 +182,7 @@ class Subscriptions:
         )
 
     async def hello(self, token: TokenDigest, *, subscription_id: str) -> Greeting:
-        """Check the right to consume, and say what a connection must know first (TX-16)."""
+        """Check that the credential may consume the subscription, and return the data for `hello_ok` (TX-16)."""
         return await self._database.run(lambda connection: store.hello(connection, token.sha256, subscription_id))
 
     async def _managed(self, work: Callable[[AsyncConnection[Any]], Awaitable[Managed]]) -> Answer:
