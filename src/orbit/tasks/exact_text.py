@@ -1,4 +1,4 @@
-"""What a task input or a result must be before any database sees it (SRC-19, SRC-20)."""
+"""Validates the text of a task input or result before it is sent to the database (SRC-19, SRC-20)."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from orbit.model.limits import JSON_DEPTH_MAX, RESULT_BYTES_MAX
 
 
 def checked_text(text: str, too_large: ErrorCode) -> str:
-    """Return the exact text of one JSON value, without the white space around it, which is no part of it.
+    """Return the exact text of one JSON value, without surrounding white space.
 
     Raises:
-        OrbitError: `too_large` above 1,048,576 bytes; MALFORMED_REQUEST for what is no JSON value, not one value, not
-            UTF-8, or nested deeper than 256 levels.
+        OrbitError: `too_large` above 1,048,576 bytes; MALFORMED_REQUEST unless the text is one JSON value in UTF-8,
+            nested at most 256 levels deep.
     """
     try:
         members = raw_members('{"value":' + text + "}")

@@ -1,9 +1,9 @@
-"""The flush fence: results commit without waiting for the disk, and no answer leaves before the disk has them.
+"""The flush fence: results commit asynchronously, and responses wait for a shared WAL flush.
 
-A plain confirmation holds the rows of its queue and of its namespace's stream until its commit is on disk, so a queue
-does one result per flush. With `CommitMode.FENCED` the database functions commit without that wait, and the service
-lets no receipt out before one synchronous commit, shared by all who wait, has returned after theirs (JRN-17, decision
-0016). The log of PostgreSQL is written in order: that flush is the flush of every commit before it.
+A plain confirmation holds the row locks of its queue and its namespace's stream until its commit is flushed, which
+limits a queue to one result per flush. With `CommitMode.FENCED` the SQL functions commit without waiting, and the
+service holds back each receipt until a later synchronous commit, shared by all waiting requests, has returned (JRN-17,
+decision 0016). WAL is written in order, so that commit also flushes all earlier ones.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ def session_dsn(dsn: str, mode: CommitMode) -> str:
 
 
 class FlushFence:
-    """One synchronous commit at a time, for everybody who came before it began."""
+    """Runs one synchronous commit at a time, which covers all callers that arrived before it began."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -44,17 +44,17 @@ class FlushFence:
         self._asked = 0
         self._covered = 0
         self.commits = 0
-        """How many synchronous commits there were, for figures and tests."""
+        """The number of synchronous commits, for benchmarks and tests."""
 
     async def passed(self) -> None:
         """Return when every commit that returned before this call is on disk.
 
-        A commit that is under way may have begun too early to cover the caller, so the caller waits for the next one:
-        the first in line makes it, for all who are in line by then. Whoever makes it and fails or is cancelled fails
-        alone; the next in line makes another.
+        A running commit may have begun too early to cover the caller, so the caller waits for the next one. The first
+        waiter runs it for all that are waiting by then. If that waiter fails or is cancelled, only it is affected, and
+        the next waiter runs another commit.
 
         Raises:
-            OrbitError: the database could not be asked; nothing is known of the flush then, so nothing may be answered.
+            OrbitError: the commit failed. The flush is then unconfirmed, so the response must not be sent.
         """
         self._asked += 1
         mine = self._asked

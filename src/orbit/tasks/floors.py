@@ -1,9 +1,9 @@
-"""Where a worker's claim begins to look: a hint per queue that spares the walk over tasks taken long ago.
+"""Per-queue lower bounds that let worker claims skip the dead index entries of claimed tasks.
 
-A task that was taken leaves an entry in the index of ready tasks until vacuum removes it, which an old snapshot
-prevents. So a claim starts where the last one found its first task (TSK-09, in the manner of LSE-35). A task whose
-submission committed late may lie before that, so a claim without bound comes at least every two seconds, and at once
-when a bounded one found nothing, then at most once per second. Nothing here is proof of anything.
+A claimed task leaves an entry in the index of ready tasks until vacuum removes it, which an old snapshot prevents. A
+claim therefore starts where the previous one found its first task (TSK-09, like LSE-35). The bound is only a hint: a
+task whose submission committed late may lie before it. An unbounded claim runs at least every two seconds, and
+immediately (at most once per second) after a bounded one finds nothing.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from datetime import datetime
 
 QUEUES_MAX: Final = 1024
-"""Queues that are remembered; the one not used for the longest time is forgotten, which costs one unbounded claim."""
+"""Size of the LRU cache of bounds; an eviction costs one unbounded claim."""
 
 Key = tuple[bytes, str]
 """Digest of the worker's token and name of the queue."""
@@ -40,7 +40,7 @@ class ClaimFloors:
         self._floors: OrderedDict[Key, _Floor] = OrderedDict()
 
     def bound(self, key: Key) -> datetime | None:
-        """From which `available_at` on to look; None for everything."""
+        """Return the lowest `available_at` to scan, or None for no bound."""
         floor = self._floors.get(key)
         if floor is None or self._clock() - floor.unbounded_at >= UNBOUNDED_CLAIM_SECONDS:
             return None

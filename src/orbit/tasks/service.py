@@ -1,8 +1,8 @@
-"""The task platform as the server uses it: exact texts in, bodies as text out (section 14).
+"""The server's task operations, which take and return exact JSON text (section 14).
 
-Every change is one call of one SQL function (LCK-14). After its commit whoever waits for results of the queue is woken
-(WSS-17), and only then, where results are committed without waiting for the disk, the flush fence decides when the
-answer may leave. Nothing here keeps state of a task: a second server on the same database is as good as this one.
+Every change is one SQL function call (LCK-14). After the commit, pulls that wait for the queue's results are woken
+(WSS-17); in fenced mode, the response then waits for the flush. No task state is kept in the process, so several
+servers can share a database.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from orbit.store.database import Database
 
 RECOVERY_BATCH: Final = 256
-"""Lost attempts that `recover` asks for at once."""
+"""How many lost attempts `recover` fetches per query."""
 
 
 class Tasks:
@@ -42,8 +42,8 @@ class Tasks:
 
     Args:
         database: its sessions must commit as `commit_mode` says (`fence.session_dsn`).
-        wakes: who hears of new results.
-        commit_mode: whether answers wait for the flush by themselves or at the fence.
+        wakes: notifies waiting pulls of new results.
+        commit_mode: whether each result is flushed separately or at the shared fence.
 
     Every method raises OrbitError with the codes of section 20 that the specification names for the operation.
     """
@@ -65,22 +65,22 @@ class Tasks:
         idempotency_key: str,
         request_sha256: str,
     ) -> Answer:
-        """Take a task in; 201 with its body."""
+        """Submit a task; 201 with its body."""
         exact = checked_text(input_json, ErrorCode.REQUEST_TOO_LARGE)
         order = store.Submission(queue, exact, effect_policy, max_attempts, idempotency_key, request_sha256)
         return await self._database.run(lambda connection: store.submit(connection, token.sha256, order))
 
     async def get(self, token: TokenDigest, *, task_id: str) -> str:
-        """Return the body of a task; with the fence, never a state that a crash could take back."""
+        """Return the body of a task; in fenced mode, only after that state is on disk."""
         body = await self._database.run(lambda connection: store.get(connection, token.sha256, task_id))
         await self._on_disk()
         return body
 
     async def claim(self, token: TokenDigest, *, queue: str, worker_id: str, maximum: int) -> str:
-        """Begin up to `maximum` attempts; lost attempts of the queue are recovered before (TSK-12).
+        """Recover the queue's lost attempts (TSK-12), then start up to `maximum` attempts.
 
         Returns:
-            The body of the response, with the secrets, which exist nowhere else.
+            The response body, with the lease secrets, which are not stored.
         """
         if not 1 <= maximum <= WORKER_CLAIM_MAX:
             raise OrbitError(ErrorCode.VALIDATION_FAILED, f"max must be 1 to {WORKER_CLAIM_MAX}")
@@ -98,7 +98,7 @@ class Tasks:
         return '{"items":[' + ",".join(items) + "]}"
 
     async def heartbeat(self, token: TokenDigest, *, attempt_id: str, secret_sha256: bytes) -> datetime:
-        """Move the deadline of an attempt to now plus the queue's lease; returns it."""
+        """Set the deadline of an attempt to now plus the queue's lease duration, and return it."""
         return await self._database.run(
             lambda connection: store.heartbeat(connection, token.sha256, attempt_id, secret_sha256)
         )
@@ -114,7 +114,7 @@ class Tasks:
         retryable: bool = False,
         result_json: str | None = None,
     ) -> Answer:
-        """Confirm the result of an attempt; 200 with the receipt, the original one for a repetition (SRC-08)."""
+        """Confirm the result of an attempt; 200 with the receipt, which is the original one for a retry (SRC-08)."""
         exact = None if result_json is None else checked_text(result_json, ErrorCode.RESULT_TOO_LARGE)
         order = store.Confirmation(attempt_id, secret_sha256, outcome, effect, retryable, exact)
         return await self._settle(lambda connection: store.confirm(connection, token.sha256, order))
@@ -217,9 +217,9 @@ class Tasks:
         return claimed
 
     async def _settle(self, work: Callable[[AsyncConnection[Any]], Awaitable[Settled]]) -> Answer:
-        """Commit a result, wake whoever waits for it, and let the answer go when it is on disk.
+        """Commit a result, wake the waiting pulls, and return the response once the result is on disk.
 
-        A refusal waits as well: it tells of a state, which a crash must not take back either.
+        An error also waits for the flush, because it reveals state that a crash must not undo.
         """
         try:
             settled = await self._database.run(work)
