@@ -1,7 +1,7 @@
-"""The bodies of answers over HTTP (sections 14 and 15), one model for each.
+"""The bodies of HTTP responses (sections 14 and 15), one model for each.
 
-The server passes through what the database composed, so these models stand for the published document, for the client
-and for the tests. A client ignores members that a later version adds.
+The server passes on the JSON that the database composed, so these models serve the OpenAPI document, the SDK and the
+tests. Clients ignore members that a later version adds.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ Number = Annotated[int, Field(ge=1, le=SEQUENCE_MAX)]
 
 
 class AnswerBody(BaseModel):
-    """What every answer has: all members, always."""
+    """Base class of response bodies; all members are always present."""
 
     model_config = ConfigDict(strict=True, frozen=True, extra="ignore", hide_input_in_errors=True)
 

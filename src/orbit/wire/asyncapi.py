@@ -1,7 +1,7 @@
-"""The event connection as an AsyncAPI 3 document, from the frames, limits and codes that the server itself uses.
+"""Generates the AsyncAPI 3 document of the event connection from the server's frames, limits and codes.
 
-`asyncapi_document` gives what is published as `docs/schemas/orbit.events.v1.asyncapi.json` (GEN-10); `reference_page`
-the same for people. Tests hold both to the committed files and to a running server.
+`asyncapi_document` is published as `docs/schemas/orbit.events.v1.asyncapi.json` (GEN-10), and `reference_page` is its
+human-readable form. Tests compare both with the committed files and a running server.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ HANDSHAKE_CODES: Final = (
     ErrorCode.SERVER_SHUTTING_DOWN,
     ErrorCode.INTERNAL,
 )
-"""How a handshake can be refused (WSS-03)."""
+"""The errors with which a handshake can be rejected (WSS-03)."""
 
 NOT_FATAL: Final = (ErrorCode.PULL_IN_PROGRESS, ErrorCode.EVENT_HISTORY_EXPIRED)
 """Codes of an `error` that does not close the connection."""
@@ -202,12 +202,12 @@ def _message(frame: type[BaseModel]) -> dict[str, Any]:
 
 
 def _summary(frame: type[BaseModel]) -> str:
-    """The first line of a model's docstring, without the requirement ids that only we read."""
+    """Return a model's docstring without requirement IDs."""
     return re.sub(r" \([A-Z]{3}-[^)]*\)", "", (frame.__doc__ or "").strip())
 
 
 def _placed(definitions: Any) -> Any:  # noqa: ANN401 - JSON has no narrower type
-    """The definitions with their references turned to where this document keeps them."""
+    """Rewrite the references in the definitions to point to `components/schemas`."""
     return json.loads(json.dumps(definitions).replace('"#/$defs/', '"#/components/schemas/'))
 
 

@@ -1,4 +1,4 @@
-"""Batch submission and confirmation over HTTP (TSK-11): their bodies, their answers, and how a body is read."""
+"""Request and response bodies of batch submission and confirmation over HTTP (TSK-11)."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""The bodies of requests over HTTP (sections 14 and 15), one model for each; the published document is made from them.
+"""The bodies of HTTP requests (sections 14 and 15), from which the OpenAPI document is generated.
 
-They are read strictly: no member that is not named here, no value of another type, and `1.0` or `1e2` is no integer
-(API-04). `null` counts as omitted wherever a member may be omitted, except for `result` and `input`, where it is a
-value (SUB-12, TSK-18). `result` and `input` hold the exact text of their JSON value, never a decoded one (SRC-19).
+Parsing is strict: unknown members and values of another type are rejected, and `1.0` and `1e2` are not integers
+(API-04). `null` in an optional member counts as omitted, except in `result` and `input`, where it is a value (SUB-12,
+TSK-18). These two hold the exact text of their JSON value and are never decoded (SRC-19).
 """
 
 from __future__ import annotations
@@ -88,10 +88,10 @@ ExactJson = Annotated[
 
 
 class RequestBody(BaseModel):
-    """What every request body has.
+    """Base class of request bodies.
 
     Attributes:
-        bytes_max: how large the whole body may be.
+        bytes_max: maximum size of the body.
     """
 
     model_config = ConfigDict(strict=True, frozen=True, extra="forbid", hide_input_in_errors=True)

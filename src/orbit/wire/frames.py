@@ -1,8 +1,8 @@
 """The frames of `orbit.events.v1` (section 25), one model for each message.
 
-Client frames refuse what the schema does not name; server frames ignore it, as clients must (WSS-04). The published
-schema is generated from these models (`schema.py`), so a rule stands in one place. The server reads `pull` and `ack`
-by a faster path that accepts nothing else than these models do (`orbit.server.ws.reading`).
+Client frames reject unknown members; server frames ignore them, as clients must (WSS-04). The published schema is
+generated from these models (`schema.py`). The server parses `pull` and `ack` on a fast path that accepts only what
+these models accept (`orbit.server.ws.reading`).
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ def _whole(value: object) -> object:
 
 
 WHOLE: Final = BeforeValidator(_whole)
-"""Stands last, so that the limits before it reach the schema."""
+"""Must be the last annotation, so that the limits before it appear in the schema."""
 
 Id = Annotated[str, StringConstraints(min_length=1, max_length=ID_LENGTH_MAX, pattern=ID_PATTERN)]
 Secret = Annotated[str, StringConstraints(pattern=PROOF_PATTERN)]
@@ -59,13 +59,13 @@ def _distinct(types: list[EventType]) -> list[EventType]:
 
 
 class ClientFrame(BaseModel):
-    """What a client sends."""
+    """Base class of client frames."""
 
     model_config = ConfigDict(strict=True, frozen=True, extra="forbid")
 
 
 class ServerFrame(BaseModel):
-    """What a server sends; later versions may add members."""
+    """Base class of server frames; later versions may add members."""
 
     model_config = ConfigDict(strict=True, frozen=True, extra="ignore")
 

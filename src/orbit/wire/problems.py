@@ -1,4 +1,4 @@
-"""Errors over HTTP as problem details (RFC 9457, API-05): what a program may decide on is `code`, nothing else."""
+"""HTTP errors as problem details (RFC 9457, API-05). Clients should match on `code` only."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from orbit.model.limits import SEQUENCE_MAX
 MEDIA_TYPE: Final = "application/problem+json"
 TYPE_PREFIX: Final = "urn:orbit:problem:"
 ERRORS_MAX: Final = 20
-"""How many wrong members one problem lists."""
+"""Maximum number of invalid members that one problem lists."""
 
 Sequence = Annotated[int, Field(ge=0, le=SEQUENCE_MAX)]
 
@@ -56,9 +56,9 @@ _EXTENSIONS: Final = frozenset(get_args(Extension))
 
 
 def problem_of(error: OrbitError, *, instance: str, request_id: str) -> dict[str, Any]:
-    """The members of the problem that stands for an error, in the order of the specification.
+    """Return the problem document for an error, with its members in the order of the specification.
 
-    An extension that the model does not name stays inside: SQL may know more than a caller may see.
+    Extensions that the model does not define are dropped, because SQL may report more than the caller may see.
     """
     code = error.code if error.facts.status is not None else ErrorCode.INTERNAL
     facts = CODES[code]

@@ -15,7 +15,7 @@ DOCUMENTS: Final[Mapping[str, Callable[[], str]]] = {
     "schemas/orbit.events.v1.asyncapi.json": asyncapi_text,
     "reference/orbit-events-v1.md": reference_page,
 }
-"""Path below `docs` → its text."""
+"""Maps each path below `docs` to the function that generates its text."""
 
 
 def publish(docs: Path) -> None:

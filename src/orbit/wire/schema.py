@@ -1,7 +1,7 @@
-"""The message schema of `orbit.events.v1` (section 25), generated from the models of the frames (GEN-10).
+"""The message schema of `orbit.events.v1` (section 25), generated from the frame models (GEN-10).
 
-`frame_schema` gives what is published as `docs/schemas/orbit.events.v1.schema.json`. A test holds the file, these
-models and the document of section 25 to each other.
+`frame_schema` is published as `docs/schemas/orbit.events.v1.schema.json`. A test checks that the file, the models and
+section 25 agree.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _DROPPED: Final = frozenset({"title", "description", "default"})
 
 
 def frame_name(frame: type[BaseModel]) -> str:
-    """The name of the message that a model stands for: what its member `type` says."""
+    """Return the message name of a frame model, which is the value of its `type` member."""
     return str(get_args(frame.model_fields["type"].annotation)[0])
 
 
@@ -63,7 +63,7 @@ def _object(model: type[BaseModel], named: dict[str, Any]) -> dict[str, Any]:
 
 
 def _plain(schema: Any, named: dict[str, Any]) -> Any:  # noqa: ANN401 - JSON has no narrower type
-    """The schema without what only people read, and with a reference wherever a named type stands."""
+    """Remove titles, descriptions and defaults from a schema, and replace named types by references."""
     if isinstance(schema, list):
         return [_plain(item, named) for item in cast("list[Any]", schema)]
     if not isinstance(schema, dict):

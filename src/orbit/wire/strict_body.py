@@ -1,8 +1,8 @@
-"""From the bytes of a request to its model, its exact texts and its fingerprint (API-04, SRC-19, SRC-20, IDM-10).
+"""Parses a request body into its model, exact texts and fingerprint (API-04, SRC-19, SRC-20, IDM-10).
 
-The body is taken apart once, into the exact text of each member. `result` and `input` stay text. The other members are
-small: they are decoded one by one and checked by the model. Why a body was refused in detail is found out only after
-that has failed.
+The body is split once into the exact text of each member. `result` and `input` remain text; the other members are
+small, and are decoded individually and validated by the model. The precise reason for rejecting a body is determined
+only after splitting has failed.
 """
 
 from __future__ import annotations
@@ -42,11 +42,11 @@ class Given(Generic[BodyT_co]):
 
 
 def read_request(model: type[BodyT_co], data: bytes) -> Given[BodyT_co]:
-    """Read a request body.
+    """Parse a request body.
 
     Raises:
-        OrbitError: MALFORMED_REQUEST is no UTF-8, no JSON or nested too deeply; RESULT_TOO_LARGE a result or an input
-            beyond 1 MiB; VALIDATION_FAILED everything else, with `errors`.
+        OrbitError: MALFORMED_REQUEST if it is not UTF-8, not JSON or nested too deeply; RESULT_TOO_LARGE if a result or
+            input exceeds 1 MiB; otherwise VALIDATION_FAILED, with `errors`.
     """
     members = read_members(data)
     errors = [_unknown(name) for name in members if name not in model.model_fields][:ERRORS_MAX]
@@ -99,7 +99,7 @@ def _exact(name: str, member: str) -> str:
     return member
 
 
-def _decoded(member: str) -> Any:  # noqa: ANN401 - whatever JSON holds
+def _decoded(member: str) -> Any:  # noqa: ANN401 - any JSON value
     try:
         return json.loads(member, parse_int=_integer)
     except RecursionError:
@@ -107,7 +107,7 @@ def _decoded(member: str) -> Any:  # noqa: ANN401 - whatever JSON holds
 
 
 def _integer(digits: str) -> int | Decimal:
-    """An integer longer than Python converts is out of every range here; as a Decimal it fails the type."""
+    """Parse an integer. One too long for `int` exceeds every range here, and as a Decimal fails the type check."""
     return int(digits) if len(digits) <= _INTEGER_DIGITS_MAX else Decimal(digits)
 
 
@@ -131,7 +131,7 @@ def _pointer(location: tuple[int | str, ...]) -> str:
 
 
 def _refuse(text: str) -> Never:
-    """Find out why a text is not what `raw_members` takes apart, and raise it."""
+    """Determine why `raw_members` rejected the text, and raise the matching error."""
     malformed = OrbitError(ErrorCode.MALFORMED_REQUEST, "The body must be a single JSON value.")
     if depth(text) > JSON_DEPTH_MAX + 2:
         raise OrbitError(ErrorCode.MALFORMED_REQUEST, "The body is nested too deeply.")

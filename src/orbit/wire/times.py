@@ -6,5 +6,5 @@ from datetime import UTC, datetime
 
 
 def time_text(at: datetime) -> str:
-    """The one form, for instance `2026-01-05T08:30:00.000000Z`; `at` knows its zone."""
+    """Format a timezone-aware time, for example as `2026-01-05T08:30:00.000000Z`."""
     return at.astimezone(UTC).replace(tzinfo=None).isoformat(timespec="microseconds") + "Z"
