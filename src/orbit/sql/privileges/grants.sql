@@ -1,12 +1,12 @@
--- Purpose: who may do what, current truth. Runtime roles hold EXECUTE on functions and SELECT on views, never a right on
--- a table; PUBLIC holds nothing. Run after every change of functions or views.
+-- Purpose: the current privileges of all roles. Runtime roles have EXECUTE on functions and SELECT on views, and no
+--   privilege on any table; PUBLIC has none. Run after every change of functions or views.
 revoke all on schema orbit from public;
 revoke all on all tables in schema orbit from public, orbit_server, orbit_operator, orbit_auditor;
 revoke all on all sequences in schema orbit from public, orbit_server, orbit_operator, orbit_auditor;
 revoke all on all functions in schema orbit from public, orbit_server, orbit_operator, orbit_auditor;
 grant usage on schema orbit to orbit_server, orbit_operator, orbit_auditor;
 grant select on orbit.schema_migrations, orbit.schema_versions to orbit_server, orbit_operator, orbit_auditor;
-grant execute on function orbit.stream_head to orbit_operator, orbit_auditor;  -- the view calls it as its reader
+grant execute on function orbit.stream_head to orbit_operator, orbit_auditor;  -- called with the view reader's rights
 grant select on orbit.event_streams to orbit_operator, orbit_auditor;
 grant execute on function orbit.history_journal_v1, orbit.history_subscriptions_v1, orbit.history_audit_v1
     to orbit_operator, orbit_auditor;  -- `orbit events export`
@@ -17,7 +17,8 @@ grant execute on function
     orbit.queue_create_v1, orbit.quota_set_v1
     to orbit_operator;
 grant execute on function orbit.readiness_v1 to orbit_server, orbit_operator;
-grant select on orbit.subscription_status, orbit.stream_status to orbit_operator, orbit_auditor;  -- `orbit events status`
+grant select on orbit.subscription_status, orbit.stream_status
+    to orbit_operator, orbit_auditor;  -- `orbit events status`
 grant execute on function
     orbit.status_deliveries_v1, orbit.status_queues_v1, orbit.status_subscriptions_v1, orbit.status_task_v1,
     orbit.status_tasks_v1
@@ -34,7 +35,8 @@ grant execute on function
     orbit.attempt_heartbeat_v1, orbit.attempt_confirm_v1, orbit.attempt_expired_v1, orbit.attempt_recover_v1,
     orbit.journal_fence_v1
     to orbit_server;
-grant execute on function orbit.attempt_expired_v1, orbit.attempt_recover_v1 to orbit_operator;  -- `orbit tasks recover`
+grant execute on function orbit.attempt_expired_v1, orbit.attempt_recover_v1
+    to orbit_operator;  -- `orbit tasks recover`
 
 grant execute on function
     orbit.task_list_v1, orbit.task_details_v1, orbit.subscription_close_v1, orbit.subscription_rebind_v1,

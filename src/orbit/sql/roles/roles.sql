@@ -9,7 +9,7 @@ begin
             begin
                 execute format('create role %I nologin', v_role);
             exception when duplicate_object or unique_violation then
-                null;  -- another installer on this server made it a moment ago
+                null;  -- a concurrent installer has just created it
             end;
         end if;
     end loop;

@@ -1,5 +1,5 @@
--- Purpose: which migrations this database has, as the installer's check asks every schema, so that every process can
--- refuse one that it does not know.
+-- Purpose: the applied migrations, in the form that the installer's check reads from every schema, so that a process
+--   can reject a schema that it does not know.
 create view orbit.schema_versions as
 select m.number, m.name, m.phase, m.checksum, m.applied_at, m.release, m.finished_at
 from orbit.schema_migration as m;

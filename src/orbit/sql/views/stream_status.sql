@@ -1,5 +1,5 @@
--- Purpose: each namespace's head and retained boundary, for `orbit events status`. Sequences are committed and gapless, so
---   the number of retained results is exact without counting (F83).
+-- Purpose: each namespace's head and retained boundary, for `orbit events status`. Sequences are committed and gapless,
+--   so the number of retained results is exact without counting (F83).
 -- Locks: none
 -- Errors: none
 create view orbit.stream_status as

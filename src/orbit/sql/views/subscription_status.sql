@@ -1,14 +1,14 @@
--- Purpose: how each subscription stands and why nothing moves (OPS-06, P6-06). Every figure is a bounded probe of one
---   index (F83): counts end with the window, and the last claim is sought among what is leased and the 32 newest
---   deliveries that ever were. `reason` is null while something moves. `due` means that a claim would find work: a ready
---   delivery, a lease past its deadline, or results of the queue behind the cursor and room for them.
+-- Purpose: the status of each subscription and why it is not making progress (OPS-06, P6-06). Every value is a bounded
+--   probe of one index (F83): counts stop at the window size, and the last claim is taken from the leased deliveries
+--   and the 32 newest that were ever leased. `reason` is null while there is progress. `due` means that a claim would
+--   find work: a ready delivery, an expired lease, or results after the cursor while the window is not full.
 -- Locks: none
 -- Errors: none
 create view orbit.subscription_status as
 with counted as (
     select n.name as namespace, s.namespace_id, s.subscription_id, s.name, q.name as queue, s.queue_id,
-        s.owner_credential_id, s.legacy, s.status, s.revision, t.last_sequence, t.retained_from_sequence, s.cursor_sequence,
-        t.last_sequence - s.cursor_sequence as lag, s.pending_count, s.max_pending,
+        s.owner_credential_id, s.legacy, s.status, s.revision, t.last_sequence, t.retained_from_sequence,
+        s.cursor_sequence, t.last_sequence - s.cursor_sequence as lag, s.pending_count, s.max_pending,
         r.ready, l.leased, l.overdue, x.expired, b.available_at as next_available_at, u.created_at as unscanned_since,
         greatest(l.claimed_at, c.claimed_at) as last_claimed_at,
         r.ready > 0 or l.overdue > 0 or (u.created_at is not null and s.pending_count < s.max_pending) as due
@@ -19,7 +19,8 @@ with counted as (
     cross join lateral (
         select count(*)::integer as ready
         from (select from orbit.event_deliveries as d
-              where d.subscription_id = s.subscription_id and d.state = 'PENDING' and d.available_at <= clock_timestamp()
+              where d.subscription_id = s.subscription_id and d.state = 'PENDING'
+                and d.available_at <= clock_timestamp()
               order by d.event_sequence limit 1000) as one) as r
     cross join lateral (
         select count(*)::integer as leased, (count(*) filter (where one.lease_expires_at <= clock_timestamp()))::integer

@@ -1,11 +1,11 @@
--- Purpose: makes the namespace (with its stream row), application and queues that are missing, and issues one new
--- credential for these queues (OPS-01). An existing credential is never changed (AUT-08); which actions the new one has
--- is the caller's explicit choice (AUT-07). A limit of open tasks is set when one is given. Returns JSON without the token.
--- Locks: unique keys of what is made; the quota row with a limit.
+-- Purpose: creates the namespace (with its stream row), application and queues if they are missing, and issues a new
+--   credential for these queues (OPS-01) with exactly the given actions (AUT-07). Existing credentials are never
+--   changed (AUT-08). Sets the limit of open tasks if one is given. Returns JSON without the token.
+-- Locks: unique keys of the created objects; the quota row if a limit is given.
 -- Errors: OB026 a name, an action or the limit.
 create or replace function orbit.access_bootstrap_v1(
-    p_namespace text, p_application text, p_queues text[], p_credential_name text, p_token_sha256 bytea, p_actions text[],
-    p_max_open_tasks integer default null
+    p_namespace text, p_application text, p_queues text[], p_credential_name text, p_token_sha256 bytea,
+    p_actions text[], p_max_open_tasks integer default null
 )
 returns text
 language plpgsql

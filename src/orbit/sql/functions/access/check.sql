@@ -1,6 +1,6 @@
--- Purpose: who calls, and whether it may do this at all: the first four checks of AUT-11 in their order. Queue and owner
--- follow in the caller. Runs in the transaction of every operation, also of every claim and ACK (AUT-12), and reads
--- without a lock (LCK-06, LCK-07).
+-- Purpose: authenticates the token and authorizes the action: the first four checks of AUT-11, in order. The caller
+--   checks queue and owner. Runs in the transaction of every operation, including claims and ACKs (AUT-12), and takes
+--   no lock (LCK-06, LCK-07).
 -- Locks: none.
 -- Errors: OB001 token, OB002 namespace, OB003 application, OB004 action.
 create or replace function orbit.access_check(p_token_sha256 bytea, p_action text)
@@ -21,7 +21,8 @@ begin
     if not found or v_credential.revoked_at <= clock_timestamp() or v_credential.expires_at <= clock_timestamp() then
         raise exception using errcode = 'OB001', message = 'the token is missing, unknown, expired or revoked';
     end if;
-    v_namespace_enabled := (select n.enabled from orbit.namespaces as n where n.namespace_id = v_credential.namespace_id);
+    v_namespace_enabled := (
+        select n.enabled from orbit.namespaces as n where n.namespace_id = v_credential.namespace_id);
     if v_namespace_enabled is not true then
         raise exception using errcode = 'OB002', message = 'the namespace of the credential is disabled';
     end if;

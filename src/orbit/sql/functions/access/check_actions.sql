@@ -12,7 +12,8 @@ begin
             'tasks:inspect', 'events:manage', 'events:read', 'events:consume', 'events:rebind']
         or cardinality(p_actions) <> (select count(distinct a.action) from unnest(p_actions) as a (action)) then
         raise exception using errcode = 'OB026',
-            message = 'actions must be one or more of tasks:create, tasks:read, tasks:cancel, tasks:resolve, tasks:work, '
+            message =
+                'actions must be one or more of tasks:create, tasks:read, tasks:cancel, tasks:resolve, tasks:work, '
                 'tasks:inspect, events:manage, events:read, events:consume, events:rebind, each once';
     end if;
 end $$;

@@ -1,5 +1,5 @@
--- Purpose: whether a queue, by its id, is in the scope of a credential: all queues, or an explicit set (AUT-13). The
--- queue's namespace is not looked at: ids of a scope belong to the credential's namespace, and so do the rows asked for.
+-- Purpose: whether a queue ID is in a credential's scope, which is all queues or an explicit set (AUT-13). Does not
+--   check the queue's namespace: the IDs in a scope, and the rows being accessed, belong to the credential's namespace.
 -- Locks: none.
 -- Errors: none.
 create or replace function orbit.access_queue_in_scope(p_credential orbit.credentials, p_queue_id text)

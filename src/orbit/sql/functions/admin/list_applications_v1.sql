@@ -12,7 +12,8 @@ declare
     v_id text := case when p_namespace is not null then orbit.namespace_named(p_namespace) end;
 begin
     return query select row_to_json(b)::text from (
-        select x.application_id, n.name as namespace, n.enabled as namespace_enabled, x.name, x.enabled, q.max_open_tasks
+        select x.application_id, n.name as namespace, n.enabled as namespace_enabled, x.name, x.enabled,
+            q.max_open_tasks
         from orbit.applications as x left join orbit.application_quotas as q using (application_id)
         join orbit.namespaces as n using (namespace_id)
         where v_id is null or n.namespace_id = v_id

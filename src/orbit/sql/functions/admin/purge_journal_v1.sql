@@ -14,7 +14,8 @@ set search_path = pg_catalog, pg_temp
 as $$
 declare
     v_id text := orbit.namespace_named(p_namespace);
-    v_watermark bigint := (select l.retained_from_sequence from orbit.event_stream_locks as l where l.namespace_id = v_id);
+    v_watermark bigint := (
+        select l.retained_from_sequence from orbit.event_stream_locks as l where l.namespace_id = v_id);
     v_subscriptions text[];
     v_closed text[];
 begin
@@ -33,7 +34,8 @@ begin
     where b.bytes <= 64 << 20;  -- large results must not run into the statement timeout
     delete from orbit.event_deliveries as d
     where d.subscription_id = any (v_subscriptions) and d.event_sequence > p_after and d.event_sequence <= reached
-      and (d.acked_at <= clock_timestamp() - make_interval(secs => p_acked_seconds) or d.subscription_id = any (v_closed));
+      and (d.acked_at <= clock_timestamp() - make_interval(secs => p_acked_seconds)
+           or d.subscription_id = any (v_closed));
     get diagnostics deliveries = row_count;
     delete from orbit.result_events as e
     where e.namespace_id = v_id and e.sequence > p_after and e.sequence <= reached and e.sequence not in (

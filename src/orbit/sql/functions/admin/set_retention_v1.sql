@@ -12,7 +12,8 @@ declare
 begin
     -- Otherwise a replayed submission would return a task that no longer exists.
     if v_new.tasks_seconds is not null and coalesce(v_new.idempotency_seconds > v_new.tasks_seconds, true) then
-        raise exception using errcode = 'OB026', message = 'the idempotency period must not be longer than the tasks period';
+        raise exception using errcode = 'OB026',
+            message = 'the idempotency period must not be longer than the tasks period';
     end if;
     update orbit.retention_policy
     set journal_seconds = v_new.journal_seconds, tasks_seconds = v_new.tasks_seconds,

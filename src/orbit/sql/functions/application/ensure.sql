@@ -1,5 +1,5 @@
--- Purpose: the application of this name in a namespace, made if it is missing, together with its quota row (TSK-07).
--- Locks: the unique key of an application being made.
+-- Purpose: returns the ID of the named application, creating it with its quota row if it is missing (TSK-07).
+-- Locks: the unique key of a new application.
 -- Errors: OB026 the name.
 create or replace function orbit.application_ensure(p_namespace_id text, p_name text)
 returns text
@@ -11,7 +11,8 @@ declare
     v_id text;
 begin
     perform orbit.access_check_name('application', p_name);
-    insert into orbit.applications (application_id, namespace_id, name) values (orbit.id_new('app'), p_namespace_id, p_name)
+    insert into orbit.applications (application_id, namespace_id, name)
+    values (orbit.id_new('app'), p_namespace_id, p_name)
     on conflict (namespace_id, name) do nothing
     returning application_id into v_id;
     if v_id is null then

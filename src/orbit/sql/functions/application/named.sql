@@ -1,5 +1,4 @@
--- Purpose: the application that an operator names; the namespace may be left out (null) while only one has such an
--- application.
+-- Purpose: returns the application with this name; the namespace may be null if the name is unambiguous.
 -- Locks: none.
 -- Errors: OB026 there is none, or more than one.
 create or replace function orbit.application_named(p_namespace text, p_application text)

@@ -1,6 +1,6 @@
--- Purpose: confirms up to 64 attempts in one transaction. Each item gets the answer that attempt_confirm_v1 would give
---   if the items came one after the other (TSK-11). `limit 1` keeps every lookup on its key, whatever the statistics
---   say (GEN-11).
+-- Purpose: confirms up to 64 attempts in one transaction. Each item gets the response that attempt_confirm_v1 would
+--   give if the items were sent in sequence (TSK-11). `limit 1` forces a key lookup regardless of the statistics
+--   (GEN-11).
 -- Locks: all queues, all tasks, all attempts, each in key order (LCK-09); then permits and the stream row (LCK-01)
 -- Errors: OB001..OB004, OB026 a bound, 22P02 result; a refused item is a row with OB009, OB010 or OB011
 create or replace function orbit.attempt_confirm_batch_v1(
@@ -45,7 +45,8 @@ begin
                 or not orbit.access_queue_in_scope(v_credential, t.queue_id) then 'OB009'
             when not orbit.secret_equals(p_secrets_sha256[g.i], a.lease_secret_sha256) then 'OB010' end as error
         from unnest(p_attempt_ids) with ordinality as g (attempt_id, i)
-        left join lateral (select * from orbit.task_attempts as a where a.attempt_id = g.attempt_id limit 1) as a on true
+        left join lateral (
+            select * from orbit.task_attempts as a where a.attempt_id = g.attempt_id limit 1) as a on true
         left join lateral (select * from orbit.tasks as t where t.task_id = a.task_id limit 1) as t on true)
     select array_agg(c.error order by c.i), array_agg(case when c.error is null then c.queue_id end order by c.i),
         array_agg(case when c.error is null then c.task_id end order by c.i),

@@ -1,9 +1,9 @@
--- Purpose: the result of an attempt (TX-03, and TX-03b for a safe retry): attempt, permit, task state, state event, then
---   sequence, snapshot, receipt and audit, together or not at all (SRC-05, SRC-06). The repetition of a confirmation gets
---   the original receipt and writes nothing (SRC-08, TSK-11). A lease that has run out and was not recovered still
---   counts (TSK-10).
+-- Purpose: confirms the result of an attempt (TX-03, and TX-03b for a safe retry). Atomically writes the attempt,
+--   permit, task state and state event, then the sequence, snapshot, receipt and audit row (SRC-05, SRC-06). A repeated
+--   confirmation returns the original receipt and writes nothing (SRC-08, TSK-11). An expired lease is accepted until
+--   the attempt is recovered (TSK-10).
 -- Locks: queue, task, attempt, permit, stream row last, for results only (LCK-01)
--- Errors: OB001..OB004, OB026 a bound, 22P02 result, OB009, OB010 the attempt has ended or the secret is not its own, OB011
+-- Errors: OB001..OB004, OB026 a bound, 22P02 result, OB009, OB010 attempt ended or wrong secret, OB011
 create or replace function orbit.attempt_confirm_v1(
     p_token_sha256 bytea, p_attempt_id text, p_secret_sha256 bytea, p_outcome text, p_effect text, p_retryable boolean,
     p_result_json text

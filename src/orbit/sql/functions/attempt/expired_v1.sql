@@ -1,6 +1,6 @@
--- Purpose: ids of running attempts whose lease has run out (TSK-12), the longest first: of a queue that a worker's
---   credential names, or with null for token and queue of the whole database. They are found by the permits, one per
---   running attempt, so no finished attempt is ever read. A hint: recovery looks again under the locks.
+-- Purpose: lists the IDs of running attempts with an expired lease (TSK-12), earliest deadline first: in a worker's
+--   queue, or in the whole database if token and queue are null. They are found through the permits, one per running
+--   attempt, so no finished attempt is read. The list is a hint; recovery checks again under the locks.
 -- Locks: none
 -- Errors: OB001..OB004, OB005/OB006 queue, OB026 limit
 create or replace function orbit.attempt_expired_v1(p_token_sha256 bytea, p_queue text, p_limit integer)

@@ -1,5 +1,5 @@
--- Purpose: moves the deadline of a running attempt to now + lease_seconds (TX-07, TSK-20): no event, no audit, no revision.
---   Whatever ends an attempt holds its row, so its state under the lock is the truth.
+-- Purpose: sets the deadline of a running attempt to now + lease_seconds (TX-07, TSK-20), without an event, audit row
+--   or new revision. Every transaction that ends an attempt locks its row, so the state read under the lock is current.
 -- Locks: attempt row
 -- Errors: OB001..OB004, OB009, OB010
 create or replace function orbit.attempt_heartbeat_v1(p_token_sha256 bytea, p_attempt_id text, p_secret_sha256 bytea)

@@ -1,5 +1,6 @@
--- Purpose: an attempt as a worker's credential may see it: any task of the namespace in a queue of its scope (TSK-16).
---   Read without lock, to know which rows to lock; a missing attempt and a hidden one get one answer.
+-- Purpose: reads an attempt that a worker's credential may see: one of any task of the namespace in a queue of its
+--   scope (TSK-16). Takes no lock; it tells the caller which rows to lock. Missing and hidden attempts raise the same
+--   error.
 -- Locks: none
 -- Errors: OB009 missing or hidden
 create or replace function orbit.attempt_read(

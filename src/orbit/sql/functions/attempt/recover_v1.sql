@@ -1,6 +1,6 @@
--- Purpose: takes a task back from an attempt whose lease has run out (TX-06, TSK-12): the attempt is `EXPIRED`, its permit
---   goes, the task follows the outcome table as after a failure with an unknown effect. An attempt that has ended or was
---   renewed in the meantime is left alone. One transaction per attempt.
+-- Purpose: recovers the task of an attempt whose lease has expired (TX-06, TSK-12). The attempt becomes `EXPIRED`, its
+--   permit is deleted, and the task is treated as a failure with an unknown effect. An attempt that has meanwhile ended
+--   or been renewed is unchanged. One transaction per attempt.
 -- Locks: queue, task, attempt, permit, stream row last, for results only
 -- Errors: none
 create or replace function orbit.attempt_recover_v1(p_attempt_id text)

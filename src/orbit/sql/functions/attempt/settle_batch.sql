@@ -43,7 +43,7 @@ begin
     select g.event_id, p_credential.namespace_id, g.queue_id, g.task_id, g.attempt_id, g.type, g.revision, v_now
     from unnest(v_new.event_ids, v_new.queue_ids, p_task_ids, p_attempt_ids, v_new.types, v_new.revisions)
         as g (event_id, queue_id, task_id, attempt_id, type, revision);
-    -- the first result takes the stream row; the others follow under its lock
+    -- the first result locks the stream row; the others are written under that lock
     if v_new.first_result is not null then
         v_sequence := orbit.journal_append(v_new.event_ids[v_new.first_result], p_credential.namespace_id,
             v_new.queue_ids[v_new.first_result], p_task_ids[v_new.first_result], v_new.types[v_new.first_result],
@@ -52,21 +52,24 @@ begin
     with items as materialized (
         select g.*, orbit.id_new('rcpt') as receipt_id, case when g.task_state <> 'queued' then
             v_sequence - 1 + count(*) filter (where g.task_state <> 'queued') over (order by g.i) end as sequence
-        from unnest(v_new.event_ids, v_new.queue_ids, p_task_ids, p_attempt_ids, v_new.types, v_new.revisions, v_new.states)
+        from unnest(v_new.event_ids, v_new.queue_ids, p_task_ids, p_attempt_ids, v_new.types, v_new.revisions,
+            v_new.states)
             with ordinality as g (event_id, queue_id, task_id, attempt_id, event_type, task_revision, task_state, i)),
     journal as (
         insert into orbit.result_events (event_id, namespace_id, queue_id, task_id, type, sequence, snapshot_json)
-        select g.event_id, p_credential.namespace_id, g.queue_id, g.task_id, g.event_type, g.sequence, v_new.snapshots[g.i]
+        select g.event_id, p_credential.namespace_id, g.queue_id, g.task_id, g.event_type, g.sequence,
+            v_new.snapshots[g.i]
         from items as g where g.sequence > v_sequence),
     receipts as (
         insert into orbit.execution_receipts (
             receipt_id, namespace_id, task_id, attempt_id, event_id, request_sha256, response_json, created_at)
         select g.receipt_id, p_credential.namespace_id, g.task_id, g.attempt_id, g.event_id, p_fingerprints[g.i],
             row_to_json(b)::text, v_now
-        from items as g, lateral (select g.receipt_id, g.task_id, g.attempt_id, g.task_state, g.task_revision, g.event_id,
-            g.event_type, g.sequence, v_now_text as confirmed_at) as b)
+        from items as g, lateral (select g.receipt_id, g.task_id, g.attempt_id, g.task_state, g.task_revision,
+            g.event_id, g.event_type, g.sequence, v_now_text as confirmed_at) as b)
     insert into orbit.audit_log (audit_id, namespace_id, credential_id, action, resource_type, resource_id, detail_json)
-    select orbit.id_new('audit'), p_credential.namespace_id, p_credential.credential_id, 'task.result.confirmed', 'task',
-        g.task_id, row_to_json(d)::text
-    from items as g, lateral (select g.task_id, g.attempt_id, g.event_id, g.event_type, g.task_revision, g.sequence) as d;
+    select orbit.id_new('audit'), p_credential.namespace_id, p_credential.credential_id, 'task.result.confirmed',
+        'task', g.task_id, row_to_json(d)::text
+    from items as g,
+        lateral (select g.task_id, g.attempt_id, g.event_id, g.event_type, g.task_revision, g.sequence) as d;
 end $$;

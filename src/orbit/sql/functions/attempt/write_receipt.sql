@@ -1,4 +1,4 @@
--- Purpose: writes the execution receipt of an attempt and returns its body; `sequence` is null after a requeue (TSK-15).
+-- Purpose: writes an attempt's execution receipt and returns its body; `sequence` is null after a requeue (TSK-15).
 -- Locks: none
 -- Errors: none
 create or replace function orbit.attempt_write_receipt(

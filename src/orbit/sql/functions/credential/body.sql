@@ -1,5 +1,4 @@
--- Purpose: what an operator is shown of a credential that was just made: everything but the token, as JSON (OPS-01,
--- OPS-07).
+-- Purpose: returns a new credential as JSON for the operator, without the token (OPS-01, OPS-07).
 -- Locks: none.
 -- Errors: none.
 create or replace function orbit.credential_body(p_credential_id text)

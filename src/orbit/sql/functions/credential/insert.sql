@@ -2,8 +2,8 @@
 -- Locks: none.
 -- Errors: OB026 the name, the actions or the digest.
 create or replace function orbit.credential_insert(
-    p_namespace_id text, p_application_id text, p_name text, p_token_sha256 bytea, p_actions text[], p_all_queues boolean,
-    p_queue_ids text[], p_expires_at timestamptz, p_rotated_from text
+    p_namespace_id text, p_application_id text, p_name text, p_token_sha256 bytea, p_actions text[],
+    p_all_queues boolean, p_queue_ids text[], p_expires_at timestamptz, p_rotated_from text
 )
 returns text
 language plpgsql

@@ -1,5 +1,6 @@
--- Purpose: issues one further credential (OPS-07): for all queues of the namespace or for these, by name; with an end in
--- p_expires_in_seconds, or without one (null). Returns its body as JSON, without the token, which only the caller knows.
+-- Purpose: issues a credential (OPS-07) for all queues of the namespace or for the named ones. It expires after
+--   p_expires_in_seconds, or never if that is null. Returns its body as JSON, without the token, which only the caller
+--   knows.
 -- Locks: none.
 -- Errors: OB006 an unknown queue, OB026 no such application or a value that is not allowed.
 create or replace function orbit.credential_issue_v1(

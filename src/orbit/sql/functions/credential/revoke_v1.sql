@@ -1,5 +1,5 @@
--- Purpose: revokes a credential: every transaction that starts after the commit is refused (AUT-12). Again changes
--- nothing. Returns the id and the moment as JSON.
+-- Purpose: revokes a credential; every transaction that starts after the commit is rejected (AUT-12). Idempotent.
+--   Returns the ID and the revocation time as JSON.
 -- Locks: the credential.
 -- Errors: OB026 no such credential.
 create or replace function orbit.credential_revoke_v1(p_credential_id text)

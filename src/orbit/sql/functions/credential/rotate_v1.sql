@@ -1,6 +1,6 @@
--- Purpose: replaces a credential by a new one with the same application, name, actions, scope and length of life; the old
--- one ends p_grace_seconds from now at the latest (OPS-04). The new one is another owner: subscriptions stay with the old
--- one (AUT-09). Returns the new one's body as JSON, without the token.
+-- Purpose: replaces a credential with one that has the same application, name, actions, scope and lifetime. The old one
+--   expires after at most p_grace_seconds (OPS-04) and still owns its subscriptions (AUT-09). Returns the new one's
+--   body as JSON, without the token.
 -- Locks: the old credential.
 -- Errors: OB026 no such credential; it is revoked, has ended or was rotated already; the grace is out of range.
 create or replace function orbit.credential_rotate_v1(

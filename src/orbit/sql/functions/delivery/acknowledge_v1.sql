@@ -1,8 +1,8 @@
--- Purpose: acknowledges a group of deliveries of one subscription, each with its own proof (TX-12, 24.5, 24.8). Answers as
---   if the ACKs had come one after the other: a second one of the same delivery is a duplicate of the first (LSE-36). A
---   proof counts until a new claim replaces it, whatever became of the lease, the connection or the status (LSE-23,
---   LSE-30, PAU-03). Epoch and digest are both compared for every row, the digest behind a fresh random value, so no
---   failure is faster than another (LSE-09). Refused and repeated ACKs write nothing (AUD-05).
+-- Purpose: acknowledges a batch of deliveries of one subscription, each with its own proof (TX-12, 24.5, 24.8). The
+--   results are those of sequential ACKs, so a second ACK of a delivery is a duplicate (LSE-36). A proof is valid until
+--   a new claim replaces it, regardless of the lease, connection or status (LSE-23, LSE-30, PAU-03). Epoch and digest
+--   are both compared for every row, the digest blinded with a fresh random value, so timing does not reveal the cause
+--   of a failure (LSE-09). Rejected and repeated ACKs write nothing (AUD-05).
 -- Locks: subscription row, then its deliveries (LCK-04). The time is read after the lock (LSE-28).
 -- Errors: OB001..OB004, OB016, OB005, OB017; refused proofs are rows with a code
 create or replace function orbit.delivery_acknowledge_v1(
@@ -58,9 +58,11 @@ begin
                 detail_json, created_at)
             select v_audit[1] || substr(replace(gen_random_uuid()::text, '-', ''), 14), v_subscription.namespace_id,
                 v_credential.credential_id, 'event.delivery.acked', 'event_delivery', a.delivery_id,
-                v_audit[2] || a.delivery_id || '","event_id":"' || a.event_id || '","event_sequence":' || a.event_sequence
+                v_audit[2] || a.delivery_id || '","event_id":"' || a.event_id
+                || '","event_sequence":' || a.event_sequence
                 || ',"lease_epoch":' || a.lease_epoch || ',"attempts":' || a.attempts || ',"connection_id":'
-                || to_json(a.lease_connection_id)::text || ',"lease_expires_at":"' || orbit.time_text(a.lease_expires_at)
+                || to_json(a.lease_connection_id)::text || ',"lease_expires_at":"'
+                || orbit.time_text(a.lease_expires_at)
                 || v_audit[4] || case when a.lease_expires_at <= v_now then 'true}' else 'false}' end, v_now
             from acked as a)
         select g.i::integer, g.delivery_id,

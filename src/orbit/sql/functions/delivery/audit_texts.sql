@@ -1,7 +1,7 @@
--- Purpose: what the audit rows of one claim or one group of ACKs share, made once (a function of language SQL would be
---   planned at every call): [1] the beginning of the audit ids, [2] of the detail, up to the delivery id, [3] its end
---   for a claim, after the attempts, [4] for an ACK, after the deadline, up to the value of `late` (AUD-07). Ids of ours
---   need no escaping; the connection id is given.
+-- Purpose: computes once the text that the audit rows of one claim or ACK batch share (AUD-07): [1] the prefix of the
+--   audit IDs; [2] the detail up to the delivery ID; [3] for a claim, the detail after the attempts; [4] for an ACK,
+--   the detail from the deadline to the value of `late`. Generated IDs need no escaping, but the connection ID is an
+--   argument. Written in PL/pgSQL because a SQL function would be planned on every call.
 -- Locks: none
 -- Errors: none
 create or replace function orbit.delivery_audit_texts(

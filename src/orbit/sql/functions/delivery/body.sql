@@ -1,5 +1,5 @@
--- Purpose: a delivery as HTTP shows it (specification, section 15), compact, members in that order. No secret, no digest,
---   no result body (API-10). Type and task come from the journal, which the delivery does not repeat (MAT-18).
+-- Purpose: returns a delivery as compact JSON for the HTTP API, with members in the order of specification section 15,
+--   and without secret, digest or result body (API-10). Type and task come from the journal row (MAT-18).
 -- Locks: none
 -- Errors: none
 create or replace function orbit.delivery_body(p_delivery orbit.event_deliveries)

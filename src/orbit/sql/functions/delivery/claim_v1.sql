@@ -1,7 +1,8 @@
--- Purpose: one claim of one connection (TX-11, 24.4): recycles what ran out, materialises what fits, leases the lowest
---   ready sequences up to what the connection may still hold, with one audit row each, and returns them with their
---   snapshots. Nothing leased: one row with a null `i`. The three floors are the hints of LSE-35; null is no bound.
---   p_secret_sha256 holds a digest for each delivery asked for, `i` says which one a delivery got (LSE-34).
+-- Purpose: runs one claim of a connection (TX-11, 24.4). Recycles expired leases, materialises the deliveries that fit
+--   the window, leases the lowest ready sequences up to the connection's free capacity with one audit row each, and
+--   returns them with their snapshots. If nothing is leased, returns one row with a null `i`. The three floors are the
+--   hints of LSE-35; null means no bound. p_secret_sha256 has one digest per requested delivery, and `i` is the index
+--   of the one that a delivery received (LSE-34).
 -- Locks: subscription row, then its deliveries (LCK-04). All times are read after the lock (LSE-28).
 -- Errors: OB001..OB004, OB016, OB005, OB017, OB022 (everything rolls back, MIG-18), OB026 fewer digests than asked for
 create or replace function orbit.delivery_claim_v1(
@@ -43,12 +44,13 @@ begin
     v_now := clock_timestamp();
     if v_subscription.status = 'PAUSED' then
         return query select 'PAUSED', false, v_subscription.pending_count, v_subscription.max_pending, v_now,
-            null::integer, null, null, null, null::bigint, null::bigint, null::timestamptz, null::integer, null::integer, null;
+            null::integer, null, null, null, null::bigint, null::bigint, null::timestamptz,
+            null::integer, null::integer, null;
         return;
     end if;
     v_until := v_now + interval '30 seconds';
     perform orbit.delivery_recycle(p_subscription_id, coalesce(p_lease_floor, '-infinity'), v_now);
-    -- recycling ran at the same time, so a later deadline is an exact bound for what the connection holds
+    -- leases up to v_now were just recycled, so every lease of the connection has a later deadline
     v_free := greatest(0, least(p_requested, p_capacity - orbit.delivery_held(
         p_subscription_id, p_connection_id, greatest(v_now, p_held_floor - interval '1 microsecond'), p_capacity)));
     v_ready := (select count(*) from (
@@ -57,7 +59,7 @@ begin
           and r.available_at <= v_now
         order by r.event_sequence limit v_free) as r);
     v_audit := orbit.delivery_audit_texts(p_subscription_id, p_connection_id, v_now, v_until);
-    -- what exists is ready at lower sequences than anything new, so the new deliveries get what is left
+    -- existing ready deliveries have lower sequences than new ones, so the new ones get the remaining capacity
     v_scan := orbit.delivery_materialise(v_subscription, v_credential.credential_id, p_connection_id, p_secret_sha256,
         v_ready + 1, v_free - v_ready, v_now, v_until, v_audit);
     if v_ready > 0 then

@@ -1,4 +1,4 @@
--- Purpose: one delivery as HTTP shows it (TX-15).
+-- Purpose: returns one delivery as JSON for the HTTP API (TX-15).
 -- Locks: none
 -- Errors: OB001..OB004, OB016, OB005, OB017, OB023
 create or replace function orbit.delivery_get_v1(p_token_sha256 bytea, p_subscription_id text, p_delivery_id text)

@@ -1,6 +1,6 @@
--- Purpose: how many deliveries of the subscription a connection holds, up to p_most (LSE-10, LSE-26): those whose deadline
---   is later than p_after. Recycling ran at the claim's own time, so that time is an exact bound, and a later one is
---   exact where the process knows its own leases (LSE-35). For the order see orbit.delivery_recycle.
+-- Purpose: counts the subscription's deliveries that are leased to a connection with a deadline after p_after, up to
+--   p_most (LSE-10, LSE-26). The claim's time is an exact bound because the claim has just recycled; a later one is
+--   exact if the process tracks its own leases (LSE-35). For the ORDER BY, see orbit.delivery_recycle.
 -- Locks: none; the caller holds the subscription row
 -- Errors: none
 create or replace function orbit.delivery_held(

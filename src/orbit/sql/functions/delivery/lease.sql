@@ -1,7 +1,7 @@
--- Purpose: leases the p_count lowest ready deliveries of a subscription (24.7): new digest, epoch and attempts grown,
---   deadline, one audit row each; and returns them with their snapshots, numbered from 1 in ascending sequence. p_audit is
---   what orbit.delivery_audit_texts made. Needs no row locks before the change: deliveries change under the
---   subscription's lock only.
+-- Purpose: leases the p_count ready deliveries with the lowest sequences (24.7): sets a new digest and deadline,
+--   increments epoch and attempts, and writes one audit row each. Returns them with their snapshots, numbered from 1 in
+--   sequence order. p_audit comes from orbit.delivery_audit_texts. The rows need not be locked first, because
+--   deliveries change only under the subscription's lock.
 -- Locks: the deliveries; the caller holds the subscription row
 -- Errors: none
 create or replace function orbit.delivery_lease(
@@ -36,7 +36,8 @@ begin
                 detail_json, created_at)
             select p_audit[1] || substr(replace(gen_random_uuid()::text, '-', ''), 14), p_subscription.namespace_id,
                 p_credential_id, 'event.delivery.authorized', 'event_delivery', l.delivery_id,
-                p_audit[2] || l.delivery_id || '","event_id":"' || l.event_id || '","event_sequence":' || l.event_sequence
+                p_audit[2] || l.delivery_id || '","event_id":"' || l.event_id
+                || '","event_sequence":' || l.event_sequence
                 || ',"lease_epoch":' || l.lease_epoch || ',"attempts":' || l.attempts || p_audit[3], p_now
             from leased as l)
         select l.i::integer, l.delivery_id::text, l.event_id::text, e.type::text, l.event_sequence, l.lease_epoch,

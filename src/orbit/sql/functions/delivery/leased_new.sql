@@ -1,5 +1,5 @@
--- Purpose: what this claim leased of what it materialised, that is between the two positions of the cursor, with the
---   snapshots, numbered from p_first in ascending sequence.
+-- Purpose: returns the deliveries that this claim both materialised and leased, which lie between the old and new
+--   cursor, with their snapshots, numbered from p_first in sequence order.
 -- Locks: none; the caller holds the subscription row
 -- Errors: none
 create or replace function orbit.delivery_leased_new(

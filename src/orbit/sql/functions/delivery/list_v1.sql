@@ -1,6 +1,6 @@
--- Purpose: the deliveries of a subscription in given states (null: all), after a sequence, ascending (API-08). Without
---   `ACKED` at most the window is read, each state by its own partial index, for which the state must stand in the text
---   (GEN-11); with it the list index is walked, and the filter removes at most the window.
+-- Purpose: lists a subscription's deliveries in the given states (null: all) after a sequence, ascending (API-08).
+--   Without `ACKED`, it reads at most the window, using each state's partial index, which requires the state as a
+--   literal (GEN-11). With `ACKED`, it scans the list index, and the filter removes at most the window.
 -- Locks: none
 -- Errors: OB001..OB004, OB016, OB005, OB017
 create or replace function orbit.delivery_list_v1(

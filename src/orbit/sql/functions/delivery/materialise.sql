@@ -1,11 +1,11 @@
--- Purpose: scans the journal behind a subscription's cursor, creates the deliveries that fit into the window, and moves
---   cursor and pending_count (24.2, MAT-01 to MAT-16). Head, boundary and rows come from one snapshot (MAT-16); at most
---   100 rows of the queue are examined, in ascending sequence. The scan stops before the first wanted row that does not
---   fit; where all types are wanted it need not read further than that row. A full window examines nothing. Only when
---   nothing was held up and the queue had no more does the cursor move to the head (MAT-13).
---   The first p_fresh of the new deliveries are leased as they are made, as the same claim would do next: one version of
---   the row and its index entries instead of two (p_secret_sha256 from p_first on; p_audit as in orbit.delivery_lease).
---   Returns the new cursor, the new pending_count, the head of the scan, and how many were leased.
+-- Purpose: scans the journal after a subscription's cursor, creates the deliveries that fit the window, and updates
+--   cursor and pending_count (24.2, MAT-01 to MAT-16). Head, boundary and rows come from one snapshot (MAT-16). At most
+--   100 rows of the queue are examined, in sequence order, and none if the window is full. The scan stops before the
+--   first matching row that does not fit; if all types match, it reads no further than that row. The cursor moves to
+--   the head only if every row fitted and the queue has no more (MAT-13). The first p_fresh new deliveries are created
+--   already leased, which saves a row version and its index entries (digests from p_secret_sha256[p_first]; p_audit as
+--   in orbit.delivery_lease). Returns the new cursor, the new pending_count, the head of the scan and the number
+--   leased.
 -- Locks: none of its own; the caller holds the subscription row
 -- Errors: OB022 cursor before the retained boundary (MIG-17, MIG-18)
 create or replace function orbit.delivery_materialise(
@@ -33,7 +33,7 @@ begin
             where j.queue_id = p_subscription.queue_id and j.sequence > p_subscription.cursor_sequence
               and j.sequence <= s.last_sequence
             order by j.sequence limit v_limit) as e),
-    placed as materialized (  -- place: how many wanted rows there are up to here
+    placed as materialized (  -- place: the number of matching rows up to this one
         select e.sequence, e.event_id, e.wanted,
             count(*) filter (where e.wanted) over (order by e.sequence rows unbounded preceding) as place
         from examined as e),
@@ -60,7 +60,8 @@ begin
     select s.last_sequence, s.retained_from_sequence, p.* into r
     from stream as s cross join (
         select count(*) as examined, count(*) filter (where p.wanted and p.place <= v_room) as added,
-            coalesce(bool_or(p.place > v_room), false) as held, max(p.sequence) filter (where p.place <= v_room) as reached
+            coalesce(bool_or(p.place > v_room), false) as held,
+            max(p.sequence) filter (where p.place <= v_room) as reached
         from placed as p) as p;
 
     perform orbit.subscription_check_retained(p_subscription.cursor_sequence, r.retained_from_sequence);

@@ -1,7 +1,7 @@
--- Purpose: ends the leases of a subscription whose deadline has passed: with budget left back to `PENDING` after
---   min(2^(attempts-1), 30) seconds from now (LSE-13, LSE-29), else to `EXPIRED` (LSE-14). The proof stays, so a late
---   ACK still counts (LSE-24); pending_count does not change. p_floor: see LSE-35. The order by deadline makes every
---   index but that of the leases useless to a planner who believes the table to be empty (GEN-11).
+-- Purpose: ends a subscription's expired leases. A delivery with budget left returns to `PENDING`, ready after
+--   min(2^(attempts-1), 30) seconds (LSE-13, LSE-29); any other becomes `EXPIRED` (LSE-14). The proof stays valid for a
+--   late ACK (LSE-24), and pending_count is unchanged. For p_floor, see LSE-35. Ordering by deadline makes the planner
+--   choose the lease index even if its statistics show an empty table (GEN-11).
 -- Locks: the deliveries; the caller holds the subscription row
 -- Errors: none
 create or replace function orbit.delivery_recycle(p_subscription_id text, p_floor timestamptz, p_now timestamptz)

@@ -1,6 +1,6 @@
--- Purpose: negative acknowledgement (LSE-31). Ends a lease now, as its expiry would: `PENDING` after the usual backoff,
---   or `EXPIRED` when the budget is used up. Only the newest proof counts, and it stays valid for a late ACK. A repeated
---   call changes nothing. Returns null, or the code of the refusal.
+-- Purpose: negative acknowledgement (LSE-31). Ends a lease now, as its expiry would: `PENDING` after the backoff, or
+--   `EXPIRED` if the budget is used up. Only the newest proof is accepted, and it stays valid for a late ACK. A
+--   repeated call changes nothing. Returns null, or an error code.
 -- Locks: subscription row, then the delivery (LCK-04). The time is read after the lock (LSE-28).
 -- Errors: OB001..OB004, OB016, OB005, OB017
 create or replace function orbit.delivery_release_v1(

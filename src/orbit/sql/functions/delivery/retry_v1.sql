@@ -1,6 +1,7 @@
--- Purpose: gives an `EXPIRED` delivery more attempts (TX-14, section 10): `PENDING` at once, budget grown; attempts, epoch,
---   proof and identity stay, so a late ACK still counts until a new claim (RTY-04, RTY-05, RTY-09). Allowed while the
---   subscription is paused (RTY-12). Check order: state, revision, budget (RTY-11), behind the replay (IDM-09).
+-- Purpose: increases the attempt budget of an `EXPIRED` delivery and makes it `PENDING` immediately (TX-14, section
+--   10). Attempts, epoch, proof and ID are unchanged, so a late ACK is accepted until the next claim (RTY-04, RTY-05,
+--   RTY-09). Allowed while the subscription is paused (RTY-12). Checks for a replay first (IDM-09), then state,
+--   revision and budget (RTY-11).
 -- Locks: idempotency identity, subscription row, delivery (LCK-04)
 -- Errors: OB001..OB004, OB016, OB005, OB017, OB026 an argument, OB015, OB023, OB024 not expired, OB014, OB025 budget
 create or replace function orbit.delivery_retry_v1(

@@ -1,6 +1,6 @@
--- Purpose: whether a claim of the subscription could do anything: a ready delivery, a lease that ran out, or a journal
---   row of its queue beyond the cursor with room in the window (WSS-08). Takes no lock and proves nothing: it may spare
---   a claim, never stand for one. The floors are the hints of LSE-35; null is no bound.
+-- Purpose: whether a claim would find work: a ready delivery, an expired lease, or a journal row after the cursor while
+--   the window is not full (WSS-08). Takes no lock, so the result is only a hint for skipping a claim. The floors are
+--   the hints of LSE-35; null means no bound.
 -- Locks: none
 -- Errors: none; false for a subscription that is missing or not `ACTIVE`
 create or replace function orbit.delivery_waiting_v1(

@@ -1,5 +1,5 @@
--- Purpose: the only changes that a delivery may suffer: the arrows of its state machine, each with the revision, the
--- attempts, the epoch, the budget and the lease that belong to it (LSE-01, LSE-24).
+-- Purpose: allows only the transitions of the delivery state machine, each with its required changes to revision,
+--   attempts, epoch, budget and lease (LSE-01, LSE-24).
 -- Locks: none.
 -- Errors: 23001.
 create or replace function orbit.guard_delivery()

@@ -1,6 +1,6 @@
--- Purpose: proves at commit that a result's state event has its journal row (SRC-21); stops a writer of before migration
--- 0013, which knows no journal (MIG-08). Looks up by primary key and compares afterwards: with more columns in the
--- condition, a plan cached on a small table uses another index and reads ever more rows (GEN-11).
+-- Purpose: checks at commit that a result's state event has its journal row (SRC-21), which stops writers that predate
+--   migration 0013 and the journal (MIG-08). Looks up by primary key and compares afterwards: with more columns in the
+--   condition, a plan cached on a small table uses another index and reads ever more rows (GEN-11).
 -- Locks: none.
 -- Errors: 23514.
 create or replace function orbit.guard_require_journal()

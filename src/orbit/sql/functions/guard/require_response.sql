@@ -1,4 +1,4 @@
--- Purpose: proves at commit that an idempotency identity has its stored response (IDM-11).
+-- Purpose: checks at commit that an idempotency identity has its stored response (IDM-11).
 -- Locks: none.
 -- Errors: 23514.
 create or replace function orbit.guard_require_response()

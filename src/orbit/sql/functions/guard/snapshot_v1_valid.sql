@@ -1,9 +1,11 @@
--- Purpose: whether a text is a snapshot of schema version 1 in its one layout (SRC-12, SRC-13, SRC-18), and of this event.
--- The result behind the head must be one JSON value; ->> is not used, because it fails on \u0000. It runs under the
--- stream lock, so only what varies is matched by a pattern, and only in front of the result, however long that is.
+-- Purpose: whether a text is this event's snapshot in the exact layout of schema version 1 (SRC-12, SRC-13, SRC-18).
+--   The trailing result must be one JSON value; ->> is not used because it fails on \u0000. This runs under the stream
+--   lock, so the pattern covers only the variable members before the result, whatever the result's length.
 -- Locks: none.
 -- Errors: 22P02 the result is no JSON.
-create or replace function orbit.guard_snapshot_v1_valid(p_snapshot_json text, p_type text, p_task_id text, p_queue_id text)
+create or replace function orbit.guard_snapshot_v1_valid(
+    p_snapshot_json text, p_type text, p_task_id text, p_queue_id text
+)
 returns boolean
 language plpgsql
 immutable

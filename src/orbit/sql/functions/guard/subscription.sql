@@ -1,5 +1,5 @@
--- Purpose: what a subscription may never suffer: a changed frozen field, a cursor that goes back, a revision that moves
--- without status or owner or the other way round, any change once closed (SUB-20, SUB-21).
+-- Purpose: rejects changes to a subscription's immutable fields, a cursor that moves back, a revision change without a
+--   change of status or owner (or the reverse), and any change after closing (SUB-20, SUB-21).
 -- Locks: none.
 -- Errors: 23001.
 create or replace function orbit.guard_subscription()

@@ -1,4 +1,4 @@
--- Purpose: what stands in a history for a text: 32 hex digits of its SHA-256 behind a prefix (`digest_of` in Python).
+-- Purpose: the digest of a text in a history: 32 hex digits of the SHA-256 of prefix and text (`digest_of` in Python).
 -- Locks: none
 -- Errors: none
 create or replace function orbit.history_digest(p_content text)

@@ -12,7 +12,8 @@ as $$
 select json_build_object(
            'op', 'stream', 'namespace', s.namespace_id, 'last_sequence', s.last_sequence,
            'retained_from', s.retained_from_sequence,
-           'audit_deleted_until', (select orbit.time_text(p.audit_deleted_until) from orbit.retention_policy as p))::text
+           'audit_deleted_until',
+               (select orbit.time_text(p.audit_deleted_until) from orbit.retention_policy as p))::text
 from orbit.event_streams as s
 join orbit.namespaces as n on n.namespace_id = s.namespace_id
 where p_namespace is null or n.name = p_namespace

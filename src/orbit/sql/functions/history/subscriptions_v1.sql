@@ -1,5 +1,5 @@
 -- Purpose: subscriptions and deliveries as lines of a history. Placeholders and closed subscriptions are left out:
---   nothing is promised of them. Null is every namespace.
+--   no guarantee covers them. Null is every namespace.
 -- Locks: none
 -- Errors: none
 create or replace function orbit.history_subscriptions_v1(p_namespace text)

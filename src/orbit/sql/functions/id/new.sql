@@ -1,5 +1,6 @@
--- Purpose: a new identifier: kind, underscore, 32 hexadecimal digits of a UUIDv7 (GEN-07): 48 bits of Unix milliseconds,
--- the version, and the random part of a UUIDv4, variant included. One expression, so that callers inline it.
+-- Purpose: a new identifier: kind, underscore, 32 hexadecimal digits of a UUIDv7 (GEN-07): 48 bits of Unix
+--   milliseconds, the version, and the random part of a UUIDv4, variant included. One expression, so that callers
+--   inline it.
 -- Locks: none.
 -- Errors: none.
 create or replace function orbit.id_new(p_prefix text)

@@ -1,7 +1,7 @@
--- Purpose: the part that identifiers made at one moment share: kind, 48 bits of Unix milliseconds and the version of a
---   UUIDv7. With 19 hexadecimal digits of a random UUIDv4 behind it, variant included, the identifier is complete
---   (GEN-07). Statements that make many identifiers compute it once. Not immutable, since
---   extract is not: callers could not inline it then.
+-- Purpose: the prefix shared by identifiers with one timestamp: kind, 48 bits of Unix milliseconds and the UUIDv7
+--   version. Appending 19 hexadecimal digits of a random UUIDv4, including the variant, completes an identifier
+--   (GEN-07). Statements that create many identifiers compute it once. Declared stable because extract is not
+--   immutable; otherwise it could not be inlined.
 -- Locks: none
 -- Errors: none
 create or replace function orbit.id_prefix(p_kind text, p_time timestamptz)

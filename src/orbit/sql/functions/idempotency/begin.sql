@@ -1,6 +1,6 @@
--- Purpose: writes the idempotency identity of a request, or finds the stored response of the one that came before
--- (IDM-08). A concurrent twin is waited for at the unique index. Null response: go on and call idempotency_end (the
--- guard at commit demands it).
+-- Purpose: inserts the idempotency identity of a request, or returns the stored response of an earlier one (IDM-08). A
+--   concurrent duplicate waits on the unique index. If the response is null, the caller must do the work and call
+--   idempotency_end, which a guard enforces at commit.
 -- Locks: the identity (a unique key, the first lock of its transaction).
 -- Errors: OB015 the key belongs to another request.
 create or replace function orbit.idempotency_begin(
@@ -19,7 +19,8 @@ declare
     v_known orbit.idempotency_records;
 begin
     loop
-        insert into orbit.idempotency_records as i (identity_sha256, namespace_id, credential_id, action, request_sha256)
+        insert into orbit.idempotency_records as i (
+            identity_sha256, namespace_id, credential_id, action, request_sha256)
         values (v_identity, p_credential.namespace_id, p_credential.credential_id, p_action, p_request_sha256)
         on conflict (identity_sha256) do nothing;
         if found then

@@ -1,5 +1,6 @@
--- Purpose: the composite identity of a request: lower-case hexadecimal SHA-256 over each part's length in bytes (four,
--- big-endian) and the part (IDM-03, IDM-05). Lengths keep two lists of parts apart that would join to the same text.
+-- Purpose: the composite identity of a request: lower-case hexadecimal SHA-256 over the parts, each prefixed with its
+--   byte length (four bytes, big-endian) (IDM-03, IDM-05). The lengths distinguish lists whose concatenations are
+--   equal.
 -- Locks: none.
 -- Errors: none.
 create or replace function orbit.idempotency_identity(variadic p_parts text[])

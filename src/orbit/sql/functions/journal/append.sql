@@ -1,6 +1,7 @@
--- Purpose: gives a result the next sequence of its namespace and writes its journal row (JRN-04, JRN-19). The caller has
--- written the state event and locks no existing row afterwards (LCK-08). Two statements on purpose: one statement's
--- snapshot would be older than the lock. A second result of the same transaction gets the next sequence (JRN-18).
+-- Purpose: assigns a result the next sequence of its namespace and writes its journal row (JRN-04, JRN-19). The caller
+--   has written the state event and must lock no existing row afterwards (LCK-08). Locking and inserting are separate
+--   statements, because a single statement's snapshot would predate the lock. A second result in the same transaction
+--   gets the next sequence (JRN-18).
 -- Locks: the stream row, for no key update.
 -- Errors: 55000 at another isolation level than READ COMMITTED (JRN-15), 23514 without a stream row (JRN-16).
 create or replace function orbit.journal_append(

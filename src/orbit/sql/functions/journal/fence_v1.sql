@@ -1,6 +1,5 @@
--- Purpose: returns when everything committed before it is on disk (decision 0016): a transaction that writes one word into
---   the log and commits synchronously, whatever the session's own setting. The log is written in order, so its flush is
---   that of every commit before it.
+-- Purpose: returns when all earlier commits are on disk (decision 0016). It writes a small WAL record and commits
+--   synchronously, regardless of the session's setting. WAL is written in order, so this flushes all earlier commits.
 -- Locks: none
 -- Errors: none
 create or replace function orbit.journal_fence_v1()

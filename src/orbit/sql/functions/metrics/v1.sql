@@ -24,12 +24,14 @@ begin
         cross join lateral (values ('lag', s.lag), ('cursor', s.cursor_sequence), ('pending', s.pending_count),
             ('max_pending', s.max_pending), ('expired', s.expired), ('overdue_leases', s.overdue),
             ('history_expired', (s.cursor_sequence + 1 < s.retained_from_sequence)::integer),
-            ('oldest_unmaterialised_seconds', greatest(extract(epoch from now() - s.unscanned_since), 0))) as m (metric, value)
+            ('oldest_unmaterialised_seconds', greatest(extract(epoch from now() - s.unscanned_since), 0)))
+                as m (metric, value)
         where not s.legacy and m.value is not null;
     return query
         select m.metric, c.labels, m.value::float8
         from (select case when p_names then array[n.name::text, q.name::text, s.state]
-                  else array[n.namespace_id::text, q.queue_id::text, s.state] end as labels, count(f.created_at) as tasks,
+                  else array[n.namespace_id::text, q.queue_id::text, s.state] end as labels,
+                  count(f.created_at) as tasks,
                   greatest(extract(epoch from now() - min(f.created_at)), 0) as age
               from orbit.namespaces as n join orbit.queues as q using (namespace_id)
               join orbit.applications as a using (namespace_id)

@@ -1,5 +1,5 @@
--- Purpose: the namespace of this name, made if it is missing, together with its stream row (JRN-16).
--- Locks: the unique key of a namespace being made.
+-- Purpose: returns the ID of the named namespace, creating it with its stream row if it is missing (JRN-16).
+-- Locks: the unique key of a new namespace.
 -- Errors: OB026 the name.
 create or replace function orbit.namespace_ensure(p_name text)
 returns text

@@ -1,4 +1,4 @@
--- Purpose: makes a queue in an existing namespace (OPS-04); null limits are the usual ones. Returns its body as JSON.
+-- Purpose: creates a queue in an existing namespace (OPS-04); a null limit selects the default. Returns its JSON body.
 -- Locks: the unique key of the queue.
 -- Errors: OB026 no such namespace, the name is taken, or a value is out of range.
 create or replace function orbit.queue_create_v1(

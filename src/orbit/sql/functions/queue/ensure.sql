@@ -1,9 +1,10 @@
--- Purpose: the queue of this name in a namespace, made if it is missing (audited then), with these limits or the usual
--- ones (null). An existing queue stays as it is.
--- Locks: the unique key of a queue being made.
+-- Purpose: returns the named queue of a namespace. If it is missing, creates and audits it with the given limits (null
+--   selects the default). An existing queue is unchanged.
+-- Locks: the unique key of a new queue.
 -- Errors: OB026 the name or a limit.
 create or replace function orbit.queue_ensure(
-    p_namespace_id text, p_name text, p_max_running integer, p_lease_seconds integer, out queue_id text, out made boolean
+    p_namespace_id text, p_name text, p_max_running integer, p_lease_seconds integer,
+    out queue_id text, out made boolean
 )
 returns record
 language plpgsql

@@ -11,7 +11,8 @@ begin
     if p_max_open_tasks not between 1 and 100000 then
         raise exception using errcode = 'OB026', message = 'max_open_tasks must be 1 to 100000';
     end if;
-    insert into orbit.application_quotas as q (application_id, max_open_tasks) values (p_application_id, p_max_open_tasks)
+    insert into orbit.application_quotas as q (application_id, max_open_tasks)
+    values (p_application_id, p_max_open_tasks)
     on conflict (application_id) do update set max_open_tasks = excluded.max_open_tasks;
     perform orbit.audit_write(p_namespace_id, null, 'application.quota_set', 'application', p_application_id,
         json_build_object('max_open_tasks', p_max_open_tasks));

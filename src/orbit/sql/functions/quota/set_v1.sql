@@ -1,4 +1,4 @@
--- Purpose: sets how many open tasks an application may have; null is no limit (TSK-07, OPS-04). Returns the quota as JSON.
+-- Purpose: sets an application's limit of open tasks; null is no limit (TSK-07, OPS-04). Returns the quota as JSON.
 -- Locks: the quota row.
 -- Errors: OB026 no such application, or the limit is out of range.
 create or replace function orbit.quota_set_v1(p_namespace text, p_application text, p_max_open_tasks integer)

@@ -1,5 +1,4 @@
--- Purpose: what the data lacks for the service to be ready: namespaces without a stream row, at most ten of them, one line
--- each (JRN-16, OPS-05).
+-- Purpose: lists data problems that prevent readiness: up to ten namespaces without a stream row (JRN-16, OPS-05).
 -- Locks: none.
 -- Errors: none.
 create or replace function orbit.readiness_v1()

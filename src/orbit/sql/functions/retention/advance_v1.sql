@@ -22,5 +22,6 @@ begin
     if v_cutoff is null or v_before = v_from then
         return 0;
     end if;
-    return (select a.retained_from - a.previous from orbit.admin_advance_watermark_v1(p_namespace, v_before, false, false) as a);
+    return (select a.retained_from - a.previous
+            from orbit.admin_advance_watermark_v1(p_namespace, v_before, false, false) as a);
 end $$;

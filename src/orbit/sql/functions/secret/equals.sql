@@ -1,5 +1,5 @@
--- Purpose: whether two digests of secrets are the same, in a time that tells nothing about where they differ: what is
--- compared are the digests of both behind a fresh random value (LSE-09). False when one is missing.
+-- Purpose: compares two digests of secrets without revealing through timing where they differ: both are hashed with a
+--   fresh random prefix first (LSE-09). False if either is null.
 -- Locks: none.
 -- Errors: none.
 create or replace function orbit.secret_equals(p_left bytea, p_right bytea)

@@ -16,8 +16,10 @@ as $$
 begin
     return query select row_to_json(b)::text from (
         select s.*, c.name as owner,
-            case when c.revoked_at <= now() then 'credential_revoked' when c.expires_at <= now() then 'credential_expired'
-                 when not p.enabled then 'namespace_disabled' when not a.enabled then 'application_disabled' end as denied,
+            case when c.revoked_at <= now() then 'credential_revoked'
+                 when c.expires_at <= now() then 'credential_expired'
+                 when not p.enabled then 'namespace_disabled'
+                 when not a.enabled then 'application_disabled' end as denied,
             case when s.status = 'PAUSED' then (
                 select l.detail_json::json ->> 'reason' from orbit.audit_log as l
                 where l.namespace_id = s.namespace_id and l.resource_type = 'event_subscription'

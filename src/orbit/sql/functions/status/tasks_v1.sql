@@ -1,5 +1,5 @@
--- Purpose: a page of the tasks in one state, of one queue or of all (null), as JSON: finished tasks newest first, others
---   oldest first. Reads at most one page per application and queue from tasks_list_idx, and no input or result.
+-- Purpose: a page of the tasks in one state, of one queue or of all (null), as JSON: finished tasks newest first,
+--   others oldest first. Reads at most one page per application and queue from tasks_list_idx, and no input or result.
 -- Locks: none
 -- Errors: none
 create or replace function orbit.status_tasks_v1(
@@ -22,12 +22,15 @@ begin
         join orbit.namespaces as n using (namespace_id)
         join orbit.applications as a using (namespace_id)
         cross join lateral (
-            (select t.task_id, t.state, t.attempt_count, t.max_attempts, t.created_at, t.updated_at from orbit.tasks as t
-             where not v_newest and t.application_id = a.application_id and t.queue_id = q.queue_id and t.state = p_state
+            (select t.task_id, t.state, t.attempt_count, t.max_attempts, t.created_at, t.updated_at
+             from orbit.tasks as t
+             where not v_newest and t.application_id = a.application_id and t.queue_id = q.queue_id
+               and t.state = p_state
                and (t.created_at, t.task_id) > (coalesce(p_after_created_at, '-infinity'), p_after_id)
              order by t.created_at, t.task_id limit p_limit)
             union all
-            (select t.task_id, t.state, t.attempt_count, t.max_attempts, t.created_at, t.updated_at from orbit.tasks as t
+            (select t.task_id, t.state, t.attempt_count, t.max_attempts, t.created_at, t.updated_at
+             from orbit.tasks as t
              where v_newest and t.application_id = a.application_id and t.queue_id = q.queue_id and t.state = p_state
                and (t.created_at, t.task_id) < (coalesce(p_after_created_at, 'infinity'), p_after_id)
              order by t.created_at desc, t.task_id desc limit p_limit)) as f

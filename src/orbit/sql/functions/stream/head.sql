@@ -1,6 +1,6 @@
 -- Purpose: the newest committed sequence of a namespace: that of its newest journal row, or the one before the retained
--- boundary when nothing is left (JRN-20). Takes no lock and waits for nobody (JRN-09). Null without a stream row and
--- without a journal.
+--   boundary if no row is left (JRN-20). Takes no lock and never waits (JRN-09). Null if the namespace has neither a
+--   stream row nor journal rows.
 -- Locks: none.
 -- Errors: none.
 create or replace function orbit.stream_head(p_namespace_id text)

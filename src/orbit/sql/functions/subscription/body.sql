@@ -1,5 +1,5 @@
--- Purpose: a subscription as HTTP shows it (specification, section 15), compact, members in that order. The pause and
---   resume of a subscription store this text as the receipt of their idempotency identity.
+-- Purpose: returns a subscription as compact JSON for the HTTP API, with members in the order of specification section
+--   15. Pause and resume store this text as their idempotent response.
 -- Locks: none
 -- Errors: none
 create or replace function orbit.subscription_body(p_subscription orbit.event_subscriptions)

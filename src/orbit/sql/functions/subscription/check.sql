@@ -1,6 +1,6 @@
--- Purpose: the last three questions of AUT-11 for a subscription that was just read: owned by the credential (a missing
---   row and a foreign one get one answer, so that existence is not revealed), queue in scope, not `DISABLED`. Owner
---   and status can change, so a writer must ask again once it holds the row lock.
+-- Purpose: the last three checks of AUT-11 for a subscription that was just read: the credential owns it, its queue is
+--   in scope, and it is not `DISABLED`. A missing and a foreign subscription raise the same error, to hide existence.
+--   Owner and status can change, so a writer must check again once it holds the row lock.
 -- Locks: none
 -- Errors: OB016 missing or foreign, OB005 queue out of scope, OB017 disabled
 create or replace function orbit.subscription_check(
@@ -18,7 +18,8 @@ begin
     end if;
     if not orbit.access_queue_in_scope(p_credential, p_subscription.queue_id) then
         raise exception using errcode = 'OB005',
-            message = format('the queue of subscription %s is outside the credential''s scope', p_subscription.subscription_id);
+            message = format('the queue of subscription %s is outside the credential''s scope',
+                p_subscription.subscription_id);
     end if;
     if p_subscription.status = 'DISABLED' then
         raise exception using errcode = 'OB017',

@@ -11,7 +11,8 @@ as $$
 begin
     if p_subscription.revision <> p_expected_revision then
         raise exception using errcode = 'OB014',
-            message = format('subscription %s has revision %s', p_subscription.subscription_id, p_subscription.revision),
+            message = format('subscription %s has revision %s',
+                p_subscription.subscription_id, p_subscription.revision),
             detail = format('{"current_revision":%s}', p_subscription.revision);
     end if;
 end $$;

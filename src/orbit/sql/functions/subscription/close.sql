@@ -1,5 +1,5 @@
--- Purpose: closes a subscription permanently, which frees its slot and name and releases the journal (P6-09). Results that
---   it has not acknowledged are given up only with p_discard. A null credential is an operator.
+-- Purpose: closes a subscription permanently, which frees its slot and name and unblocks journal cleanup (P6-09).
+--   Unacknowledged results are discarded only with p_discard. A null credential is an operator.
 -- Locks: none; the caller holds the subscription row
 -- Errors: OB017 already closed, OB020 unacknowledged results or expired history, OB026 reason
 create or replace function orbit.subscription_close(
@@ -13,7 +13,8 @@ declare
 begin
     perform orbit.audit_check_reason(p_reason);
     if p_subscription.closed_at is not null then
-        raise exception using errcode = 'OB017', message = format('subscription %s is closed', p_subscription.subscription_id);
+        raise exception using errcode = 'OB017',
+            message = format('subscription %s is closed', p_subscription.subscription_id);
     end if;
     if p_discard is not true and (p_subscription.pending_count > 0 or exists (
             select from orbit.result_events as e

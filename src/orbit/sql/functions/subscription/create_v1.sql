@@ -1,6 +1,6 @@
--- Purpose: creates a subscription (TX-10, SUB-25). The lock of the stream row fixes "from now on": no result is being
---   numbered while it is held, so the head read by the next statement is exact (JRN-11, SUB-09). It also makes the
---   creations of a namespace serial, hence the count of SUB-05 and the name are exact too (SUB-21).
+-- Purpose: creates a subscription (TX-10, SUB-25). No result is assigned a sequence while the stream row is locked, so
+--   the head read by the next statement is an exact start position (JRN-11, SUB-09). The lock also serializes creations
+--   in a namespace, which makes the checks of the limit (SUB-05) and the name exact (SUB-21).
 -- Locks: idempotency identity, queue row shared, stream row (LCK-03)
 -- Errors: OB001..OB004, OB026 a bound, OB015 key of another request, OB005/OB006 queue, OB018 name, OB019 limit,
 --   OB021 future sequence, OB022 before the boundary, 23514 no stream row
@@ -58,7 +58,8 @@ begin
     from orbit.event_streams as s where s.namespace_id = v_credential.namespace_id;
     if p_from_sequence > v_stream.last_sequence then
         raise exception using errcode = 'OB021',
-            message = format('from_sequence %s is greater than the newest result''s %s', p_from_sequence, v_stream.last_sequence),
+            message = format('from_sequence %s is greater than the newest result''s %s',
+                p_from_sequence, v_stream.last_sequence),
             detail = format('{"last_sequence":%s}', v_stream.last_sequence);
     end if;
     if p_from_sequence >= 1 then
@@ -72,7 +73,7 @@ begin
     v_new.status := 'ACTIVE';
     v_new.owner_credential_id := v_credential.credential_id;
     v_new.queue_id := v_queue.queue_id;
-    -- an explicit 0 means all there is, so after a cleanup it starts at the boundary (MIG-17, A-29)
+    -- an explicit 0 means the whole journal, which after a cleanup starts at the boundary (MIG-17, A-29)
     v_new.from_sequence := case when p_from_sequence = 0 then v_stream.retained_from_sequence - 1
                                 else coalesce(p_from_sequence, v_stream.last_sequence) end;
     v_new.cursor_sequence := v_new.from_sequence;
@@ -86,7 +87,8 @@ begin
     perform orbit.audit_write(v_new.namespace_id, v_credential.credential_id, 'event.subscription.created',
         'event_subscription', v_new.subscription_id,
         (select row_to_json(d) from (select v_new.name, v_new.queue_id, v_new.types, v_new.from_sequence,
-            v_new.max_pending, v_new.max_attempts) as d (name, queue_id, types, from_sequence, max_pending, max_attempts)));
+            v_new.max_pending, v_new.max_attempts)
+            as d (name, queue_id, types, from_sequence, max_pending, max_attempts)));
     v_body := orbit.subscription_body(v_new);
     perform orbit.idempotency_end(v_stored.identity, 201, v_body);
     return query select 201, v_body, false, null::text;

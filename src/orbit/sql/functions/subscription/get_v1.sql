@@ -1,4 +1,4 @@
--- Purpose: one subscription as HTTP shows it (TX-15).
+-- Purpose: returns one subscription as JSON for the HTTP API (TX-15).
 -- Locks: none
 -- Errors: OB001..OB004, OB016, OB005, OB017
 create or replace function orbit.subscription_get_v1(p_token_sha256 bytea, p_subscription_id text)

@@ -1,4 +1,4 @@
--- Purpose: what a connection must know of its subscription before the first pull (TX-16, WSS-06); changes nothing.
+-- Purpose: returns the subscription data that a connection needs before its first pull (TX-16, WSS-06); read-only.
 -- Locks: none
 -- Errors: OB001..OB004, OB016, OB005, OB017
 create or replace function orbit.subscription_hello_v1(p_token_sha256 bytea, p_subscription_id text)

@@ -1,8 +1,8 @@
--- Purpose: pause and resume, which differ in their words only (TX-13). They change status and revision, nothing else:
---   no lease is recycled or withdrawn (PAU-02, PAU-05, PAU-06). The replay is answered before state and revision are
---   looked at (IDM-09), after every question of AUT-11.
+-- Purpose: the shared implementation of pause and resume (TX-13). Changes only status and revision; no lease is
+--   recycled or revoked (PAU-02, PAU-05, PAU-06). A replay is answered after the checks of AUT-11 and before state and
+--   revision are checked (IDM-09).
 -- Locks: idempotency identity, subscription row (LCK-04)
--- Errors: OB001..OB004, OB016, OB005, OB017, OB026 reason, OB015, OB020 already there, OB014 revision
+-- Errors: OB001..OB004, OB016, OB005, OB017, OB026 reason, OB015, OB020 already in that status, OB014 revision
 create or replace function orbit.subscription_move(
     p_token_sha256 bytea, p_subscription_id text, p_expected_revision bigint, p_reason text, p_idempotency_key text,
     p_request_sha256 text, p_verb text, p_participle text, p_status text

@@ -1,4 +1,4 @@
--- Purpose: stops new materialisation and new claims of a subscription, nothing else (PAU-01); acknowledgements go on (PAU-03).
+-- Purpose: stops materialisation and claims for a subscription (PAU-01); ACKs are still accepted (PAU-03).
 -- Locks: idempotency identity, subscription row
 -- Errors: those of orbit.subscription_move
 create or replace function orbit.subscription_pause_v1(

@@ -1,4 +1,4 @@
--- Purpose: reads a subscription for a credential, with every question of AUT-11 that follows the action.
+-- Purpose: reads a subscription for a credential, with the checks of AUT-11 that follow the action check.
 -- Locks: none (LCK-06)
 -- Errors: OB016, OB005, OB017
 create or replace function orbit.subscription_read(p_credential orbit.credentials, p_subscription_id text)

@@ -15,7 +15,8 @@ declare
 begin
     perform orbit.audit_check_reason(p_reason);
     if p_subscription.status = 'DISABLED' then
-        raise exception using errcode = 'OB017', message = format('subscription %s is closed', p_subscription.subscription_id);
+        raise exception using errcode = 'OB017',
+            message = format('subscription %s is closed', p_subscription.subscription_id);
     end if;
     if p_subscription.owner_credential_id = p_new_credential_id then
         raise exception using errcode = 'OB020', message = 'the credential already owns the subscription';

@@ -24,11 +24,13 @@ begin
     v_subscription := orbit.subscription_lock(p_subscription_id);
     if not orbit.access_queue_in_scope(v_credential, v_subscription.queue_id) or not exists (
             select from orbit.credentials as o
-            where o.credential_id = v_subscription.owner_credential_id and o.application_id = v_credential.application_id) then
+            where o.credential_id = v_subscription.owner_credential_id
+              and o.application_id = v_credential.application_id) then
         raise exception using errcode = 'OB016', message = format('subscription %s was not found', p_subscription_id);
     end if;
     perform orbit.subscription_check_revision(v_subscription, p_expected_revision);
-    response_json := orbit.subscription_rebind(v_credential.credential_id, v_subscription, p_new_credential_id, p_reason);
+    response_json := orbit.subscription_rebind(
+        v_credential.credential_id, v_subscription, p_new_credential_id, p_reason);
     perform orbit.idempotency_end(v_stored.identity, 200, response_json);
     return query select 200, response_json, false, p_subscription_id;
 end $$;

@@ -1,4 +1,4 @@
--- Purpose: lets a paused subscription be claimed again; its backlog is where it was (PAU-04). Waiting pulls are to be woken.
+-- Purpose: resumes a paused subscription with its backlog unchanged (PAU-04). The caller should wake waiting pulls.
 -- Locks: idempotency identity, subscription row
 -- Errors: those of orbit.subscription_move
 create or replace function orbit.subscription_resume_v1(

@@ -1,6 +1,6 @@
--- Purpose: the frozen type set of a new subscription: nothing given means all four, the order is that of SUB-24.
+-- Purpose: returns the immutable type set of a new subscription, in the order of SUB-24; empty or null means all four.
 -- Locks: none
--- Errors: OB026 for a type that is no result, stands twice, or is null (SUB-13)
+-- Errors: OB026 for a type that is not a result type, is repeated or is null (SUB-13)
 create or replace function orbit.subscription_types_ordered(p_types text[])
 returns text[]
 language plpgsql
@@ -16,5 +16,6 @@ begin
         or cardinality(p_types) <> (select count(distinct given) from unnest(p_types) as given) then
         raise exception using errcode = 'OB026', message = 'types must be result event types, without duplicates';
     end if;
-    return array(select known from unnest(c_types) with ordinality as k (known, i) where known = any (p_types) order by k.i);
+    return array(
+        select known from unnest(c_types) with ordinality as k (known, i) where known = any (p_types) order by k.i);
 end $$;

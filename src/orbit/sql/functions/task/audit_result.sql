@@ -1,4 +1,4 @@
--- Purpose: the audit row of whatever `task_settle` did (AUD-07), without the result (AUD-03).
+-- Purpose: writes the audit row for a change made by `task_settle` (AUD-07), without the result (AUD-03).
 -- Locks: none
 -- Errors: none
 create or replace function orbit.task_audit_result(
@@ -10,7 +10,8 @@ language plpgsql
 as $$
 declare
     v_detail json := (
-        select row_to_json(d) from (select p_task.task_id, p_attempt_id, p_event_id, p_event_type, p_task.revision, p_sequence)
+        select row_to_json(d)
+        from (select p_task.task_id, p_attempt_id, p_event_id, p_event_type, p_task.revision, p_sequence)
             as d (task_id, attempt_id, event_id, event_type, task_revision, sequence));
 begin
     if p_task.reason is not null then

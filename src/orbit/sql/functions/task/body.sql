@@ -11,7 +11,8 @@ declare
 begin
     select row_to_json(b)::text into v_head
     from (
-        select p_task.task_id, p_task.namespace_id, p_task.application_id, q.name as queue, p_task.queue_id, p_task.state,
+        select p_task.task_id, p_task.namespace_id, p_task.application_id, q.name as queue, p_task.queue_id,
+            p_task.state,
             p_task.revision, p_task.effect_policy, p_task.effect_uncertain, p_task.attempt_count, p_task.max_attempts,
             p_task.current_attempt_id, orbit.time_text(p_task.created_at) as created_at,
             orbit.time_text(p_task.updated_at) as updated_at

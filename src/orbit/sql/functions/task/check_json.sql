@@ -1,6 +1,6 @@
--- Purpose: refuses a task input or a result that is not exactly one JSON value of at most 1 MiB (SRC-20). The text is
---   looked at and never changed: `json`, not `jsonb`, which would refuse \u0000. The server has checked it before, its
---   depth too; here nothing else gets in. Called before the first lock.
+-- Purpose: rejects a task input or result that is not exactly one JSON value of at most 1 MiB (SRC-20). The text is
+--   validated, never changed, and cast to `json` because `jsonb` rejects \u0000. The server also checks it, including
+--   its depth; this check covers every other caller. Called before the first lock.
 -- Locks: none
 -- Errors: OB026 no text or too large, 22P02 not one JSON value, 54001 nested too deeply
 create or replace function orbit.task_check_json(p_member text, p_text text)

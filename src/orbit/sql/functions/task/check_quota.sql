@@ -1,5 +1,5 @@
--- Purpose: refuses a submission beyond the application's limit of open tasks (TSK-07). Only an application with a limit
---   has its quota row locked (A-32); the tasks are counted by a later statement, up to the limit, never kept as a number.
+-- Purpose: rejects a submission beyond the application's limit of open tasks (TSK-07). The quota row is locked only if
+--   there is a limit (A-32). No counter is stored; a later statement counts the tasks, up to the limit.
 -- Locks: quota row, only where a limit is set
 -- Errors: OB013 the limit is reached
 create or replace function orbit.task_check_quota(p_application_id text)

@@ -1,4 +1,4 @@
--- Purpose: refuses a change of a locked task that is in another state or has another revision than the caller believes.
+-- Purpose: rejects a change to a locked task whose state or revision is not the expected one.
 -- Locks: none
 -- Errors: OB008 missing or deleted, OB012 state, OB014 revision
 create or replace function orbit.task_check_state(p_task orbit.tasks, p_states text[], p_expected_revision bigint)

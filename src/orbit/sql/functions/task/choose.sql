@@ -1,6 +1,6 @@
--- Purpose: ids of the oldest ready tasks of a queue, oldest first. The caller holds the queue row, without which no task of
---   the queue changes, so they can be chosen first and locked in the order of their key afterwards (LCK-09). A lower bound
---   on available_at spares the walk over index entries of tasks long since taken; it is a hint (TSK-09, LSE-35).
+-- Purpose: returns the IDs of a queue's oldest ready tasks, oldest first. The caller has locked the queue row, without
+--   which no task of the queue changes, so the tasks can be chosen first and then locked in key order (LCK-09). The
+--   lower bound on available_at is a hint for skipping dead index entries (TSK-09, LSE-35).
 -- Locks: none
 -- Errors: none
 create or replace function orbit.task_choose(

@@ -1,9 +1,11 @@
--- Purpose: hands the oldest ready tasks of a queue to a worker (TX-02, TSK-09): task `running`, an attempt with the digest
---   of its secret, a permit, `task.started`, audit; at most as many as there are free permits (TSK-08). No stream row.
+-- Purpose: claims a queue's oldest ready tasks for a worker, up to the number of free permits (TX-02, TSK-08, TSK-09).
+--   Each becomes `running` and gets an attempt with the digest of its secret, a permit, a `task.started` event and an
+--   audit row. The stream row is not locked.
 -- Locks: queue row, tasks in ascending order of their id
 -- Errors: OB001..OB004, OB026 a bound, OB005/OB006 queue, OB007 queue disabled
 create or replace function orbit.task_claim_v1(
-    p_token_sha256 bytea, p_queue text, p_worker_id text, p_max integer, p_secret_sha256 bytea[], p_available_from timestamptz
+    p_token_sha256 bytea, p_queue text, p_worker_id text, p_max integer, p_secret_sha256 bytea[],
+    p_available_from timestamptz
 )
 returns table (
     i integer, task_id text, attempt_id text, number integer, lease_expires_at timestamptz, available_at timestamptz,
@@ -52,15 +54,18 @@ begin
         returning t.* into v_task;
         insert into orbit.task_attempts (attempt_id, namespace_id, task_id, number, state, credential_id, worker_id,
             lease_secret_sha256, lease_expires_at, started_at)
-        values (v_attempt, v_task.namespace_id, v_task.task_id, v_task.attempt_count, 'RUNNING', v_credential.credential_id,
-            p_worker_id, p_secret_sha256[v_line], lease_expires_at, v_moment);
+        values (v_attempt, v_task.namespace_id, v_task.task_id, v_task.attempt_count, 'RUNNING',
+            v_credential.credential_id, p_worker_id, p_secret_sha256[v_line], lease_expires_at, v_moment);
         insert into orbit.permits (permit_id, queue_id, attempt_id, created_at)
         values (orbit.id_new('permit'), v_queue.queue_id, v_attempt, v_moment);
-        insert into orbit.events (event_id, namespace_id, queue_id, task_id, attempt_id, type, task_revision, created_at)
+        insert into orbit.events (
+            event_id, namespace_id, queue_id, task_id, attempt_id, type, task_revision, created_at)
         values (orbit.id_new('evt'), v_task.namespace_id, v_task.queue_id, v_task.task_id, v_attempt, 'task.started',
             v_task.revision, v_moment);
-        perform orbit.audit_write(v_task.namespace_id, v_credential.credential_id, 'task.claimed', 'task', v_task.task_id,
-            (select row_to_json(d) from (select v_task.task_id, v_attempt, v_task.queue_id) as d (task_id, attempt_id, queue_id)));
+        perform orbit.audit_write(
+            v_task.namespace_id, v_credential.credential_id, 'task.claimed', 'task', v_task.task_id,
+            (select row_to_json(d)
+             from (select v_task.task_id, v_attempt, v_task.queue_id) as d (task_id, attempt_id, queue_id)));
         return query select v_line, v_task.task_id::text, v_attempt, v_task.attempt_count, lease_expires_at,
             v_task.available_at, v_task.input_json;
     end loop;

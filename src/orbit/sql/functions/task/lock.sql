@@ -1,6 +1,6 @@
--- Purpose: locks what a change of a task needs, in the order of LCK-01, and returns the task as it is then: a statement
---   per lock, because what a later statement reads is newer than the lock before it (LCK-14). The permit follows when
---   the attempt ends, the stream row last of all (JRN-17).
+-- Purpose: locks the rows needed to change a task, in the order of LCK-01, and returns the task as read under the lock.
+--   Each lock has its own statement, so that later statements read with a snapshot newer than the lock (LCK-14). The
+--   permit is locked when the attempt ends, and the stream row last (JRN-17).
 -- Locks: queue row, task row, attempt row where one is named
 -- Errors: none
 create or replace function orbit.task_lock(p_queue_id text, p_task_id text, p_attempt_id text)
@@ -12,7 +12,7 @@ declare
 begin
     perform 1 from orbit.queues as q where q.queue_id = p_queue_id for update;
     select * into v_task from orbit.tasks as t where t.task_id = p_task_id for update;
-    -- a cancel learns of the attempt only now; no attempt begins or ends without the locks it has by then
+    -- a cancellation learns the attempt ID only here; no attempt starts or ends without the two locks above
     perform 1 from orbit.task_attempts as a
     where a.attempt_id = coalesce(p_attempt_id, case when v_task.state = 'running' then v_task.current_attempt_id end)
     for update;

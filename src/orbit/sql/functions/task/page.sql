@@ -18,7 +18,8 @@ begin
             select f.created_at, f.task_id
             from unnest(p_application_ids) as a (id)
             cross join unnest(p_queue_ids) as q (id)
-            cross join unnest(array['queued', 'running', 'succeeded', 'failed', 'cancelled', 'needs_review']) as s (state)
+            cross join unnest(array['queued', 'running', 'succeeded', 'failed', 'cancelled', 'needs_review'])
+                as s (state)
             cross join lateral (
                 select t.created_at, t.task_id from orbit.tasks as t
                 where t.application_id = a.id and t.queue_id = q.id and t.state = s.state
@@ -26,6 +27,7 @@ begin
                 order by t.created_at, t.task_id limit p_limit) as f
             where coalesce(cardinality(p_states), 0) = 0 or s.state = any (p_states)
             order by f.created_at, f.task_id limit p_limit)
-        select p.created_at, p.task_id::text, (select orbit.task_summary(t) from orbit.tasks as t where t.task_id = p.task_id)
+        select p.created_at, p.task_id::text,
+            (select orbit.task_summary(t) from orbit.tasks as t where t.task_id = p.task_id)
         from page as p order by p.created_at, p.task_id;
 end $$;

@@ -1,5 +1,5 @@
--- Purpose: a task of the credential's application, read without lock, to know which rows to lock afterwards (section 27).
---   A missing task and a hidden one get one answer (TSK-16).
+-- Purpose: reads a task of the credential's application without a lock, to determine which rows to lock (section 27).
+--   Missing and hidden tasks raise the same error (TSK-16).
 -- Locks: none
 -- Errors: OB008 missing or hidden
 create or replace function orbit.task_read(p_credential orbit.credentials, p_task_id text)

@@ -1,6 +1,6 @@
--- Purpose: lets this transaction commit without waiting for its flush, where the session asks for it by
---   `orbit.commit = fenced`. Only a server sets that which keeps every answer back until `journal_fence_v1` has returned
---   (JRN-17, decision 0016): the locks of queue and stream go at the commit and not at the end of the flush.
+-- Purpose: makes this transaction commit asynchronously if the session has `orbit.commit = fenced`, so that the queue
+--   and stream locks are released before the WAL flush. Only a server that holds back every response until
+--   `journal_fence_v1` has returned may use that setting (JRN-17, decision 0016).
 -- Locks: none
 -- Errors: none
 create or replace function orbit.task_relax_commit()

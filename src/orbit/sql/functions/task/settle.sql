@@ -1,8 +1,9 @@
--- Purpose: the one place where a task leaves `queued`, `running` or `needs_review` with an event: task state, state event,
---   then, for a result, stream row, sequence and snapshot (SRC-05, TX-03 to TX-06). The caller holds the locks of
---   `task_lock`, has ended the attempt, and writes receipt, audit and idempotent response afterwards: nothing between
---   the stream row and the commit but inserts that carry the sequence (JRN-17). A requeue is no result: no stream row, no
---   sequence (SRC-02); the task comes back after min(2^(attempt_count-1), 30) seconds (TSK-21).
+-- Purpose: moves a task out of `queued`, `running` or `needs_review`: writes the task state and state event and, for a
+--   result, locks the stream row and writes the sequence and snapshot (SRC-05, TX-03 to TX-06). The caller holds the
+--   locks of `task_lock`, has ended the attempt, and afterwards writes the receipt, audit row and idempotent response;
+--   only writes that carry the sequence may come between the stream lock and the commit (JRN-17). A requeue is not a
+--   result and gets no stream lock or sequence (SRC-02); the task is ready again after min(2^(attempt_count-1), 30)
+--   seconds (TSK-21).
 -- Locks: stream row, for results only
 -- Errors: 55000 isolation level, 23514 no stream row or no valid snapshot
 create or replace function orbit.task_settle(
@@ -24,7 +25,8 @@ begin
     event_id := orbit.id_new('evt');
     event_type := case p_state when 'queued' then 'task.requeued' else 'task.' || p_state end;
     insert into orbit.events (event_id, namespace_id, queue_id, task_id, attempt_id, type, task_revision, created_at)
-    values (event_id, task.namespace_id, task.queue_id, task.task_id, p_attempt_id, event_type, task.revision, settled_at);
+    values (event_id, task.namespace_id, task.queue_id, task.task_id, p_attempt_id, event_type, task.revision,
+        settled_at);
     if p_state <> 'queued' then
         sequence := orbit.journal_append(
             event_id, task.namespace_id, task.queue_id, task.task_id, event_type, orbit.task_snapshot(task));

@@ -1,5 +1,5 @@
--- Purpose: the immutable snapshot of a task after a result (SRC-12, SRC-17), in the layout of SRC-18: put together, not
---   built by a JSON function, so that the result keeps the exact text of its producer.
+-- Purpose: builds the immutable snapshot of a task after a result (SRC-12, SRC-17), in the layout of SRC-18. Uses
+--   concatenation instead of a JSON function, so that the result keeps its exact text.
 -- Locks: none
 -- Errors: none
 create or replace function orbit.task_snapshot(p_task orbit.tasks)

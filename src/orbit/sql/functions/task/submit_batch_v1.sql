@@ -1,5 +1,6 @@
--- Purpose: submits up to 64 tasks in one transaction, with one row per item in their order (TSK-11). Each item runs in a
---   subtransaction, so a refused one leaves no trace and its key unused; PostgreSQL caches 64 of them per session.
+-- Purpose: submits up to 64 tasks in one transaction and returns one row per item, in order (TSK-11). Each item runs in
+--   a subtransaction, so a rejected one writes nothing and leaves its key unused. PostgreSQL caches 64 subtransaction
+--   IDs per session.
 -- Locks: as task_submit_v1, item by item. Requests that share keys in a different order can deadlock; the server
 --   repeats the aborted one (LCK-11).
 -- Errors: OB001..OB004, OB026 batch size; a refused item is a row with its SQLSTATE and message

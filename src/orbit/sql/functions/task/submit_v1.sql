@@ -1,7 +1,8 @@
--- Purpose: takes a task in (TX-01): task, `task.created`, audit, idempotent response. The queue is read without lock.
+-- Purpose: submits a task (TX-01): writes the task, `task.created`, the audit row and the idempotent response. The
+--   queue is read without a lock.
 -- Locks: idempotency identity, quota row where a limit is set (A-26, A-32)
--- Errors: OB001..OB004, OB026 a bound, 22P02 input, OB015 key of another request, OB005/OB006 queue, OB007 queue disabled,
---   OB013 quota
+-- Errors: OB001..OB004, OB026 a bound, 22P02 input, OB015 key of another request, OB005/OB006 queue, OB007 queue
+--   disabled, OB013 quota
 create or replace function orbit.task_submit_v1(
     p_token_sha256 bytea, p_queue text, p_input_json text, p_effect_policy text, p_max_attempts integer,
     p_idempotency_key text, p_request_sha256 text
@@ -52,7 +53,8 @@ begin
     insert into orbit.events (event_id, namespace_id, queue_id, task_id, type, task_revision, created_at)
     values (orbit.id_new('evt'), v_task.namespace_id, v_task.queue_id, v_task.task_id, 'task.created', 1, v_moment);
     perform orbit.audit_write(v_task.namespace_id, v_credential.credential_id, 'task.submitted', 'task', v_task.task_id,
-        (select row_to_json(d) from (select v_task.task_id, null::text, v_task.queue_id) as d (task_id, attempt_id, queue_id)));
+        (select row_to_json(d)
+         from (select v_task.task_id, null::text, v_task.queue_id) as d (task_id, attempt_id, queue_id)));
     v_body := orbit.task_body(v_task);
     perform orbit.idempotency_end(v_stored.identity, 201, v_body);
     return query select 201, v_body, false, null::text;

@@ -1,8 +1,11 @@
--- Purpose: whether a credential may see a task (TSK-16): of its application, or with p_whole_namespace of its namespace, in
---   a queue of its scope. What decides it never changes, so no lock is needed. False for no task.
+-- Purpose: whether a credential may see a task (TSK-16): the task belongs to its application (or, with
+--   p_whole_namespace, its namespace) and to a queue in its scope. These values never change, so no lock is needed.
+--   False for a null task.
 -- Locks: none
 -- Errors: none
-create or replace function orbit.task_visible(p_credential orbit.credentials, p_task orbit.tasks, p_whole_namespace boolean)
+create or replace function orbit.task_visible(
+    p_credential orbit.credentials, p_task orbit.tasks, p_whole_namespace boolean
+)
 returns boolean
 language plpgsql
 stable

@@ -1,4 +1,4 @@
--- Purpose: a moment as it stands on the wire: RFC 3339 in UTC with six fractional digits and Z (GEN-08).
+-- Purpose: formats a timestamp for the wire: RFC 3339 in UTC with six fractional digits and Z (GEN-08).
 -- Locks: none.
 -- Errors: none.
 create or replace function orbit.time_text(p_time timestamptz)
