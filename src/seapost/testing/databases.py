@@ -99,7 +99,11 @@ class TestDatabase:
     def kill(self, process_id: int) -> None:
         """Terminate a backend of this database and wait for it to exit."""
         with psycopg.connect(self.dsn, autocommit=True) as connection:
-            connection.execute("select pg_terminate_backend(%s, 10000)", (process_id,))
+            connection.execute(
+                "select pg_terminate_backend(pid, 10000) from pg_stat_activity"
+                " where pid = %s and datname = current_database()",
+                (process_id,),
+            )
 
     def close(self) -> None:
         """Close all connections, including asynchronous ones whose event loop has ended."""
