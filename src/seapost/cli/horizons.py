@@ -48,7 +48,7 @@ def horizon_report(connection: psycopg.Connection[Any], settings: Settings, sect
         ]
     seen = {(one.consumer, one.event_id) for _, one, _ in found}
     found += [("(announced)", one, []) for one in store.announced(connection) if one[:2] not in seen]
-    documents: list[dict[str, object]] = []
+    documents: list[object] = []
     rows: list[tuple[object, ...]] = []
     for name, one, holders in found:
         at = None if one.event_id is None else time_of(one.event_id)
