@@ -156,10 +156,7 @@ class ReceiverSettings(_Section):
     body_seconds: float | None = Field(default=None, gt=0, le=3_600, description="Timeout for reading a request body.")
     deliveries_max: int | None = Field(default=None, ge=1, le=10_000, description="Maximum deliveries per request.")
     concurrency_max: int | None = Field(
-        default=None,
-        ge=1,
-        le=10_000,
-        description="Maximum concurrent requests; others are told to retry later. Default: 32.",
+        default=None, ge=1, le=10_000, description="Maximum concurrent requests, 32 by default; others must retry."
     )
     handle_seconds: float | None = Field(default=None, gt=0, le=3_600, description="Timeout for handling a request.")
     retry_after_seconds: int | None = Field(
