@@ -43,7 +43,7 @@ def _programs():
 def _command_faults(text):
     """Shell blocks must hold complete command lines; inline code may leave out arguments."""
     shell = "\n".join(body for language, body in FENCE.findall(text) if language in {"sh", ""})
-    lines = [(line, True) for line in re.split(r"\n|&&| \| | > ", shell.replace("\\\n", " "))]
+    lines = [(line, True) for line in re.split(r"\n|&&| \|\|? | > ", shell.replace("\\\n", " "))]
     lines += [(span, False) for span in re.findall(r"`([^`]+)`", FENCE.sub("", text))]
     for line, complete in lines:
         match = COMMAND.fullmatch(" ".join(line.split()))

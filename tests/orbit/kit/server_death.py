@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -29,20 +30,24 @@ def kill_server(server: EmbeddedServer, known: Sequence[int] = ()) -> None:
 
     Those that are `known` die first and at once; looking for the others takes some milliseconds, in which they work.
     """
-    for process_id in known:
-        os.kill(process_id, signal.SIGKILL)
-    postmaster = server.process_id
+    postmaster = server.process_id  # None once it is dead
     assert postmaster is not None
-    os.kill(postmaster, signal.SIGSTOP)  # it starts no child while they are counted
-    family = family_of(server)
-    for process_id in family:
-        os.kill(process_id, signal.SIGKILL)
+    os.kill(postmaster, signal.SIGSTOP)  # it starts no child, and stays their parent while they are counted
+    _kill([process_id for process_id in known if process_id != postmaster])
+    family = [postmaster, *_children(postmaster)]
+    _kill(family)
     eventually(lambda: not any(_alive(process_id) for process_id in [*known, *family]), what="the end of the server")
     # where nobody waits for orphans, the dead postmaster keeps its id, and would be taken for a running server
     pid_file = server.data_directory / "postmaster.pid"
     sockets = Path(pid_file.read_text().splitlines()[_SOCKET_LINE])
     for path in [pid_file, *sockets.glob(".s.PGSQL.*")]:
         path.unlink()
+
+
+def _kill(process_ids: Sequence[int]) -> None:
+    for process_id in process_ids:
+        with suppress(ProcessLookupError):
+            os.kill(process_id, signal.SIGKILL)
 
 
 def _children(parent: int) -> list[int]:
