@@ -1,6 +1,6 @@
 """The kernel's functions that are not SECURITY DEFINER, and those without a fixed `search_path`."""
 
-# Functions that run with the rights of whoever calls them; the calling function has the rights already.
+# Functions that run with their caller's rights; the calling function has the rights already.
 INVOKER_FUNCTIONS = {
     "guard_is_expiring",
     "retention_expiry",

@@ -114,7 +114,7 @@ class Restores(Model):
             self.replace_destination(role, release.consumers[role])
 
     def _reconcile(self, role: str) -> None:
-        """Exit code 0 promises every missing event. Only an archive that is lost for good excuses one."""
+        """Exit code 0 promises every missing event. Only a permanently lost archive excuses one."""
         site, oracle, name = self.site, self.oracle, self.destination(role)
         done = site.run(f"destination reconcile {name} {JOB}")
         said = done.stdout

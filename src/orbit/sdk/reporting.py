@@ -54,7 +54,7 @@ class Reporter:
             pause = min(max(lease_seconds / 3, HEARTBEAT_SECONDS_MIN), HEARTBEAT_SECONDS_MAX)
 
     async def can_give_back(self, claim: TaskClaim) -> bool:
-        """Whether the task is known to have another attempt. Giving back its last one would fail it for good."""
+        """Whether the task is known to have another attempt. Releasing its last one would fail it permanently."""
         try:
             async with asyncio.timeout(HEARTBEAT_SECONDS_MIN):
                 return await self._client.send(tasks.attempts_left(claim)) > 0
