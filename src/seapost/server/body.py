@@ -1,4 +1,4 @@
-"""Reading a request body with a limit on its type, its bytes and its time, before anything else is done with it."""
+"""Reads a request body, enforcing its content type and limits on size and time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A readiness check of inboxes that answers promptly, whatever their databases do."""
+"""A readiness check of inboxes that returns promptly even if a database hangs."""
 
 from __future__ import annotations
 

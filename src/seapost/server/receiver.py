@@ -9,8 +9,8 @@
 | `GET /metrics` | Prometheus text format |
 
 Order of checks: capacity, type and size of the body, token, digest of the body, protocol, consumer, bindings.
-Nothing of a request is parsed before its signature was checked. What an event ends in is always a result in
-a 200 response; every other status is a problem of the call itself and never says anything about an event.
+The request is not parsed until its signature is verified. An event's outcome is always a result in a 200
+response; any other status reports a failure of the call itself and says nothing about an event.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ class ReceiverSettings:
     retry_after_seconds: int = 1
 
     def __post_init__(self) -> None:
-        """Refuse limits that let nothing through."""
+        """Reject limits that would admit no request."""
         for name in (
             "body_bytes_max",
             "body_seconds",
@@ -87,7 +87,7 @@ class ReceiverSettings:
 
 
 class _Receiver:
-    """The endpoints, with what they need."""
+    """The endpoints and their shared state."""
 
     def __init__(
         self,
@@ -131,7 +131,7 @@ class _Receiver:
     async def _guarded(
         self, request: Request, work: Callable[[TokenClaims | None, bytes], Awaitable[bytes]], bytes_max: int
     ) -> Response:
-        """Run one call with its limits; every way to fail is a problem."""
+        """Run one call within the limits, turning every failure into a problem details response."""
         settings = self._settings
         headers = {"retry-after": str(settings.retry_after_seconds)}
         if self._working >= settings.concurrency_max:
@@ -147,7 +147,7 @@ class _Receiver:
             return problem(refusal.status, refusal.name, refusal.detail, headers=refusal.headers)
         except TimeoutError:
             return problem(HTTPStatus.GATEWAY_TIMEOUT, "too-slow")
-        except Exception as error:  # noqa: BLE001 - nobody gets a stack trace
+        except Exception as error:  # noqa: BLE001 - the client must not get a stack trace
             reference = new_reference()
             if is_unavailable(error) or isinstance(error, SwitchUnderWay):
                 _log.warning(LogEvent.REQUEST_FAILED, reference=reference, exc_info=error)
@@ -196,7 +196,7 @@ class _Receiver:
         return (await receiving.read(request)).canonical()
 
     def _authenticate(self, request: Request, body: bytes) -> TokenClaims | None:
-        """The claims of an authentic token for this very body; None when the receiver checks no tokens."""
+        """Verify the token against this body and return its claims; None if authentication is disabled."""
         if self._verifier is None:
             return None
         scheme, _, bearer = request.headers.get("authorization", "").partition(" ")

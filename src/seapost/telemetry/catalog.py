@@ -1,10 +1,10 @@
-"""Every metric and log event of Seapost by name: the only place where such names are written.
+"""The names of all of Seapost's metrics and log events; they are defined nowhere else.
 
-These names are public: dashboards and alerts are built on them, so a name here is never changed and its
-meaning never shifts. The reference page of the documentation is made from this file.
+The names are public: dashboards and alerts depend on them, so neither a name nor its meaning ever changes.
+The reference page of the documentation is generated from this file.
 
-Labels carry no identities (MET-06): no tenant, user, event, trace or attempt ever becomes a label.
-Identifiers may stand in log fields only (MET-07).
+Labels carry no identifiers (MET-06): no tenant, user, event, trace or attempt ever becomes a label.
+Identifiers may appear only in log fields (MET-07).
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ SECONDS_BUCKETS: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.
 
 
 class Kind(StrEnum):
-    """How a metric moves."""
+    """The Prometheus metric type."""
 
     COUNTER = "counter"
     GAUGE = "gauge"
@@ -26,7 +26,7 @@ class Kind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Metric:
-    """One metric: its name, what it counts, and the labels that split it."""
+    """One metric: its name, description and labels."""
 
     name: str
     kind: Kind
@@ -213,7 +213,7 @@ BREAKER_STATES: Final = ("closed", "open", "half_open")
 
 
 class LogEvent(StrEnum):
-    """The `event` field of a log record; what happened, never a sentence with values in it."""
+    """The `event` field of a log record: a fixed name, with no values interpolated."""
 
     DISPATCHER_STARTED = "dispatcher.started"
     DISPATCHER_STOPPING = "dispatcher.stopping"

@@ -1,8 +1,8 @@
-"""The guard in front of every label: a bounded number of values for each, whatever arrives (F78).
+"""Bounds the cardinality of every metric label (F78).
 
-A label value that comes from a peer, an event or a configuration is taken while there is room for another
-distinct one; after that it is shown as `other`. The number of time series is therefore bounded by the
-settings, and a scrape stays small whoever sends what.
+A label value from a peer, an event or the configuration is accepted until the label has its maximum number of
+distinct values; further values are reported as `other`. The settings therefore bound the number of time series
+and the size of a scrape, regardless of input.
 """
 
 from __future__ import annotations

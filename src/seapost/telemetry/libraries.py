@@ -1,8 +1,8 @@
-"""Log records of the libraries we run on, as records of our own form.
+"""Converts the log records of third-party libraries to Seapost's log format.
 
 In a worker process every line on standard error is one JSON object, so that a collector can read it. Libraries log free
-text, which may quote connection strings; of theirs only the logger, the level and the place in the code are kept,
-unless the log level is `debug`.
+text, which may quote connection strings, so only the logger, level and source location are kept unless the log level
+is `debug`.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ class _Adopting(logging.Handler):
 
     @override
     def emit(self, record: logging.LogRecord) -> None:
-        """Keep where it happened, not what it says."""
+        """Log the record's source location, without its message."""
         place = f"{record.module}:{record.funcName}:{record.lineno}"
         quoted = (one for one in record.args or () if isinstance(one, BaseException))
         error = record.exc_info[1] if record.exc_info else next(quoted, None)
@@ -64,7 +64,7 @@ class _LastResort(logging.Handler):
 
 
 def adopt_library_logs() -> None:
-    """Write warnings and errors of the database driver and its pool in our form; for worker processes only."""
+    """Log warnings and errors of the database driver and its pool in Seapost's format; for worker processes only."""
     logging.lastResort = _LastResort(logging.WARNING)
     for name in LIBRARIES:
         logger = logging.getLogger(name)

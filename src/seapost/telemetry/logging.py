@@ -61,7 +61,7 @@ _SECRET_FIELDS: Final = frozenset(
 
 
 class _Sink(NamedTuple):
-    """Where records go and from which level on; replaced as a whole by `configure`."""
+    """The output stream and minimum level; replaced as a whole by `configure`."""
 
     level: int
     stream: TextIO | None
@@ -96,7 +96,7 @@ def configure(level: str = "info", stream: TextIO | None = None, *, readable: bo
     which may contain application data. `readable` is for development: text with full tracebacks instead of JSON.
 
     Raises:
-        ValueError: the level has another name.
+        ValueError: the level is unknown.
     """
     if level not in LEVELS:
         raise ValueError(f"The log level must be one of {', '.join(LEVELS)}, not {level!r}")
@@ -108,7 +108,7 @@ def configure(level: str = "info", stream: TextIO | None = None, *, readable: bo
 def showing_tracebacks() -> Generator[None]:
     """For tests: a record with an exception goes to standard error as text, with its messages and full traceback.
 
-    A stream that was set with `configure` still gets its usual record.
+    A stream that was set with `configure` still gets the normal record.
     """
     _OUTPUT.tests.append(None)
     try:

@@ -1,8 +1,8 @@
-"""What the process counts, in the names of the catalog.
+"""The metrics of a process, under the names in the catalog.
 
-Every call is cheap, never raises for a strange label, and may come from any thread. The module's functions
-count into one set for the process, which `exposition` prints in the Prometheus text format. Functions that
-take `event_type` show only a bounded number of them (see `labels`).
+Every call is cheap and thread-safe, and never raises for an invalid label. The module-level functions update
+one process-wide set, which `exposition` renders in the Prometheus text format. Functions that take `event_type`
+export only a bounded number of distinct values (see `labels`).
 """
 
 from __future__ import annotations
@@ -135,7 +135,7 @@ class Metrics(Gauges):
         self._recovered.labels(self._guard.admit("destination", destination)).inc(number)
 
     def stale(self, destination: str, number: int) -> None:
-        """Count results dropped because the lease had moved on (CLM-09)."""
+        """Count results dropped because their fencing token was stale (CLM-09)."""
         self._stale.labels(self._guard.admit("destination", destination)).inc(number)
 
     def refused(self, destination: str, number: int) -> None:
@@ -155,7 +155,7 @@ class Metrics(Gauges):
         series.observe(seconds)
 
     def received(self, consumer: str, outcome: str, code: str | None = None, number: int = 1) -> None:
-        """Count what a consumer answered (MET-04)."""
+        """Count a consumer's outcomes (MET-04)."""
         guard = self._guard
         self._received.labels(guard.admit("consumer", consumer), guard.outcome(outcome), guard.code(code)).inc(number)
 
@@ -170,7 +170,7 @@ class Metrics(Gauges):
         ).inc(number)
 
     def worker(self, part: str, *, version: str | None = None, region: str = "") -> None:
-        """Say which release runs here as which part (MET-05); the version is the installed one by default."""
+        """Export this process's component and version (MET-05); by default the installed version."""
         self.set(catalog.WORKER, 1, release() if version is None else version, region, part)
 
     def collect(self) -> Iterable[Family]:
@@ -179,7 +179,7 @@ class Metrics(Gauges):
         yield from (family for family in self._registry.collect() if family.samples)
 
     def exposition(self) -> bytes:
-        """Everything counted so far, in the Prometheus text format."""
+        """All metrics, in the Prometheus text format."""
         return generate_latest(self)
 
 
@@ -192,7 +192,7 @@ def release() -> str:
 
 
 PROCESS: Final = Metrics()
-"""The set that this module's functions count into."""
+"""The process-wide set that this module's functions update."""
 
 backlog = PROCESS.backlog
 set_aside = PROCESS.set_aside

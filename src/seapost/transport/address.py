@@ -1,9 +1,8 @@
-"""Where a transport may connect to: public addresses, and what the operator lists (F86).
+"""The addresses that a transport may connect to: public ones, and those that the operator allows (F86).
 
-Authority: the address actually connected to decides, at every connection. A URL that was harmless when it
-was configured may resolve to an internal address today, and a name may resolve to a public address for a
-check and to another one for the call; so names are resolved here, every answer is checked, and the
-connection goes to exactly the checked address. The name stays in the `Host` field and in TLS.
+The check runs at every connection, because DNS answers can change after configuration, or between a check and
+the call (DNS rebinding). Names are resolved here, every resulting address is checked, and the connection goes
+to exactly the checked address. The `Host` header and TLS still use the name.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from seapost.model.errors import AddressRefused
 SCHEMES: Final = frozenset({"http", "https"})
 URL_LENGTH_MAX: Final = 2_000
 
-# Neither space, control character nor backslash: readers of URLs disagree about them.
+# No spaces, control characters or backslashes: URL parsers disagree about them.
 _PRINTABLE: Final = re.compile(r"[!-\[\]-~]+")
 
 IPAddress = IPv4Address | IPv6Address
@@ -107,10 +106,10 @@ class AddressPolicy:
         Args:
             host: name or address.
             port: where the service listens.
-            threads: where the system's resolver runs, which nobody can interrupt; None: the event loop's own threads.
+            threads: runs the system resolver, which cannot be interrupted; None uses the event loop's executor.
 
         Raises:
-            AddressRefused: at least one of them is not.
+            AddressRefused: at least one address is not allowed.
             OSError: the name does not resolve.
         """
         ask = partial(socket.getaddrinfo, host, port, type=socket.SOCK_STREAM, proto=socket.IPPROTO_TCP)

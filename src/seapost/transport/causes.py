@@ -1,4 +1,4 @@
-"""Why a connection failed, in the words of OpenSSL or the operating system, which quote nothing that a peer sent."""
+"""Describes a connection failure with the OpenSSL or operating system message, which contains no peer data."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""HTTP connections that go only where the address policy allows, and say whether the request left.
+"""HTTP connections that enforce the address policy and report whether the request was sent.
 
-A thin `httpx` transport over a connection pool of `httpcore` with a network backend of ours. No environment
-variable and no redirect takes part, so only an explicit proxy can send the request anywhere else.
+A thin `httpx` transport over an `httpcore` connection pool with a custom network backend. Environment
+variables and redirects are ignored, so only an explicit proxy can send the request elsewhere.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ class CheckedBackend(httpcore.AsyncNetworkBackend):
             raise httpcore.ConnectError("the destination's name does not resolve") from error
 
     def close(self) -> None:
-        """Resolve nothing more; a question that is still out ends by itself."""
+        """Stop resolving names. A lookup in progress is left to finish."""
         self._resolving.shutdown(wait=False, cancel_futures=True)
 
 
@@ -137,7 +137,7 @@ def _through(proxy: str) -> Callable[..., httpcore.AsyncConnectionPool]:
 
 
 class _Body(httpx.AsyncByteStream):
-    """Hands the body through; closing it gives the connection back, or closes it when bytes are left."""
+    """Streams the response body. Closing it releases the connection, or closes it if unread bytes remain."""
 
     def __init__(self, stream: AsyncIterator[bytes]) -> None:
         self._stream = stream

@@ -1,9 +1,9 @@
-"""Deliveries over HTTP: one POST for a batch, and a response that is believed only in its exact form.
+"""Delivery over HTTP: one POST per batch, with strict validation of the response.
 
-Only a complete 200 response of type `application/json`, within its size and time, with one result for each
-delivery in order, is taken. Everything else is no receipt (DLV-06): `statuses` says what it means instead.
-The body is read as it comes, uncompressed, up to a limit, so that an endless, dripping or swollen response
-costs a bounded amount of memory and time. Redirects are never followed.
+Only a complete 200 response of type `application/json`, within the size and time limits, with one result per
+delivery in order, is accepted. No other response counts as a receipt (DLV-06); `statuses` maps it to an outcome.
+The body is streamed, uncompressed, up to a limit, so an endless, slow or oversized response costs bounded
+memory and time. Redirects are never followed.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ from seapost.transport.wire import MEDIA_TYPE, PATH, decode_response, encode_req
 _log = get_logger("seapost.transport.http")
 
 CUT_UPLOAD_BYTES_MIN: Final = 65_536
-"""A smaller upload that breaks off is taken for a lost connection, not for a body limit."""
+"""A smaller upload that is interrupted is treated as a lost connection, not as a body limit."""
 
 _NEVER_SENT: Final = (
     AddressRefused,
@@ -61,7 +61,7 @@ _TIMEOUTS: Final = (TimeoutError, httpcore.TimeoutException, httpx.TimeoutExcept
 
 @dataclass(frozen=True, slots=True)
 class HttpLimits:
-    """What one call may cost.
+    """Size limits of one call.
 
     Attributes:
         envelope_bytes_max: envelopes in one request; a larger batch goes out in several requests.
@@ -84,7 +84,7 @@ DEFAULT_LIMITS: Final = HttpLimits()
 
 
 class _Unacceptable(Exception):
-    """The 200 response is not an answer; the text says why, without quoting it."""
+    """The 200 response is invalid. The message gives the reason without quoting the response."""
 
 
 class _TooLarge(Exception):
@@ -96,7 +96,7 @@ class _TooLarge(Exception):
 
 
 class _Progress:
-    """Whether any byte of the request may have reached the consumer, and whether the upload broke off."""
+    """Whether any byte of the request may have reached the consumer, and whether the upload was interrupted."""
 
     __slots__ = ("_deadline", "is_cut", "is_sent")
 
@@ -126,7 +126,7 @@ class HttpTransport:
 
     Args:
         url: where the receiver listens; without a path, the standard path is used.
-        signer: mints the token of each call; None sends none, for receivers that are guarded otherwise.
+        signer: signs a token for each call; None sends no token, for receivers that are protected otherwise.
         policy: where the transport may connect to; by default the public Internet only.
         transport: replaces the network, for a receiver inside the process.
         proxy: the URL of an HTTP proxy. Environment variables are ignored.
@@ -154,7 +154,7 @@ class HttpTransport:
         self._learned = RequestLimit()
         self._last_hold: Retryable | None = None
         self._is_traced = transport is None
-        # Without a client around it: redirects and cookies are not wanted, and take longer than the rest.
+        # No `httpx.AsyncClient`: its redirect and cookie handling is unwanted and would dominate the cost.
         self._transport = transport or CheckedTransport(
             policy, connections_max=limits.connections_max, ssl_context=ssl_context, proxy=proxy
         )
@@ -213,7 +213,7 @@ class HttpTransport:
         )
 
     async def _call(self, request: DeliveryRequest, deadline: Deadline) -> list[Outcome]:
-        """The outcomes of one request; every failure but `_TooLarge` ends in the same outcome for each delivery."""
+        """Send one request. Any failure except `_TooLarge` gives all of its deliveries the same outcome."""
         progress = _Progress(deadline, is_sent=not self._is_traced)
         try:
             async with asyncio.timeout_at(deadline.at):
@@ -231,7 +231,7 @@ class HttpTransport:
             outcome = _failed(request, LogEvent.TRANSPORT_FAILED, meaning, error)
         except (_Unacceptable, ContractError) as error:
             outcome = _failed(request, LogEvent.TRANSPORT_RESPONSE_REFUSED, NO_RECEIPT, error)
-        except Exception as error:  # noqa: BLE001 - whatever a peer or a library does, the dispatcher goes on
+        except Exception as error:  # noqa: BLE001 - no peer or library error may stop the dispatcher
             meaning = Meaning(ErrorCode.DEPENDENCY_UNAVAILABLE, answered=False)
             outcome = _failed(request, LogEvent.TRANSPORT_FAILED, meaning, error)
         return [outcome] * len(request.deliveries)
@@ -289,7 +289,7 @@ class HttpTransport:
         return headers
 
     def _refused(self, request: DeliveryRequest, response: httpx.Response, body_bytes: int) -> Retryable:
-        """What another status than 200 means for each delivery; the body is not even read."""
+        """Map a status other than 200 to the outcome of every delivery, without reading the body."""
         meaning = meaning_of(response.status_code)
         deliveries_max = positive_integer(response.headers.get(DELIVERIES_MAX))
         if deliveries_max is not None and deliveries_max < len(request.deliveries):
@@ -321,7 +321,7 @@ class HttpTransport:
 
 
 def _failed(request: DeliveryRequest, event: LogEvent, meaning: Meaning, error: Exception) -> Retryable:
-    """The outcome of a call without a believable answer, with the log record it refers to."""
+    """Log a call that got no valid response, and return an outcome that refers to the log record."""
     label = "unreachable" if meaning.answered else "disconnected"
     reference = new_reference(label if meaning.code is ErrorCode.DEPENDENCY_UNAVAILABLE else "")
     reason = str(error) if isinstance(error, _Unacceptable | AddressRefused) else network_cause(error)
@@ -338,9 +338,9 @@ def _failed(request: DeliveryRequest, event: LogEvent, meaning: Meaning, error: 
 
 
 async def _read(response: httpx.Response, size_max: int) -> bytes:
-    """The whole body, when its type, coding and size are right.
+    """Read the whole body, checking its content type, encoding and size.
 
-    A connection that closes before the announced end raises the network's own error.
+    Raises the network error if the connection closes before the body is complete.
     """
     if response.headers.get("content-type", "").partition(";")[0].strip().lower() != MEDIA_TYPE:
         raise _Unacceptable("the response is not application/json")

@@ -47,7 +47,7 @@ class InProcessTransport:
                 answers = list(await self._receiver(request))
         except TimeoutError:
             return [Retryable(ErrorCode.TIMEOUT, answered=False)] * number
-        except Exception as error:  # noqa: BLE001 - whatever a receiver does, the dispatcher goes on
+        except Exception as error:  # noqa: BLE001 - no receiver error may stop the dispatcher
             reference = new_reference()
             _log.error(LogEvent.TRANSPORT_FAILED, destination=request.destination, reference=reference, exc_info=error)
             return [Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, reference, answered=False)] * number

@@ -1,13 +1,12 @@
-"""What carries deliveries, and what both ends of it agree on (REF-11).
+"""The transport interface, and the request types that both ends share (REF-11).
 
-Authority: a transport moves bytes and believes nothing. The claim's frozen member says who must receive;
-the consumer resolves the member's coordinates in its own registry; the dispatcher verifies the receipt.
-A transport therefore returns outcomes as they were said, and never raises for a bad peer: whatever goes
-wrong between two processes is a `Retryable`.
+A transport only moves bytes. The claim's frozen member names the consumer, the consumer looks that member up in
+its own registry, and the dispatcher verifies the receipt. A transport therefore returns the consumer's outcomes
+unchanged and never raises for a bad peer: every communication failure is a `Retryable`.
 
-`answered` is the one judgement a transport makes. It is False when the call was cut after the consumer may
-have begun to work, so that one of these deliveries may have been the cause; they are then retried in ever
-smaller batches. It is True when the consumer spoke, and also when it was never reached at all.
+The transport decides only `answered`. It is False when the call was interrupted after the consumer may have
+started work, so that one of the deliveries may be the cause; they are then retried in progressively smaller
+batches. It is True when the consumer responded, and also when it was never reached.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from seapost.model.outcome import Outcome
 
 
 class IncomingDelivery(NamedTuple):
-    """One delivery as a consumer is given it: nothing in it is trusted before it was checked.
+    """One delivery as the consumer receives it. All fields are untrusted until validated.
 
     Attributes:
         definition: the delivery set definition that the producer's database froze for the event.
@@ -58,7 +57,7 @@ class DeliveryRequest:
 
 
 Receiver = Callable[[DeliveryRequest], Awaitable[Sequence[Outcome]]]
-"""What an inbox offers: one outcome for each delivery of the request, in its order."""
+"""An inbox's entry point: returns one outcome per delivery of the request, in order."""
 
 
 class Transport(Protocol):
@@ -67,12 +66,12 @@ class Transport(Protocol):
     async def deliver(self, claims: Sequence[Claim], *, timeout_seconds: float) -> Sequence[Outcome]:
         """One outcome for each claim, in order, within about `timeout_seconds`.
 
-        Never raises for a bad peer; only cancellation passes.
+        Never raises for a bad peer; only cancellation propagates.
         """
         ...
 
     async def aclose(self) -> None:
-        """Give back what the transport holds; it is not used afterwards."""
+        """Release the transport's resources. It is not used afterwards."""
         ...
 
 
@@ -101,10 +100,10 @@ class Parcel:
 
 
 def pack(claims: Sequence[Claim], *, envelope_bytes_max: int | None = None) -> Iterator[Parcel]:
-    """Build the requests for `claims`: one for each consumer and, with a limit, for each part of the bytes.
+    """Build the requests for `claims`: one per consumer, split further to fit `envelope_bytes_max`.
 
     Claims of one destination nearly always name one consumer; two definitions may name different ones.
-    A single envelope above the limit still travels, alone.
+    A single envelope above the limit is still sent, in a request of its own.
     """
     by_consumer: dict[tuple[str, str], list[int]] = {}
     for position, claim in enumerate(claims):

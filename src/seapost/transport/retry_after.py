@@ -1,4 +1,4 @@
-"""The `Retry-After` field of a response (RFC 9110, section 10.2.3), read without trust (F26)."""
+"""Parses the untrusted `Retry-After` header of a response (RFC 9110, section 10.2.3; F26)."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ _SECONDS: Final = re.compile(r"[0-9]+", re.ASCII)
 def parse_retry_after(text: str | None, now: datetime) -> float | None:
     """Seconds to wait from `now`; None when the field is absent or invalid.
 
-    A date in the past is a valid wish for no wait: 0. A huge number is returned as it is, for the retry
-    policy clamps every wish; anything that is neither digits nor an HTTP date is ignored.
+    A date in the past gives 0. A huge number is returned unchanged, because the retry policy clamps it.
+    Anything other than digits or an HTTP date is invalid.
     """
     if text is None:
         return None

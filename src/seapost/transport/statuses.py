@@ -1,22 +1,22 @@
-"""Which HTTP status means what for a delivery: the published table (F28, RTY-01, RTY-02).
+"""Maps HTTP statuses to delivery outcomes (F28, RTY-01, RTY-02).
 
-No status quarantines an event. A status speaks of the endpoint, its configuration or its load; only the
-consumer itself, in a well-formed answer about this very event, may call it unprocessable (DLV-05).
+No status quarantines an event. A status describes the endpoint, its configuration or its load; only the
+consumer, in a well-formed result for that event, may declare an event unprocessable (DLV-05).
 
 | Status | Code | Answered | Why |
 |---|---|---|---|
-| 2xx other than 200 | ack_invalid | no | a success without results is no receipt (DLV-06) |
+| 2xx other than 200 | ack_invalid | no | a success without results is not a receipt (DLV-06) |
 | 3xx | dependency_unavailable | yes | redirects are never followed (F86) |
-| 400, 415, 422 | dependency_unavailable | no | something in this batch displeases the endpoint |
+| 400, 415, 422 | dependency_unavailable | no | the endpoint rejects something in this batch |
 | 401, 403, 404, 405, 410, other 4xx | dependency_unavailable | yes | the configuration is wrong |
 | 408 | timeout | no | |
 | 413 | event_too_large | yes | for an event sent alone; a larger request is split and sent again |
-| 429, 503 | capacity_protected | yes | `Retry-After` holds the whole destination |
-| 504 | timeout | no | a gateway gave up on a consumer that may have begun |
-| 500, 502, other 5xx | dependency_unavailable | no | the consumer may have failed at one of these |
+| 429, 503 | capacity_protected | yes | `Retry-After` pauses the whole destination |
+| 504 | timeout | no | a gateway timed out after the consumer may have started |
+| 500, 502, other 5xx | dependency_unavailable | no | one of the deliveries may have caused the failure |
 
-*Answered: no* makes the batch's deliveries suspects that are retried in ever smaller batches, so that one
-bad event is found and its neighbours go on.
+With *Answered: no*, the deliveries are retried in progressively smaller batches, which finds the one bad
+event and lets the others complete.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from seapost.model.outcome import ErrorCode
 
 @dataclass(frozen=True, slots=True)
 class Meaning:
-    """What a status says about every delivery of the request."""
+    """The outcome that a status implies for every delivery of the request."""
 
     code: ErrorCode
     answered: bool
@@ -55,7 +55,7 @@ STATUSES: Final[dict[int, Meaning]] = {
 
 
 def meaning_of(status: int) -> Meaning:
-    """What any status other than 200 means; the table above, and its classes for the rest."""
+    """Look up a status other than 200 in the table above, falling back to its status class."""
     known = STATUSES.get(status)
     if known is not None:
         return known

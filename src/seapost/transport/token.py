@@ -1,11 +1,11 @@
-"""Workload tokens: who calls, for which consumer, for exactly which call (REF-11).
+"""Workload tokens, which authenticate a caller to one consumer for one call (REF-11).
 
-A token is a JWT signed with Ed25519 (RFC 8037) that lives at most a minute. Its `bindings` repeat the
-arguments of the one call it is for, and the receiver compares them field by field with the call it got. A
-stolen token can therefore only repeat that same call, and repeating a delivery changes nothing.
+A token is a JWT signed with Ed25519 (RFC 8037) and valid for at most a minute. Its `bindings` repeat the
+arguments of its call, and the receiver compares them with the request field by field. A stolen token can
+therefore only replay that call, and deliveries are idempotent.
 
-Audience, scope and purpose are exact strings: there is no wildcard, no list and no hierarchy. No error
-message ever contains a token or a part of one.
+Audience, scope and purpose are exact strings, without wildcards, lists or hierarchy. Error messages never
+contain any part of a token.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ _TEXTS: Final = ("iss", "sub", "aud", "scope", "purpose", "jti")
 
 @dataclass(frozen=True, slots=True)
 class TokenClaims:
-    """What an authentic token says; it allows nothing before `require` has compared it with the call."""
+    """The claims of a verified token. They authorize nothing until `require` has compared them with the call."""
 
     issuer: str
     workload: str
@@ -75,7 +75,7 @@ class TokenClaims:
 
 
 class TokenSigner:
-    """Mints tokens for one workload; the private key never leaves it and is in no representation of it.
+    """Signs tokens for one workload. The private key is never exposed, not even in `repr`.
 
     Args:
         issuer: name of the deployment that vouches for the workload.
@@ -219,7 +219,7 @@ def _read_bindings(value: object) -> Bindings:
 
 
 def _equal(stated: str | int | None, expected: str | int) -> bool:
-    """Equality of type and value, in constant time for texts."""
+    """Compare type and value, in constant time for strings."""
     if type(stated) is not type(expected):
         return False
     return hmac.compare_digest(str(stated).encode(errors="surrogatepass"), str(expected).encode())

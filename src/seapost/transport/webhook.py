@@ -145,7 +145,7 @@ class WebhookTransport:
         except asyncio.CancelledError:
             outcomes[position] = Retryable(ErrorCode.TIMEOUT, _report(claim, "no response in time"))
             raise
-        except Exception as error:  # noqa: BLE001 - whatever a peer does, the other requests go on
+        except Exception as error:  # noqa: BLE001 - no peer error may stop the other requests
             reached = not isinstance(error, _UNREACHABLE)
             self._interruptions += not reached
             reason = str(error) if isinstance(error, AddressRefused) else network_cause(error) or type(error).__name__

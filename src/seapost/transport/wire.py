@@ -1,7 +1,7 @@
-"""The wire format `seapost.delivery.v1`: a batch of deliveries out, one result for each of them back.
+"""The wire format `seapost.delivery.v1`: a request has a batch of deliveries, and its response one result for each.
 
-Envelopes, receipts and acknowledgements travel as strings that hold their exact canonical text, so that no
-JSON library on the way can spell them differently; their digests cover those bytes (F36).
+Envelopes, receipts and acknowledgements are sent as strings that hold their exact canonical text, so that no
+intermediate JSON library can re-serialize them; their digests cover those bytes (F36).
 
 Reading is strict on both ends: I-JSON without duplicate names, no unknown field, every size limited. A body that
 serializes back to the same bytes has no duplicate names, so it is parsed only once. Any other body, and every error,
@@ -224,7 +224,7 @@ def decode_request(body: bytes, *, body_bytes_max: int, deliveries_max: int = DE
 
 
 def _read_canonical_request(body: bytes, body_bytes_max: int) -> tuple[WireRequest, list[_Row]] | None:
-    """Like `_read_request`, but only the first delivery becomes a model. None if that function must decide."""
+    """Fast path of `_read_request` that builds a model only for the first delivery; None to fall back."""
     if len(body) > body_bytes_max:
         return None
     try:
@@ -284,11 +284,11 @@ def _result_document(event_id: UUID, outcome: Outcome) -> dict[str, object]:
 def decode_response(body: bytes, request: DeliveryRequest, *, body_bytes_max: int) -> list[Outcome]:
     """Read the answer to `request`: one outcome for each delivery, in order.
 
-    A result whose code belongs to the other kind of outcome is no answer about that delivery alone; its
-    neighbours stand.
+    A result whose error code does not match its kind of outcome is invalid for that delivery only; the other
+    results still count.
 
     Raises:
-        ContractError: the body is no answer to this request.
+        ContractError: the body is not a valid response to this request.
     """
     if len(body) <= body_bytes_max and (acknowledged := _read_acknowledged(body, request)) is not None:
         return acknowledged
@@ -336,12 +336,12 @@ def _outcome(result: WireAcknowledged | WireRetryable | WireNonRetryable) -> Out
 
 
 def _reference(text: str | None) -> str | None:
-    """A peer's reference when it has the form of one; it goes into the database and into logs."""
+    """The peer's error reference if it is well-formed; it is stored and logged."""
     return text if text is not None and _REFERENCE.fullmatch(text) else None
 
 
 def _wait(seconds: float | None) -> float | None:
-    """A peer's wish when it is one; the retry policy clamps it (F26)."""
+    """The peer's requested retry delay if it is valid; the retry policy clamps it (F26)."""
     return seconds if seconds is not None and 0 <= seconds <= RETRY_AFTER_SECONDS_MAX else None
 
 

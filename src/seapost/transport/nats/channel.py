@@ -1,4 +1,4 @@
-"""Carries the messages that follow a request, over core NATS, and notices when the other side is gone."""
+"""Carries the messages that follow a request, over core NATS, and detects a disconnected peer."""
 
 from __future__ import annotations
 

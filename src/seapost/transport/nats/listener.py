@@ -125,7 +125,7 @@ class NatsListener:
         self._has_failed = self._is_paused = False
 
     async def _accept(self, raw: Msg) -> None:
-        # Acknowledged before it is handled: retries belong to the outbox, which isolates an event that crashes us.
+        # Acknowledged before it is handled: the outbox owns retries, and finds an event that crashes this process.
         if raw.reply.startswith("$JS.ACK."):
             await raw.ack()
         request = self._channels.verify(raw)

@@ -22,7 +22,7 @@ CLOCK_SKEW: Final = timedelta(seconds=5)
 
 
 def is_too_recent(receipt: LatestReceipt) -> bool:
-    """Whether a new commit could not yet be told from the original one."""
+    """Whether the receipt is so recent that a new commit time would be indistinguishable from the original."""
     return receipt.read_at - receipt.acknowledged_at < 2 * CLOCK_SKEW
 
 
