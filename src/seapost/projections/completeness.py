@@ -1,13 +1,13 @@
-"""How complete a version of a projection is: proved over one snapshot, and compared with that proof later.
+"""Proves the completeness of a projection version in one snapshot, and later checks that the proof still holds.
 
 ```python
 proof = prove(connection, orders)  # as the verifier
-answer = compare(connection, orders)  # as anybody who may read it
+answer = compare(connection, orders)  # as any role with read access
 ```
 
-Authority: the database's own snapshot. A proof speaks of that moment only (ORD-10); a later reader gets
-`verified_current` exactly when every input is still what it was, and never an answer from a position or a highest
-number (ORD-04). The semantic check of the projection looks at the view in the same snapshot.
+A proof covers only its own database snapshot (ORD-10). A later comparison reports `verified_current` exactly when
+every input is unchanged; completeness is never inferred from a position or a high-water mark (ORD-04). The
+projection's semantic check reads the view in the same snapshot.
 """
 
 from __future__ import annotations
@@ -60,13 +60,13 @@ class Proof:
 
     @property
     def is_complete(self) -> bool:
-        """Whether everything in the supported scope was folded, at the moment of the proof."""
+        """Whether every event in the supported scope had been applied in the proof's snapshot."""
         return self.result == COMPLETE
 
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """What a later look says of the last proof (ORD-11 to ORD-14).
+    """The result of comparing a version's current state with its last proof (ORD-11 to ORD-14).
 
     Attributes:
         verification_state: `verified` or `unverified`.
@@ -87,12 +87,12 @@ class Comparison:
 
 
 def prove(connection: Connection[Any], projection: Projection, *, rehash: bool = False) -> Proof:
-    """Prove how complete a version is, in a transaction of its own; needs the verifier's role.
+    """Prove how complete a version is, in its own transaction. Requires the verifier role.
 
-    The metric of events that were not applied shows what it found (MET-04).
+    Also updates the metric of unapplied events (MET-04).
 
     Args:
-        rehash: read every envelope and receipt again, instead of trusting the digests beside them.
+        rehash: hash every envelope and receipt again, instead of trusting their stored digests.
 
     Raises:
         InvalidSetting: the connection is inside a transaction.
@@ -132,7 +132,7 @@ def compare(connection: Connection[Any], projection: Projection) -> Comparison:
 
 @contextmanager
 def _snapshot(connection: Connection[Any]) -> Generator[None]:
-    """One snapshot for everything inside."""
+    """Run the block in a single snapshot."""
     if connection.info.transaction_status != connection.info.transaction_status.IDLE:
         raise InvalidSetting(
             "The connection must not be inside a transaction; a completeness proof takes its own snapshot."
@@ -147,13 +147,13 @@ def _snapshot(connection: Connection[Any]) -> Generator[None]:
 
 
 def _semantic(connection: Connection[Any], projection: Projection) -> dict[str, str] | None:
-    """What the semantic check of the projection finds, and which check that is; None when it cannot be carried out."""
+    """Run the projection's semantic check and return its identity and result; None if it cannot run."""
     check = projection.semantic_check
     name = "none" if check is None else f"{check.__module__}.{check.__qualname__}"
     try:
         with connection.transaction():
             sense = _NOTHING_ASKED if check is None else check(connection)
-    except Exception:  # noqa: BLE001 - a check may raise anything: then nothing is known
+    except Exception:  # noqa: BLE001 - a check may raise anything; its result is then unknown
         return None
     return {
         "id": name,

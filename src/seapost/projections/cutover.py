@@ -1,21 +1,21 @@
-"""Switches readers of a projection to another version: a durable row, short steps, one moment of the switch.
+"""Moves the readers of a projection to another version, in short resumable steps with one atomic switch.
 
 ```python
 Cutover(orders_v2, dsn, delivery_set_version="8", definition_digest=digest, actor="maria").run()
 ```
 
-| Step | Phase after it | Killed before the next one |
+| Step | Resulting phase | If killed before the next step |
 |---|---|---|
-| begin: pause the shadow's claim | `draining_shadow` | run again, or give up |
-| freeze: drained; one snapshot fixes the candidate | `catching_up` | the same candidate is found again |
-| catch up to the border | | goes on where it was |
-| stop the active version, drained | `draining_active` | run again, or give up: it applies again |
-| prove; switch pointer, states and delivery set at once | `switched` | the switch has happened |
-| other producers activate; finish | (history) | goes on |
+| begin: pause the shadow's claim | `draining_shadow` | run again, or abandon |
+| freeze: once drained, fix the candidate in one snapshot | `catching_up` | a rerun finds the same candidate |
+| catch up to that snapshot | | a rerun resumes |
+| stop and drain the active version | `draining_active` | run again, or abandon to restart the active version |
+| prove; switch pointer, states and delivery set atomically | `switched` | the switch is committed |
+| other producers activate; finish | (history) | a rerun resumes |
 
-Authority: the row of the switch, locked by every step; a runner that is killed is started again with the same
-arguments. Until the switch nothing has changed for readers, and `abandon` leaves everything as it was. Going back is a
-switch to the version that drains, which has been fed all the time.
+The state is in the cutover's row, which every step locks, so a killed run is restarted with the same arguments.
+Readers see no change until the switch, and `abandon` restores the previous state. A rollback is a cutover to the
+draining version, which is still being fed.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ ResultT = TypeVar("ResultT")
 
 
 class Phase(StrEnum):
-    """Where a switch stands, as its row says."""
+    """The phase of a cutover, as stored in its row."""
 
     DRAINING_SHADOW = "draining_shadow"
     CATCHING_UP = "catching_up"
@@ -65,13 +65,13 @@ class Phase(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class CutoverSettings:
-    """How a switch works.
+    """The settings of a cutover.
 
     Attributes:
-        rest_max: most events that the shadow may lack when its candidate is frozen.
-        rollback: how long the former version is fed, so that one can go back.
-        producers: of other databases, who activate the delivery set afterwards.
-        consumer_role, operator_role, verifier_role: taken on by its sessions, where the login has more rights.
+        rest_max: maximum events that the shadow may be missing when its candidate is frozen.
+        rollback: how long the previous version is still fed, so that a rollback is possible.
+        producers: the producers in other databases, which activate the delivery set afterwards.
+        consumer_role, operator_role, verifier_role: roles that its sessions assume, if the login has more privileges.
         behind_pooler: the DSN points to a transaction pooler, so no session state is set and no role can be assumed.
     """
 
@@ -85,12 +85,12 @@ class CutoverSettings:
 
 
 class Cutover:
-    """One switch of a projection.
+    """One cutover of a projection.
 
     Args:
-        projection: the version to switch to, a shadow or one that drains.
-        dsn: of the consumer's database; as a login that is consumer, operator and verifier.
-        delivery_set_version, definition_digest: what becomes active with the switch; registered in every database.
+        projection: the version to switch to: a shadow or a draining version.
+        dsn: the consumer's database, with a login that has the consumer, operator and verifier roles.
+        delivery_set_version, definition_digest: the delivery set to activate; registered in every database.
     """
 
     def __init__(
@@ -112,12 +112,12 @@ class Cutover:
         self._stop = Event()
 
     def run(self, tell: Callable[[str], None] | None = None) -> None:
-        """Take every step that is left, up to the switch, and end it where nobody else is awaited.
+        """Run the remaining steps through the switch, and finish unless other producers have yet to activate.
 
         Raises:
-            NotReady: the version, its candidate or its proof is not good enough; the switch stays where it stands.
-            WrongPhase: another switch is under way.
-            psycopg.errors.LockNotAvailable: a transaction does not end; nothing was changed by that step.
+            NotReady: the version, its candidate or its proof is not ready; the cutover keeps its phase.
+            WrongPhase: another cutover is in progress.
+            psycopg.errors.LockNotAvailable: another transaction kept a lock; that step changed nothing.
         """
         _ = self._projection.inbox.close()
         say = _say_nothing if tell is None else tell
@@ -142,10 +142,10 @@ class Cutover:
                 finish_if_followed(connection, self._projection.target.name, actor=self._actor)
 
     def abandon(self) -> None:
-        """Give up a switch that has not switched: everything is as before.
+        """Cancel a cutover before its switch, restoring the previous state.
 
         Raises:
-            WrongPhase: it has switched, or there is none.
+            WrongPhase: it has already switched, or no cutover is in progress.
         """
         role = self._settings.operator_role
         with (
@@ -185,14 +185,14 @@ class Cutover:
         )
 
     def _catch_up(self, consumer: SyncPool, operator: SyncPool, token: UUID, frozen: store.Frozen) -> None:
-        """Feed what is inside the border until the active version can be stopped."""
+        """Apply the events of the frozen snapshot until the active version can be stopped."""
         feed = Feed(self._projection, consumer, frozen.claim_token, is_bounded=True)
         for _ in range(CATCH_UP_PASSES_MAX):
             _ = feed.catch_up()
             try:
                 self._step(operator, lambda c: store.stop_active(c, name=self._projection.target.name, token=token))
             except NotReady:
-                _ = self._stop.wait(PAUSE_SECONDS)  # a delivery brings the rest, or a mutation asked to wait
+                _ = self._stop.wait(PAUSE_SECONDS)  # a delivery applies the rest, or a handler returned `Retry`
             else:
                 return
         raise NotReady("The version could not catch up to the cutover snapshot.")
@@ -216,7 +216,7 @@ class Cutover:
         )
 
     def _step(self, pool: SyncPool, act: Callable[[Connection[Any]], ResultT]) -> ResultT:
-        """One step in a transaction of its own that waits for locks a bounded time, tried again a few times."""
+        """Run one step in its own transaction, retrying a few times after a lock timeout or deadlock."""
         for attempt in range(ATTEMPTS_MAX):
             try:
                 with pool.connection() as connection, connection.transaction():
@@ -230,11 +230,11 @@ class Cutover:
 
 
 def finish_if_followed(connection: Connection[Any], name: str, *, actor: str) -> None:
-    """End the switch of a projection, unless a producer has still to activate the delivery set (AMB-03)."""
+    """Finish a projection's cutover, unless a producer has yet to activate the delivery set (AMB-03)."""
     found = store.under_way(connection, name=name)
     if found is not None and set(found.producers) <= set(found.activated):
         store.finish(connection, name=name, token=found.token, actor=actor)
 
 
 def _say_nothing(_: str) -> None:
-    """For who does not want to be told."""
+    """The default progress callback."""

@@ -1,7 +1,7 @@
-"""Follows the source for a version that deliveries do not bring everything: a shadow, a draining or a new active one.
+"""Polls the source for a version that deliveries alone do not keep complete: a shadow, draining or newly active one.
 
-Each pass asks for what has no receipt, near the end of the source; a whole pass at a longer interval finds what
-committed late under an old identifier (AMB-48). Neither says that everything was found: that is for a proof.
+Each pass reads the recent events that have no receipt. A less frequent full pass finds events that committed late
+with an old ID (AMB-48). Neither guarantees completeness; only a proof does.
 """
 
 from __future__ import annotations
@@ -29,12 +29,12 @@ _TIMESTAMP_SHIFT: Final = 80
 
 
 class Feed:
-    """Feeds one version until it is told to stop or its claim is taken over.
+    """Feeds one version until it is stopped or its claim is taken over.
 
     Args:
-        pool: of the consumer's role.
-        token: of the claim.
-        is_bounded: the claim belongs to a frozen candidate; only what is inside its border is read.
+        pool: connections with the consumer role.
+        token: the claim's token.
+        is_bounded: the claim belongs to a frozen candidate, so only the events of its snapshot are read.
     """
 
     def __init__(
@@ -53,11 +53,11 @@ class Feed:
         self._whole_at = 0.0
 
     def run(self, stop: Event) -> None:
-        """Follow.
+        """Poll until `stop` is set.
 
         Raises:
             ClaimFenced: the claim was taken over or paused.
-            Poisoned: by policy.
+            Poisoned: an event cannot be applied, and the policy is to stop.
         """
         _ = self._projection.inbox.close()
         failures = 0
@@ -73,7 +73,7 @@ class Feed:
                 _ = stop.wait(IDLE_SECONDS)
 
     def once(self) -> int:
-        """One pass; how many events it folded."""
+        """Run one pass and return the number of events applied."""
         now = time.monotonic()
         after = _moments_ago(OVERLAP_SECONDS)
         if now >= self._whole_at:
@@ -81,7 +81,7 @@ class Feed:
         return self._pass(after)
 
     def catch_up(self) -> int:
-        """Whole passes until one folds nothing; how many events they folded. For a source that does not grow."""
+        """Run full passes until one applies nothing, and return the total. For a source that does not grow."""
         total = 0
         while applied := self._pass(FIRST):
             total += applied
@@ -100,6 +100,6 @@ class Feed:
 
 
 def _moments_ago(seconds: float) -> UUID:
-    """The lowest identifier of version 7 that was made then."""
+    """The lowest UUIDv7 with a timestamp `seconds` ago."""
     milliseconds = int((time.time() - seconds) * 1000)
     return UUID(int=max(0, milliseconds) << _TIMESTAMP_SHIFT)

@@ -1,15 +1,15 @@
-"""Feeds a version in batches: reads what it lacks, folds it, and finds the event that is to blame when a fold fails.
+"""Feeds a version in batches: reads its missing events, applies them, and bisects a failed batch to find the cause.
 
 Failures of a batch (F40):
 
-| What | Then |
+| Failure | Handling |
 |---|---|
-| the claim was taken over or paused | ends the feed: another one goes on |
+| the claim was taken over or paused | this feed ends; another one continues |
 | a lost server or session, a timeout, a deadlock | transient: the caller backs off and reads again |
-| anything else, in a batch of many | its halves, cut between aggregates where there are several |
-| anything else, of one event | poison: by policy the feed stops there, or goes on without it |
+| any other, in a batch of several events | retry each half, split between aggregates if there are several |
+| any other, of a single event | poison event: the feed stops or skips it, depending on the policy |
 
-The version remembers what stopped it. An event that was passed over has no receipt, so no proof calls the version
+The poison event is recorded with the version. A skipped event has no receipt, so no proof reports the version as
 complete, and later revisions of its aggregate wait behind a gap.
 """
 
@@ -38,7 +38,7 @@ BATCH_DEFAULT: Final = 2_000
 BATCH_MAX: Final = 10_000
 REASON_LENGTH_MAX: Final = 200
 TRANSIENT: Final = (psycopg.OperationalError, psycopg.errors.LockNotAvailable, psycopg.errors.QueryCanceled)
-"""Nothing about any event: a lost server or session, a timeout, a deadlock, a serialization failure."""
+"""Errors that no event caused: a lost server or session, a timeout, a deadlock, a serialization failure."""
 
 
 WHOLE: Final = Slot(0, 1)
@@ -46,14 +46,14 @@ WHOLE: Final = Slot(0, 1)
 
 
 class OnPoison(StrEnum):
-    """What a feed does with an event that its fold refuses."""
+    """What a feed does with an event that cannot be applied."""
 
     STOP = "stop"
     SKIP = "skip"
 
 
 class Poisoned(Exception):
-    """Signal: the feed stopped at an event; the version remembers it."""
+    """The feed stopped at a poison event, which is recorded with the version."""
 
     def __init__(self, event_id: UUID, reason: str) -> None:
         self.event_id = event_id
@@ -62,12 +62,12 @@ class Poisoned(Exception):
 
 
 class Step(NamedTuple):
-    """One batch.
+    """The result of one batch.
 
     Attributes:
         read: events that were read; 0 at the end of a pass.
-        applied, waiting, skipped: what became of them.
-        cursor: the last one read.
+        applied, waiting, skipped: their counts by outcome.
+        cursor: the ID of the last event read.
     """
 
     read: int
@@ -81,10 +81,10 @@ class Feeder:
     """Feeds the aggregates of one slot of a version, under one shadow claim.
 
     Args:
-        pool: of the consumer's role; a step holds one connection at a time.
-        token: of the claim.
-        batch: most events of one transaction.
-        is_bounded: read only what is inside the border of a frozen candidate.
+        pool: connections with the consumer role; a step holds one at a time.
+        token: the claim's token.
+        batch: maximum events per transaction.
+        is_bounded: read only the events of a frozen candidate's snapshot.
     """
 
     def __init__(
@@ -109,12 +109,12 @@ class Feeder:
         self._skipped: set[UUID] = set()
 
     def step(self, after: UUID) -> Step:
-        """Read the next batch of the hot source after this event, and fold it.
+        """Read the next batch after this event ID from the live tables, and apply it.
 
         Raises:
             ClaimFenced: the claim was taken over or paused.
-            SwitchUnderWay: a switch holds the version for a moment.
-            Poisoned: by policy; what stood before it in the batch may have been applied.
+            SwitchUnderWay: a cutover has briefly locked the version.
+            Poisoned: the policy is to stop at a poison event; earlier events of the batch may have been applied.
         """
         with self._pool.connection() as connection:
             events = store.feed(
@@ -131,7 +131,7 @@ class Feeder:
         return self.take(events)
 
     def take_missing(self, events: Sequence[SourceEvent]) -> Step:
-        """Fold those of the events that the version lacks; for sources that cannot tell."""
+        """Apply only the events that have no receipt; for sources that cannot filter them."""
         with self._pool.connection() as connection:
             missing = store.missing(
                 connection,
@@ -144,7 +144,7 @@ class Feeder:
         return step._replace(read=len(events), cursor=events[-1].event_id)
 
     def take(self, events: Sequence[SourceEvent]) -> Step:
-        """Fold these events."""
+        """Apply these events."""
         before = len(self._skipped)
         result = self._apply(events)
         return Step(len(events), result.applied, result.waiting, len(self._skipped) - before, events[-1].event_id)
@@ -159,7 +159,7 @@ class Feeder:
             return None
 
     def _apply(self, events: Sequence[SourceEvent]) -> FoldResult:
-        """Fold a batch, and its parts where it fails. Parts are decoded again: handlers may have changed the events."""
+        """Apply a batch, bisecting it on failure. Halves are decoded again: handlers may have changed the events."""
         items = [item for item in map(self._opened, events) if item is not None]
         if not items:
             return FoldResult(0, 0)
@@ -181,7 +181,7 @@ class Feeder:
         return FoldResult(applied, waiting)
 
     def _poison(self, event_id: UUID, error: Exception) -> None:
-        """Remember the event; by policy stop at it."""
+        """Record the poison event, then stop or skip it according to the policy."""
         reason = f"{type(error).__name__}: {error}"[:REASON_LENGTH_MAX]
         with self._pool.connection() as connection:
             store.stall(connection, target=self._projection.target, token=self._token, event_id=event_id, reason=reason)
@@ -191,7 +191,7 @@ class Feeder:
 
 
 def _halves(items: Sequence[Folded]) -> list[Sequence[Folded]]:
-    """Two parts, never tearing an aggregate unless there is only one; then its earlier revisions come first."""
+    """Split in two between aggregates. A single aggregate is split with its earlier revisions first."""
     ordered = sorted(items, key=lambda item: (item.key, item.revision))
     middle = len(ordered) // 2
     cut = middle
@@ -207,7 +207,7 @@ def _halves(items: Sequence[Folded]) -> list[Sequence[Folded]]:
 
 
 def _prepare(prepares: Mapping[type[Event], Prepare], items: Sequence[Folded]) -> dict[UUID, object]:
-    """What the `prepare` of each handler finds for its events; outside any transaction."""
+    """Run each handler's `prepare` outside any transaction, and return the results by event ID."""
     found: dict[UUID, object] = {}
     if not prepares:
         return found

@@ -1,17 +1,16 @@
-"""One transaction of a feed: the gate, the aggregates, the mutations, the receipts, the revisions, one commit.
+"""One transaction of a feed: checks the claim, locks the aggregates, runs handlers, and writes receipts and revisions.
 
-Authority: the aggregate rows, locked from `meet` to the commit. Unlike a delivery, a fed event needs no lock of its
-own: it has a receipt exactly when its aggregate has passed its revision, and whoever moves the aggregate holds its row.
-So a batch is as large as the caller likes, and costs the same few calls.
+The aggregate rows are locked from `meet` until the commit. Unlike a delivery, a fed event needs no lock of its own:
+it has a receipt exactly when its aggregate has reached its revision, and any transaction that advances the aggregate
+locks that row. A batch of any size therefore takes the same few calls.
 
-| The event's revision | |
+| The event's revision | Result |
 |---|---|
-| the next one of its aggregate | the mutation, then the receipt |
-| beyond the next one | waits: a gap is recorded, and the feed meets the event again (OPS-11) |
-| already passed | a delivery applied it meanwhile, or another event has this revision: then it is poison |
+| the next one of its aggregate | the handler runs and the receipt is written |
+| beyond the next one | a gap is recorded, and the feed reads the event again later (OPS-11) |
+| already reached | a delivery applied it meanwhile; if another event has this revision, it is a poison event |
 
-Failures: whatever a mutation raises ends the transaction, and nothing of it stays. `Feeding` finds the event that is to
-blame by halves.
+An exception in a handler rolls back the whole transaction. `Feeder` then bisects the batch to find the event.
 """
 
 from __future__ import annotations
@@ -44,11 +43,11 @@ if TYPE_CHECKING:
 
 
 class FoldResult(NamedTuple):
-    """What became of a batch.
+    """The result of a batch.
 
     Attributes:
         applied: events that were applied.
-        waiting: events that wait for an earlier revision of their aggregate, or for what their mutation asked for.
+        waiting: events that wait for an earlier revision of their aggregate, or whose handler returned `Retry`.
     """
 
     applied: int
@@ -77,9 +76,9 @@ class Fold:
         """Apply a batch in one transaction of its own.
 
         Args:
-            token: of the shadow claim.
-            prepared: what `prepare` found, by event, for the handlers that have one.
-            accept: keep the envelopes; for a source that this database does not hold.
+            token: the shadow claim's token.
+            prepared: the results of `prepare` by event ID, for the handlers that have one.
+            accept: store the envelopes; for a source outside this database.
 
         Raises:
             ClaimFenced: the claim was taken over or paused; nothing was applied.
@@ -102,7 +101,7 @@ class Fold:
             self._refuse_appends(connection)
             if done:
                 _ = store.advance(connection, target=self._target, advances=_advances(done, reached))
-                self._record(connection, done)  # after it, as a delivery does: both write a row of this session's slot
+                self._record(connection, done)  # same order as a delivery: both write a row of this session's slot
                 if accept:
                     _ = store.accept(connection, events=[(item.event_id, item.envelope) for item, _ in done])
             if gaps:
@@ -117,7 +116,7 @@ class Fold:
             raise Reject("a projection handler must not append events during a rebuild")
 
     def _require_receipts(self, connection: Connection[Any], token: UUID, passed: Sequence[Folded]) -> None:
-        """A passed revision is fine when this very event was applied; else the source holds two events of it."""
+        """Require a receipt for each revision already reached; without one, two events share that revision."""
         without = feed_store.missing(
             connection,
             target=self._target,
@@ -131,7 +130,10 @@ class Fold:
     def _mutate(
         self, mutate: Mutate, due: Sequence[Folded], prepared: dict[UUID, object], committed_at: str
     ) -> tuple[list[tuple[Folded, bytes]], int]:
-        """Run the mutations in order, runs of one set-based function at once; what was applied, with its receipt."""
+        """Run the handlers in order, calling a batch handler once for consecutive events.
+
+        Returns the applied events with their receipt candidates, and the number of waiting events.
+        """
         done: list[tuple[Folded, bytes]] = []
         held: set[AggregateKey] = set()
         waiting = 0
@@ -154,7 +156,7 @@ class Fold:
         return done, waiting
 
     def _one(self, mutate: Mutate, item: Folded, prepared: dict[UUID, object], committed_at: str) -> bytes | None:
-        """Run the mutation of one event; the candidate of its receipt, or None when it has to wait."""
+        """Run the handler of one event. Return its receipt candidate, or None if the event has to wait."""
         receipts = self._projection.inbox.decisions
         common = receipts.common(item.subject, committed_at)
         found = prepared.get(item.event_id)
@@ -191,7 +193,7 @@ class Fold:
 def _sorted_out(
     ordered: Sequence[Folded], reached: dict[AggregateKey, int]
 ) -> tuple[list[Folded], list[Gap], list[Folded]]:
-    """What is due, what waits behind a gap, and what was passed."""
+    """Partition the events into those that are due, those behind a gap, and those whose revision is already reached."""
     due: list[Folded] = []
     gaps: list[Gap] = []
     passed: list[Folded] = []
@@ -208,6 +210,6 @@ def _sorted_out(
 
 
 def _advances(done: Sequence[tuple[Folded, bytes]], reached: dict[AggregateKey, int]) -> list[Advance]:
-    """Each aggregate that moved: from where it was met to its last applied event."""
+    """For each aggregate that advanced, its revision when it was locked and its last applied event."""
     last: dict[AggregateKey, Folded] = {item.key: item for item, _ in done}
     return [Advance(key, reached[key], item.revision, item.event_id) for key, item in last.items()]

@@ -1,4 +1,4 @@
-"""An event on its way into a projection, opened once and only as far as somebody asks."""
+"""An event to apply to a projection, decoded lazily and at most once."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from seapost.store.projection_feed import SourceEvent
 
 FEEDING_ATTEMPT = 1
-"""What a handler is told of an event that no delivery brought."""
+"""The attempt number that a handler sees for an event that comes from a feed instead of a delivery."""
 
 
 class Folded:
@@ -118,7 +118,7 @@ class Folded:
 
 
 def _place(opened: EnvelopeText) -> tuple[AggregateKey, int]:
-    """The aggregate and the revision of an opened envelope."""
+    """The aggregate and revision of a parsed envelope."""
     if opened.head is None or opened.tail is None:
         exact = whole(opened)
         return AggregateKey(exact.producer, exact.aggregate.kind, exact.aggregate.id), exact.aggregate.revision

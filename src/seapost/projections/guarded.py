@@ -27,7 +27,7 @@ def guarded_transaction(
 
     Raises:
         TransactionLost: a mutation ended the transaction.
-        StateChanged: with `is_shared`, a function or trigger changed a parameter; apply the events apart.
+        StateChanged: with `is_shared`, a function or trigger changed a parameter; apply the events separately.
     """
     link = Link(connection)
     guard = Guard(connection, link.monitor, traits, is_shared=is_shared)

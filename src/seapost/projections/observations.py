@@ -1,7 +1,7 @@
-"""The second source of a projection: accepted observations, which no event tells (REF-52, ORD-06).
+"""A projection's second source: accepted observations, which are facts that no event carries (REF-52, ORD-06).
 
-An observation is accepted once, under an identifier of its own, and applied once to each version, with a receipt. It
-has no aggregate and no order; what it says about completeness is only that everything accepted here was applied.
+An observation is accepted once under its own ID, and applied once to each version, with a receipt. It has no
+aggregate and no order, so completeness means only that every observation accepted here was applied.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ BATCH: Final = 500
 
 @dataclass(frozen=True, slots=True)
 class Observation:
-    """A fact that was seen.
+    """An observed fact.
 
     Attributes:
         projection_name: the projection that it is for.
@@ -41,7 +41,7 @@ def accept(connection: Connection[Any], observation: Observation) -> bool:
     """Accept an observation; return whether it is new.
 
     Raises:
-        EventConflict: the identifier is known with other content.
+        EventConflict: the ID was already accepted with different content.
     """
     return store.accept(
         connection,
@@ -61,7 +61,7 @@ def apply_observations(
     """Apply the observations that a version lacks, at most `limit`, with their receipts, in one transaction.
 
     Raises:
-        SwitchUnderWay: a switch holds the version for a moment.
+        SwitchUnderWay: a cutover has briefly locked the version.
     """
     name = projection.target.name
     with guarded_transaction(connection, projection.inbox.key, DatabaseTraits(), is_shared=False) as mutate:

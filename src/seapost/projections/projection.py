@@ -1,4 +1,4 @@
-"""A view folded from events, in one exact version; every event is applied once, in the order of its aggregate.
+"""One version of a read model. Every event is applied once, in the revision order of its aggregate.
 
 ```python
 orders = seapost.Projection(
@@ -17,20 +17,20 @@ def apply(transaction, event, context):
     transaction.execute(...)  # the mutation only
 ```
 
-Authority: the consumer's commit (OPS-01, OPS-08). One transaction takes the events, locks their aggregates, runs the
-mutations, moves the aggregates, adds to the summary and writes the receipts; either all of that is there or nothing.
+One consumer transaction (OPS-01, OPS-08) locks the events and their aggregates, runs the handlers, advances the
+aggregates, updates the summary and writes the receipts, so all of that commits atomically.
 
-What the revision of an event is to its aggregate decides (OPS-04, ORD-02):
+The event's revision decides the result (OPS-04, ORD-02):
 
-| Revision | |
+| Revision | Result |
 |---|---|
-| of an event with a receipt here | the first receipt again; a different digest is refused for good (OPS-09, OPS-10) |
-| the next one | the mutation, then the receipt |
-| beyond the next one | a gap is recorded, no receipt; retryable `revision_gap` until the missing one came (OPS-11) |
+| of an event with a receipt here | the original receipt; a different digest is rejected permanently (OPS-09, OPS-10) |
+| the next one | the handler runs and the receipt is written |
+| beyond the next one | a gap is recorded, no receipt; retryable `revision_gap` until the gap is filled (OPS-11) |
 | already applied, by another event | non_retryable `identity_conflict` |
 
-Aggregates do not wait for each other (ORD-03). A mutation that returns a `Retry` keeps what it wrote and leaves the
-revision where it was; later events of the aggregate then wait as behind a gap.
+Aggregates do not wait for each other (ORD-03). A handler that returns a `Retry` keeps its writes and leaves the
+revision unchanged, so later events of the aggregate wait as they would behind a gap.
 """
 
 from __future__ import annotations
@@ -232,7 +232,7 @@ class Projection:
 
 
 class _ProjectionInbox(DecidingInbox):
-    """Runs events in the order of their aggregates, between meeting and moving them."""
+    """Runs events in revision order, locking their aggregates first and advancing them afterwards."""
 
     @override
     def order(self, item: Arrived, /) -> tuple[object, ...]:

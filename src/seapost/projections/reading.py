@@ -1,8 +1,8 @@
-"""How readers follow the pointer: always one version, old or new, never neither.
+"""Reads through the active-version pointer, so that a reader always sees exactly one version during a cutover.
 
-Readers that ask one question use a switching view: the branch of a version that is not current is not even scanned,
-because its condition is known before the first row. Readers that ask several take one snapshot, or ask for the version
-first and read its tables: they stay where they are until its rollback time has passed.
+A single query can use a switching view: the branch of an inactive version is not scanned, because its condition
+is evaluated before the first row. For several queries, use one snapshot, or look up the version first and read its
+tables, which are kept until its rollback period has passed.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ if TYPE_CHECKING:
 
 
 def current(connection: Connection[Any], name: str) -> str | None:
-    """The version of a projection that is read now; None when the projection is not known here."""
+    """The active version of a projection; None if the projection is not registered here."""
     return store.current(connection, name=name)
 
 
 def applied(connection: Connection[Any], name: str, event_ids: Sequence[UUID]) -> bool:
-    """Whether the version that is read now has applied all of these events: read your own writes (F41)."""
+    """Whether the active version has applied all of these events; for read-your-writes consistency (F41)."""
     _, is_applied = store.applied(connection, name=name, event_ids=event_ids)
     return is_applied
 

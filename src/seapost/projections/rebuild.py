@@ -1,17 +1,17 @@
-"""Builds a version of a projection beside the one that is read: resumable, at a limited rate, fenced by its claim.
+"""Builds a version of a projection beside the active one: resumable, rate-limited and fenced by its claim.
 
 ```python
 report = Rebuild(orders_v2, dsn, actor="maria").run()
 ```
 
-Authority: the receipts. What has one is done, so a rebuild that was killed is simply started again, in whichever order
-events come. The claim it takes fences a former rebuild of the same version: whatever that one still has in flight
-either commits before the claim is granted or is refused.
+Receipts record the progress, so a killed rebuild is simply started again, whatever the order of the events.
+Its claim fences any earlier rebuild of the same version, whose open transactions either commit before the claim
+is granted or are rejected.
 
-The source is read in passes, further sources first. A pass folds what has no receipt; an event that waits for an
-earlier revision is met again by the next one. A pass that finds less than a batch, and leaves nothing waiting, ends
-the rebuild, and the version follows as a shadow. Nothing but the view is changed: the session's role must not be able
-to append events (F39).
+Events are read in passes, additional sources first. A pass applies the events without a receipt; one that waits for
+an earlier revision is read again by the next pass. The rebuild ends after a pass that finds less than a batch and
+leaves nothing waiting, and the version becomes a shadow. Only the view is changed: the session's role must not be
+able to append events (F39).
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ RATE_SLICE_SECONDS: Final = 0.25
 
 
 class Source(Protocol):
-    """Events that are not in the tables of this database: files, for instance."""
+    """A source of events outside this database's tables, such as files."""
 
     def batches(self, after: UUID, limit: int) -> Iterator[Sequence[SourceEvent]]:
         """Batches of at most `limit` events after this one, in the order of their identifiers."""
@@ -57,12 +57,12 @@ class Source(Protocol):
 
 
 class Progress(NamedTuple):
-    """How far a rebuild is.
+    """The progress of a rebuild.
 
     Attributes:
         done: events with a receipt of this version.
-        expected: events of the source that it folds in all.
-        per_second: of this run, so far.
+        expected: total events in the source that this version handles.
+        per_second: the average rate of this run.
     """
 
     done: int
@@ -71,20 +71,20 @@ class Progress(NamedTuple):
 
     @property
     def seconds_left(self) -> float | None:
-        """At this pace; None before anything was folded."""
+        """The estimate at the current rate; None until an event has been applied."""
         return max(0, self.expected - self.done) / self.per_second if self.per_second else None
 
 
 @dataclass(frozen=True, slots=True)
 class RebuildSettings:
-    """How a rebuild works.
+    """The settings of a rebuild.
 
     Attributes:
-        workers: threads that share the aggregates, each with a connection of its own.
-        batch: most events of one transaction.
-        rate: most events a second, of all workers; None is as fast as it goes.
-        on_poison: what becomes of an event that the fold refuses.
-        role: taken on by its sessions, where the login has more rights than a consumer.
+        workers: threads that divide the aggregates between them, each with its own connection.
+        batch: maximum events per transaction.
+        rate: maximum events per second across all workers; None is unlimited.
+        on_poison: what to do with an event that cannot be applied.
+        role: the role that its sessions assume, if the login has more privileges than a consumer.
         behind_pooler: the DSN points to a transaction pooler, so no session state is set and no role can be assumed.
     """
 
@@ -106,14 +106,14 @@ class RebuildSettings:
 
 @dataclass(frozen=True, slots=True)
 class RebuildReport:
-    """What a run of a rebuild did.
+    """The result of one run of a rebuild.
 
     Attributes:
-        applied: events folded by this run.
-        waiting: events that still wait for a revision that the source does not hold.
-        skipped: events passed over, by policy.
-        state: of the version now.
-        is_complete: whether the last pass left nothing behind; what comes afterwards is for the feed.
+        applied: events applied by this run.
+        waiting: events that still wait for a revision that is missing from the source.
+        skipped: poison events that were skipped.
+        state: the version's state afterwards.
+        is_complete: whether the last pass left no event unapplied; a feed applies later events.
     """
 
     applied: int
@@ -127,7 +127,7 @@ class RebuildReport:
 
 @dataclass(slots=True)
 class _Counts:
-    """What all workers have done, in one place."""
+    """The totals of all workers."""
 
     applied: int = 0
     skipped: int = 0
@@ -145,7 +145,7 @@ class _Pass(NamedTuple):
 
 
 def _is_behind(ended: _Pass, batch: int) -> bool:
-    """Whether another pass is worth it: events come all the time, so the last one never finds nothing at all."""
+    """Whether another pass is needed. Events keep arriving, so even the last pass may find a few."""
     return ended.applied >= batch or bool(ended.applied and ended.waiting)
 
 
@@ -153,9 +153,9 @@ class Rebuild:
     """One run of a rebuild.
 
     Args:
-        dsn: of the consumer's database, as a role that is a consumer and may change the view's tables.
-        actor: who asks, for the audit.
-        sources: what is read before the hot tables.
+        dsn: the consumer's database, with a consumer role that may change the view's tables.
+        actor: recorded in the audit log.
+        sources: additional sources, read before the live tables.
     """
 
     def __init__(
@@ -178,11 +178,11 @@ class Rebuild:
         self._started = 0.0
 
     def run(self, progress: Callable[[Progress], None] | None = None) -> RebuildReport:
-        """Fold the source until nothing is left that can be folded.
+        """Apply the source's events until no more can be applied.
 
         Raises:
             ClaimFenced: another rebuild took the version over.
-            Poisoned: an event cannot be folded, and the policy is to stop.
+            Poisoned: an event cannot be applied, and the policy is to stop.
             InvalidSetting: the session could append events.
             psycopg.Error: the database stayed unreachable.
         """
@@ -265,7 +265,7 @@ class Rebuild:
             return store.applied(connection, target=self._projection.target)
 
     def _further_pass(self, whole: Feeder, look: Callable[[], None]) -> _Pass:
-        """Read the further sources; again only while some of their events wait for an earlier revision."""
+        """Read the additional sources, repeating only while some of their events wait for an earlier revision."""
         applied = waiting = 0
         for source in self._sources:
             for events in source.batches(FIRST, self._settings.batch):
@@ -290,7 +290,7 @@ class Rebuild:
         return _Pass(applied, waiting)
 
     def _again(self, act: Callable[[], Step]) -> Step:
-        """Try again after what says nothing about any event, a few times."""
+        """Retry a few times after a transient error."""
         for attempt in range(ATTEMPTS_MAX):
             try:
                 return act()
@@ -301,7 +301,7 @@ class Rebuild:
         raise AssertionError  # the last attempt returns or raises
 
     def _slow_down(self) -> None:
-        """Keep to the rate."""
+        """Sleep as needed to respect the rate limit."""
         if self._settings.rate is None:
             return
         while not self._stop.is_set():

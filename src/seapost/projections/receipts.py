@@ -1,8 +1,8 @@
-"""The receipts of a fold: by a template where the type says nothing but which event it is about.
+"""Builds receipts from a template when their type has no custom fields.
 
-A receipt that its class assembles costs as much as the whole rest of a set-based fold. Where no handler adds anything,
-the candidates of one pair differ in event and digest alone, so one assembled sample serves all; the first real receipt
-of each pair is assembled as well, and compared.
+Building receipts through their class costs as much as the rest of a set-based batch. Without custom fields, the
+candidates of one event type and schema version differ only in event ID and digest, so one sample is the template
+for all. The first real receipt of each such pair is also built through the class, and compared.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ _DIGEST: Final = "feed" * 16
 
 
 class ReceiptTemplates:
-    """Writes the candidates of receipts that follow from their event alone.
+    """Writes the candidates of receipts that depend only on their event.
 
     Args:
-        receipts: of the projection's inbox.
+        receipts: the receipt writer of the projection's inbox.
         model: the receipt type.
     """
 
@@ -37,7 +37,7 @@ class ReceiptTemplates:
         """The canonical bytes that the digest of the receipt covers.
 
         Raises:
-            ContractError: the template does not write what the class assembles.
+            ContractError: the template's output differs from the class's.
         """
         pair = (subject.event_type, subject.schema_version)
         template = self._templates.get(pair)

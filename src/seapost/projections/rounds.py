@@ -1,7 +1,7 @@
-"""The revisions of one transaction: which events may be applied, and what is written about the others.
+"""Revision checks of one inbox transaction: which events may be applied, and which gaps are recorded.
 
-Authority: the aggregate rows, locked from `meet` to the commit. The events stand in the order of their aggregates and
-revisions, so what may run follows from the revision reached so far, be it the stored one or that of the event before.
+The aggregate rows are locked from `meet` until the commit. Events are sorted by aggregate and revision, so each is
+checked against the revision reached so far: the stored one, or that of the preceding event.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ def key_of(item: Arrived) -> AggregateKey:
 
 
 class Revisions:
-    """A round of a projection (`seapost.inbox.deciding.Round`)."""
+    """A projection's implementation of the inbox's `Round` protocol."""
 
     def __init__(
         self, transaction: Connection[Any], consumer: str, target: ProjectionTarget, items: Sequence[Arrived]
@@ -51,9 +51,9 @@ class Revisions:
         self._applied: list[tuple[UUID, bytes]] = []
 
     def verdict(self, position: int, results: Sequence[object]) -> Verdict:
-        """None for the next revision of the aggregate."""
+        """None if the event is the next revision of its aggregate; otherwise its outcome."""
         if results and results[-1] is NOT_STARTED:
-            return NOT_STARTED  # its predecessor is only postponed, which is no gap
+            return NOT_STARTED  # its predecessor was only deferred, which is not a gap
         self._take(results)
         key, revision = self._keys[position], self._items[position].received.aggregate.revision
         expected = self._reached[key] + 1
@@ -66,7 +66,7 @@ class Revisions:
         return Retry(f"revision {expected} of the aggregate has not been applied", code=ErrorCode.REVISION_GAP)
 
     def close(self, results: Sequence[object]) -> None:
-        """Move the aggregates, keep the envelopes of other databases' events, and record the gaps."""
+        """Advance the aggregates, store the envelopes of other databases' events, and record the gaps."""
         self._take(results)
         if self._applied:
             _ = store.accept(self._transaction, events=self._applied)
@@ -80,7 +80,7 @@ class Revisions:
             metrics.revision_gaps(self._consumer, open_gaps)
 
     def _take(self, results: Sequence[object]) -> None:
-        """Count the event before this one, if it was applied."""
+        """Record the preceding event, if it was applied."""
         if results and not isinstance(results[-1], Exception):
             position = len(results) - 1
             key = self._keys[position]

@@ -1,4 +1,4 @@
-"""What was appended: seen from inside the transaction that appended it, or after its commit."""
+"""Reads appended events, from inside the appending transaction or after its commit."""
 
 from __future__ import annotations
 
@@ -130,7 +130,7 @@ def _connection(target: object) -> Generator[psycopg.Connection[Any]]:
             yield connection
         return
     inner = target
-    for _ in range(NESTING_MAX):  # Session → Connection → pooled connection → psycopg's, whatever there is of it
+    for _ in range(NESTING_MAX):  # unwrap Session → Connection → pooled connection → psycopg connection
         if isinstance(inner, psycopg.Connection):
             yield inner
             return

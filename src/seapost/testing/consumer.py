@@ -1,4 +1,4 @@
-"""A consumer for tests: it keeps what it was given, answers with real receipts, and fails when it is told to."""
+"""A consumer for tests that records its events, returns real receipts, and fails on request."""
 
 from __future__ import annotations
 

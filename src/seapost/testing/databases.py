@@ -1,7 +1,7 @@
 """Real databases for tests: one server per test process, migrated templates, a clone per test.
 
-The server comes out of the wheel, made for throwing away; or it is one that already runs, as a superuser, which several
-test processes may share. A clone takes about 30 ms. Nothing here is for production data.
+The server is either a temporary embedded one, or an existing one, used as a superuser, that several test processes may
+share. A clone takes about 30 ms. Do not use this with production data.
 """
 
 from __future__ import annotations
@@ -94,7 +94,7 @@ class TestDatabase:
         """Assert that each delivery has exactly one state and no related row is missing (view `audit_places`)."""
         with ThreadPoolExecutor(1) as thread:
             defects = thread.submit(asyncio.run, self._defects()).result()
-        assert not defects, f"audit_places reports {defects[:DEFECTS_SHOWN]}"  # noqa: S101 - what a test calls it for
+        assert not defects, f"audit_places reports {defects[:DEFECTS_SHOWN]}"  # noqa: S101 - a test assertion
 
     def kill(self, process_id: int) -> None:
         """Terminate a backend of this database and wait for it to exit."""

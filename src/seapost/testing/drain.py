@@ -1,7 +1,7 @@
-"""Delivering everything that is due, now, in the test's own process: the real claims, calls, receipts and settles.
+"""Delivers all due events in the test's own process, with the real code for claims, calls, receipts and settling.
 
-Only the loops are missing: nothing sleeps, wakes or runs in the background. Retries come at once, up to a number of
-attempts; after those a delivery is left waiting, as it would be for a consumer that stays away.
+Only the loops are missing: nothing sleeps or runs in the background. Retries are immediate, up to a maximum number
+of attempts; after that the delivery stays pending, as it would with an unavailable consumer.
 """
 
 from __future__ import annotations
@@ -225,7 +225,7 @@ class Line:
         return True
 
     def _bounded(self, claim: Claim, outcome: Outcome, attempts_max: int) -> Outcome:
-        """A wish for a retry after the last attempt is put off."""
+        """Delay a retry that is requested after the last allowed attempt."""
         if isinstance(outcome, Retryable) and claim.attempt_number >= attempts_max:
             return replace(outcome, retry_after_seconds=max(outcome.retry_after_seconds or 0.0, LATER_SECONDS))
         return outcome

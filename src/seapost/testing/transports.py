@@ -134,7 +134,7 @@ async def tells_the_consumer_its_deadline(connect: Connect) -> None:
 
 
 async def reports_a_failed_consumer_as_unanswered(connect: Connect) -> None:
-    """The dispatcher isolates an event that crashes its consumer only if `answered` is False."""
+    """The dispatcher can find an event that crashes its consumer only if `answered` is False."""
 
     async def receive(request: DeliveryRequest) -> Sequence[Outcome]:
         if b"crash" in request.deliveries[0].envelope:
