@@ -1,8 +1,8 @@
-"""The automatic consumer: pulls, runs handlers, acknowledges what a handler has returned from, and reconnects.
+"""The automatic consumer: pulls events, runs handlers, acknowledges the events they complete, and reconnects.
 
-It acknowledges only after the handler has completed without an exception (SDK-09), so the handler commits its own
-inbox first. Delivery is at least once: the same event may come again, and the handler decides by its inbox (SDK-10).
-All decisions are made in `consuming.py`; here are the two ways to wait for sockets and to run handlers.
+It acknowledges only after the handler has returned without an exception (SDK-09), so the handler commits its own
+inbox first. Delivery is at least once, and the handler deduplicates with its inbox (SDK-10).
+`Consumption` holds the protocol logic; this module has the asyncio and threaded I/O around it.
 """
 
 from __future__ import annotations
@@ -30,9 +30,9 @@ from orbit.sdk.values import ReceivedEvent
 
 OPEN_SECONDS: Final = 10.0
 LOOK_SECONDS: Final = 1.0
-"""How often the asynchronous consumer looks whether its connection still answers."""
+"""How often the asynchronous consumer checks that its connection is still responsive."""
 TICK_SECONDS: Final = 0.1
-"""How often the synchronous consumer looks up from its socket."""
+"""How often the synchronous consumer interrupts its wait on the socket."""
 
 
 class AsyncEventConsumer(BaseConsumer):
@@ -126,7 +126,7 @@ class AsyncEventConsumer(BaseConsumer):
                 self._reports.add(self._spawn(finish(result)))
 
     async def _watch(self, serving: asyncio.Task[None]) -> None:
-        """Wait until nothing is left to be done, and give up a connection that has stopped answering."""
+        """Wait until draining has finished, dropping a connection that has become unresponsive."""
         was_silent = False
         while not serving.done() and not self._core.finished_draining:
             while len(self._tasks) - len(self._reports) < self._capacity:  # also replaces a task that was cancelled
@@ -144,7 +144,7 @@ class AsyncEventConsumer(BaseConsumer):
             was_silent = silent
 
     async def _end(self, serving: asyncio.Task[None]) -> None:
-        """Close with 1000, and raise what the connection ended with."""
+        """Close with 1000, and raise the error that ended the connection."""
         if self._socket is not None:
             await self._socket.close()
         if not serving.done():
@@ -159,7 +159,7 @@ class AsyncEventConsumer(BaseConsumer):
                 await asyncio.wait_for(self._nudge.wait(), LOOK_SECONDS)
 
     async def _serve(self) -> None:
-        """Connect, converse, and connect again."""
+        """Connect, serve the connection, and reconnect."""
         while not self._core.finished_draining:
             try:
                 await self._converse(await dial_async(self._access, OPEN_SECONDS))
@@ -192,7 +192,7 @@ class AsyncEventConsumer(BaseConsumer):
             await socket.close()
 
     async def _keep_pulling(self, socket: AsyncSocket) -> None:
-        """Pull as soon as there are places; those that come free in one go are filled by one pull."""
+        """Pull as soon as slots are free; slots that become free together are filled by one pull."""
         with contextlib.suppress(SocketClosed):
             while True:
                 await self._places.wait()
@@ -316,7 +316,7 @@ class EventConsumer(BaseConsumer):
             time.sleep(TICK_SECONDS)
 
     def _serve(self) -> None:
-        """Connect, converse, and connect again."""
+        """Connect, serve the connection, and reconnect."""
         while not self._core.finished_draining:
             try:
                 self._converse(dial(self._access, OPEN_SECONDS))
@@ -327,7 +327,7 @@ class EventConsumer(BaseConsumer):
                     time.sleep(min(left, TICK_SECONDS))
 
     def _converse(self, socket: Socket) -> None:
-        """Serve one connection until it ends or nothing is left to be done."""
+        """Serve one connection until it ends or draining has finished."""
         self._socket = socket
         try:
             with self._lock:
@@ -366,7 +366,7 @@ class EventConsumer(BaseConsumer):
         self._pull(socket)
 
     def _pull(self, socket: Socket) -> None:
-        """Pull as soon as there are places; those that come free in one go are filled by one pull."""
+        """Pull as soon as slots are free; slots that become free together are filled by one pull."""
         if self._events.empty():
             with self._lock:
                 requests = self._core.requests()

@@ -1,4 +1,4 @@
-"""What the asynchronous and the threaded consumer share: arguments, statistics, and what a callback's failure means."""
+"""The base of the asynchronous and threaded consumers: arguments, statistics and handling of callback errors."""
 
 from __future__ import annotations
 

@@ -1,14 +1,14 @@
-"""What the automatic consumer knows and decides, without socket, task or thread; both consumers are shells around it.
+"""The automatic consumer's state machine, without sockets, tasks or threads. Both consumers wrap it.
 
-    received(delivery) → started → finished → ack out → ack_result: gone
-                                 ↘ failed → nack out, if negotiated: gone; the delivery comes back after its backoff
+    received(delivery) → started → finished → ACK sent → ack_result: removed
+                                 ↘ failed → NACK sent, if negotiated: removed; redelivered after its backoff
 
-An event is *running* from its receipt until its handler ends, and takes one place of `capacity` (SDK-13). A redelivery
-of a running event only replaces its proof (SDK-12). An event that is not running starts a handler, whatever was
-received before: only the handler's durable inbox decides (SDK-10). A proof stays *unanswered* from the ACK until its
-`ack_result`, and is sent again on every new connection until then (SDK-11).
+An event is *running* from its arrival until its handler ends, and occupies one slot of `capacity` (SDK-13). A
+redelivery of a running event only replaces its proof (SDK-12). Any other event starts a handler, even if it was
+received before: only the handler's durable inbox deduplicates (SDK-10). A proof is *unanswered* from the ACK until
+its `ack_result`, and is resent on every new connection until then (SDK-11).
 
-Not thread-safe: the synchronous shell calls it under a lock.
+Not thread-safe: the synchronous consumer calls it under a lock.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from orbit.sdk.waiting import STABLE_SECONDS, Backoff
 from orbit.wire.nack import NACK_PROTOCOL
 
 PATIENCE_SECONDS: Final = 20.0
-"""How long after its `wait` a pull, or an ACK, may stay without a frame before the connection counts as lost (F60)."""
+"""How long a reply to an ACK, or to a pull after its `wait`, may take before the connection counts as lost (F60)."""
 GRACE_SECONDS: Final = 25.0
 
 ErrorReport = Callable[[ReceivedEvent | None, Exception], object]
@@ -48,7 +48,7 @@ def log_failure(event: ReceivedEvent | None, error: Exception) -> None:
 
 @dataclass(slots=True)
 class _Place:
-    """One running event: what its handler was given, and the newest proof."""
+    """One running event: the object passed to its handler, and the newest proof."""
 
     event: ReceivedEvent
     newest: ReceivedEvent
@@ -61,9 +61,9 @@ class Consumption:
 
     Attributes:
         backoff: how long to wait before a reconnect.
-        problem: code of the fatal error of the connection that is open.
-        draining: nothing new is pulled or started; what runs is finished and acknowledged.
-        deadline: `time.monotonic()` after which draining ends anyway; None while nothing limits it.
+        problem: the code of the fatal error on the current connection.
+        draining: nothing new is pulled or started; running handlers finish and are acknowledged.
+        deadline: the `time.monotonic()` at which draining ends regardless; None for no limit.
     """
 
     def __init__(
@@ -103,7 +103,7 @@ class Consumption:
         return frames.hello(self._next_id(), self._subscription_id, self._capacity, CLIENT_NAME)
 
     def lost(self, error: OrbitSdkError) -> float:
-        """The connection ended, or none came about; how long to wait before the next. Raises what is terminal."""
+        """Record a lost connection or failed attempt, and return the reconnect delay. Raises a terminal error."""
         lasted = 0.0 if self._connected_at is None else time.monotonic() - self._connected_at
         self._connected_at = None
         self._pull = None
@@ -117,12 +117,12 @@ class Consumption:
         return pause_asked_by(error) + self.backoff.after_failure()
 
     def ended(self) -> None:
-        """`run` is over, and with it the connection, if there was one."""
+        """Record that `run` has ended, along with its connection."""
         self._connected_at = None
 
     @property
     def silent(self) -> Unreachable | None:
-        """Why the connection must be given up: it is open, yet what it owes does not come (F60)."""
+        """An error if the connection is open but an expected frame is overdue (F60); otherwise None."""
         owes_pull = self._pull is not None
         if not owes_pull and not self._unanswered and self._connected_at is not None:
             return None
@@ -134,7 +134,7 @@ class Consumption:
     # Frames
 
     def received(self, text: str | bytes) -> tuple[ReceivedEvent | None, list[str]]:
-        """Take in one frame: the event whose handler is to be started, and frames to send. Raises BadFrame."""
+        """Process one frame. Return the event to start a handler for, and frames to send. Raises BadFrame."""
         frame = frames.read(text)
         self._frame_at = time.time()
         self._last_sign = time.monotonic()
@@ -162,7 +162,7 @@ class Consumption:
         return nacks if (pull := self.pull()) is None else [*nacks, pull]
 
     def pull(self) -> str | None:
-        """The next pull, if there are free places and none is open; `max` is the number of free places."""
+        """The next pull, if slots are free and no pull is outstanding; `max` is the number of free slots."""
         free = self._capacity - len(self._running)
         if free < 1 or self._pull is not None or self.draining or self._connected_at is None:
             return None
@@ -171,7 +171,7 @@ class Consumption:
         return frames.pull(self._pull, free, self._wait)
 
     def _confirmed(self) -> list[str]:
-        """The subscription is confirmed: send again what got no answer on an earlier connection."""
+        """Once the subscription is confirmed, resend the ACKs that got no answer on an earlier connection."""
         self._connected_at = time.monotonic()
         again, self._unanswered = self._unanswered, {}
         return [self._ack(proof) for proof in again.values()]
@@ -219,7 +219,7 @@ class Consumption:
     # Handlers
 
     def finished(self, event: ReceivedEvent) -> str:
-        """The handler returned: the ACK with the newest proof (SDK-09, SDK-12)."""
+        """Record that the handler returned, and return the ACK with the newest proof (SDK-09, SDK-12)."""
         return self._ack(self._running.pop(event.event_id).newest.proof)
 
     def failed(self, event: ReceivedEvent) -> None:
@@ -235,7 +235,7 @@ class Consumption:
                 _log.warning("the handler of %r is still running after %g s", place.event, LEASE_SECONDS)
 
     def report(self, event: ReceivedEvent | None, error: Exception) -> None:
-        """Tell `on_error`, or the log where there is none; neither can stop the consumer."""
+        """Call `on_error`, or log if there is none. Neither can stop the consumer."""
         try:
             self._on_error(event, error)
         except Exception:  # noqa: BLE001 - the user's code
@@ -252,15 +252,15 @@ class Consumption:
         self._numbers += 1
         return f"r{self._numbers}"
 
-    # The end
+    # Shutdown
 
     def stop(self, grace: float) -> None:
-        """Pull no more; what runs has `grace` seconds. Takes no lock, so that a signal handler may call it."""
+        """Stop pulling and give handlers `grace` seconds. Takes no lock, so that a signal handler may call it."""
         self.deadline = time.monotonic() + grace
         self.draining = True
 
     def wind_down(self) -> None:
-        """Stop after a terminal error; a grace period that the application has set stands."""
+        """Stop after a terminal error, keeping any grace period that the application has set."""
         if self.deadline is None:
             self.stop(GRACE_SECONDS)
 
@@ -276,7 +276,7 @@ class Consumption:
 
     @property
     def is_running(self) -> bool:
-        """A handler runs."""
+        """Whether any handler is running."""
         return bool(self._running)
 
     @property
@@ -286,22 +286,22 @@ class Consumption:
 
     @property
     def overdue(self) -> bool:
-        """The grace is over."""
+        """Whether the grace period has expired."""
         return self.deadline is not None and time.monotonic() >= self.deadline
 
     @property
     def finished_draining(self) -> bool:
-        """Nothing is left to be done: no handler runs, no ACK or NACK is outstanding, or the grace is over."""
+        """Whether no handler, ACK or NACK is outstanding, or the grace period has expired."""
         return self.draining and (self.overdue or not (self.unconfirmed or (self._failed and self.is_connected)))
 
     def raise_end(self) -> None:
-        """Raise why the consumer ended by itself, if it did (WSS-15)."""
+        """Raise the error that stopped the consumer, if any (WSS-15)."""
         if self._end is not None:
             raise self._end
 
     @property
     def stats(self) -> ConsumerStats:
-        """As SDK-18 lists them."""
+        """The statistics that SDK-18 lists."""
         return ConsumerStats(
             connected=self._connected_at is not None,
             last_frame_at=self._frame_at,

@@ -1,4 +1,4 @@
-"""What a task runner tells the server about its attempts: heartbeats, and results in batches."""
+"""Sends a task runner's heartbeats and batched results to the server."""
 
 from __future__ import annotations
 
@@ -82,8 +82,8 @@ class Reporter:
             return await self._confirm_alone(unknown_failure(result.claim, error))
 
     async def _send_waiting(self) -> None:
-        """After a failed batch each result is sent alone, which isolates a bad one and suits older servers."""
-        await asyncio.sleep(0)  # handlers that finished in the same pass of the loop join in
+        """After a failed batch each result is sent alone, which finds a bad one and works with older servers."""
+        await asyncio.sleep(0)  # lets handlers that finished in the same event loop iteration join the batch
         batch, self._waiting = self._waiting, []
         self._outcomes.update(dict.fromkeys(batch))
         try:
@@ -103,7 +103,7 @@ class Reporter:
                     result_text=item.result,
                 )
             except OrbitSdkError as error:
-                # A result that the server always fails on must not hold its slot for ever.
+                # A result that the server always fails on must not hold its slot indefinitely.
                 server_errors += isinstance(error, OrbitApiError) and error.status == HTTPStatus.INTERNAL_SERVER_ERROR
                 if is_terminal(error) or server_errors > RETRIES_MAX:
                     raise

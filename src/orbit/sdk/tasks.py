@@ -1,4 +1,4 @@
-"""The operations of a producer and a worker (section 14), each as the call that it is."""
+"""The producer and worker operations (section 14), each built as a `Call`."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""What the SDK hands out: received events, proofs, answers to ACKs, pages; and the models of the HTTP bodies.
+"""The SDK's return values (received events, proofs, ACK results and pages) and the models of the HTTP bodies.
 
-A lease secret is held in memory only (SDK-08): `repr` leaves it out, and pickling what holds one is refused, because
-a pickle is written somewhere. Whoever keeps a proof on purpose takes its three members.
+A lease secret is held in memory only (SDK-08): `repr` omits it, and objects that hold one cannot be pickled, because
+pickles are usually stored. To persist a proof deliberately, read its three fields.
 """
 
 from __future__ import annotations
@@ -56,14 +56,14 @@ _CATEGORIES: Final = MappingProxyType(
 
 
 class _InMemoryOnly:
-    """Holds a secret: copies by pickling are refused."""
+    """Holds a secret, so it cannot be pickled."""
 
     __slots__ = ()
 
     def __reduce__(self) -> NoReturn:
         raise TypeError(f"{type(self).__name__} contains a lease secret and cannot be pickled")
 
-    def __copy__(self) -> Any:  # noqa: ANN401 - frozen: the copy is the thing itself
+    def __copy__(self) -> Any:  # noqa: ANN401 - immutable, so it is its own copy
         return self
 
     def __deepcopy__(self, _memo: object) -> Any:  # noqa: ANN401
@@ -193,7 +193,7 @@ class ReceivedEvent(_InMemoryOnly):
 
     @property
     def result_text(self) -> str:
-        """The exact text that the producer of the result sent; `null` when there is none."""
+        """The result exactly as it was submitted; `null` if there is none."""
         return raw_members(self.snapshot_text)["result"]
 
     def __copy__(self) -> ReceivedEvent:
@@ -207,7 +207,7 @@ class ReceivedEvent(_InMemoryOnly):
         return self.__copy__()
 
     def __repr__(self) -> str:
-        """Which delivery of which event; neither the secret nor the result."""
+        """Identify the delivery and event, omitting the secret and the result."""
         return (
             f"ReceivedEvent(event_id={self.event_id!r}, event_type={self.event_type!r}, sequence={self.sequence}, "
             f"delivery_id={self.delivery_id!r}, lease_epoch={self.lease_epoch}, "

@@ -1,4 +1,4 @@
-"""`seapost backpressure`: how many deliveries may wait for a destination, and what append does with more."""
+"""`seapost backpressure`: sets and lists backlog limits, and what append does when one is reached."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""`seapost bootstrap`: take over the events that an old outbox of this database holds, while it is still written to.
+"""`seapost bootstrap`: backfills events from a legacy outbox in this database while it is still being written to.
 
-Every command can be run again. `run` goes on where it was; `run --finish` verifies everything and writes the evidence.
+Every command is safe to run again. `run` resumes; `run --finish` verifies everything and writes the report.
 """
 
 from __future__ import annotations
@@ -169,7 +169,7 @@ def evidence(
 
 
 class _Told:
-    """Moves a bar on by what a run tells, and says once when it waits."""
+    """Advances a progress bar during an import, and prints one notice when the import waits."""
 
     def __init__(self, bar: Bar, output: Output) -> None:
         self._bar = bar
@@ -233,7 +233,7 @@ def _plan_blocks(found: Plan) -> list[Block]:
 
 @contextmanager
 def _connected(dsn: str | None, config: Path | None) -> Generator[psycopg.Connection[Any]]:
-    """One session that reads the old table with the login's own rights; its statements may take their time."""
+    """One session that reads the legacy table with the login's own privileges and allows long statements."""
     database = load_settings(file=config, flags={("database", "dsn"): dsn}).database
     timeouts = RoleTimeouts(0, database.lock_timeout_seconds, database.idle_in_transaction_timeout_seconds)
     if database.behind_pooler and database.direct_dsn is None:

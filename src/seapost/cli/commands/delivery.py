@@ -1,4 +1,4 @@
-"""`seapost delivery`: one delivery, where it stands, and every attempt at it."""
+"""`seapost delivery`: shows a delivery's state and attempts."""
 
 from __future__ import annotations
 

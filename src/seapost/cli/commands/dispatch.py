@@ -1,4 +1,4 @@
-"""`seapost dispatch`: the worker that carries due deliveries to their consumers and settles what comes back."""
+"""`seapost dispatch`: runs the dispatcher, which sends due deliveries to consumers and records the outcomes."""
 
 from __future__ import annotations
 

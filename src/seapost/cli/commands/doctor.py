@@ -1,4 +1,4 @@
-"""`seapost doctor`: is this database what the release installs, and can its promises hold on this server?"""
+"""`seapost doctor`: checks that the schema matches this release and that the server can uphold its guarantees."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def _settled_at_once(settings: Settings) -> int:
 
 
 def exit_code(findings: Sequence[Finding]) -> ExitCode:
-    """What the command ends with; the gravest finding decides, and warnings do not count."""
+    """The exit code of the most severe finding, ignoring warnings."""
     kinds = {one.kind for one in findings}
     if FindingKind.DRIFT in kinds:
         return ExitCode.FAILED

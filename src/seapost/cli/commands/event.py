@@ -1,4 +1,4 @@
-"""`seapost event`: one stored fact and how far it has come."""
+"""`seapost event`: shows a stored event and the state of its deliveries."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`seapost init`: from nothing to a database with the schema, a settings file and a key pair; twice changes nothing."""
+"""`seapost init`: creates the schema, a settings file and a key pair. Idempotent."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ DATA_FOLDER: Final = ".seapost/postgres"
 
 @dataclass(frozen=True, slots=True)
 class Done:
-    """What `init` did with one thing."""
+    """The result of one step of `init`."""
 
     what: str
     result: str
@@ -128,7 +128,7 @@ def _settings_file(file: Path, dsn: str | None, consumer_dsn: str | None, embedd
 
 
 def _database_lines(dsn: str | None, variable: str, embedded: Path, name: str, folder: Path) -> str:
-    """Where a database is; a password never gets into the file."""
+    """The settings lines that locate a database. A password is never written to the file."""
     if dsn is None:
         path = embedded.absolute()
         shown = path.relative_to(folder) if path.is_relative_to(folder) else path
@@ -155,7 +155,7 @@ def _quoted(text: str) -> str:
 
 
 def starter_file(database: str, consumer: str | None) -> str:
-    """The first settings file: what is needed, and what is looked for first."""
+    """The initial settings file, with the required settings and the most commonly changed ones."""
     consumer_section = (
         f"\n# The consumer's database, which holds its receipts and its handlers' tables.\n[consumer]\n{consumer}"
     )

@@ -1,4 +1,4 @@
-"""`seapost migrate`: bring a database to this release; running it again changes nothing."""
+"""`seapost migrate`: upgrades a database to this release. Idempotent."""
 
 from __future__ import annotations
 

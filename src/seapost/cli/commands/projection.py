@@ -1,6 +1,6 @@
-"""`seapost projection`: versions of a view side by side: build the next one, prove it, switch to it, go back.
+"""`seapost projection`: rebuilds, verifies, cuts over to and rolls back versions of a projection.
 
-Every command is safe to run again. A rebuild goes on where it was; a switch takes the steps that are left.
+Every command is safe to run again: a rebuild or cutover resumes where it stopped.
 """
 
 from __future__ import annotations
@@ -345,14 +345,14 @@ def retire(
 
 
 class _Told:
-    """Moves a bar on by what a rebuild tells."""
+    """Advances a progress bar during a rebuild."""
 
     def __init__(self, bar: Bar) -> None:
         self._bar = bar
         self._done = 0
 
     def __call__(self, progress: Progress) -> None:
-        """Show it."""
+        """Update the bar."""
         self._bar.total(progress.expected)
         self._bar(progress.done - self._done)
         self._done = progress.done
@@ -394,7 +394,7 @@ def _database(consumer: bool, dsn: str | None, config: Path | None) -> DatabaseS
 
 @contextmanager
 def _connected(database: DatabaseSettings) -> Generator[psycopg.Connection[Any]]:
-    """One session for a command that takes its time."""
+    """One session for a long-running command."""
     options = SessionOptions(database.timeouts, database.role, database.behind_pooler, pin_search_path=False)
     with connect(part_dsn(dsn_of(database), PART), options, autocommit=True) as connection:
         yield connection

@@ -1,4 +1,4 @@
-"""`seapost receipt`: is this document a receipt, is its digest its own, and does a database agree?"""
+"""`seapost receipt`: validates a receipt and its digest, and optionally compares it with a database."""
 
 from __future__ import annotations
 
@@ -88,11 +88,11 @@ def verify(
 
 
 def decode_receipt(registry: ReceiptRegistry, text: bytes) -> tuple[ReceiptType, Receipt]:
-    """The receipt in a document and its type, found by its own digest field; its digest is computed again.
+    """Decode a receipt, identifying its type by its digest field, and recompute its digest.
 
     Raises:
-        UnknownContract: the document is no receipt of a registered type.
-        ContractError: it breaks its contract, or its digest belongs to other content.
+        UnknownContract: the document is not a receipt of a registered type.
+        ContractError: it violates its contract, or its digest does not match its content.
     """
     value = parse(text)
     if isinstance(value, dict):

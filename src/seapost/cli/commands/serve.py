@@ -1,4 +1,4 @@
-"""`seapost serve`: the endpoint where a consumer's inboxes take deliveries."""
+"""`seapost serve`: runs the HTTP receiver for a consumer's inboxes."""
 
 from __future__ import annotations
 

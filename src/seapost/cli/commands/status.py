@@ -1,4 +1,4 @@
-"""`seapost status`: how each destination stands, and whether the facts agree with each other."""
+"""`seapost status`: shows the state of each destination, and optionally audits the data for consistency."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def status(
 
 
 async def _watch(output: Output, operator: Operator, wanted: Sequence[str], every: float) -> None:
-    """Until interrupted; lines of JSON for a machine, one picture that changes for a person."""
+    """Refresh until interrupted, as JSON lines or as a live display."""
     async with operator.session() as session:
         if output.as_json or not output.is_terminal:
             while True:
