@@ -1,9 +1,9 @@
-"""Append: a fact and its deliveries become part of the caller's own transaction, and of no other.
+"""Appends events and their deliveries in the caller's transaction.
 
-Authority: the caller's transaction. Nothing here commits, rolls back or opens a connection, so an event exists exactly
-when the business change beside it does (F01). `append` and `append_async` are the same call in two colours, because
-they run inside the user's code; both are thin callers of `seapost.outbox_append_prepared_v1`. Other clients call
-`seapost.outbox_append_v1`, which validates their envelopes in the database.
+Nothing here commits, rolls back or opens a connection, so an event is stored if and only if the caller's other changes
+are (F01). `append` and `append_async` are thin wrappers around `seapost.outbox_append_prepared_v1`; both exist because
+they run inside application code. Other clients call `seapost.outbox_append_v1`, which validates their envelopes in the
+database.
 """
 
 from __future__ import annotations
@@ -139,7 +139,7 @@ def _prepare(
     generated |= _producer_mark(event, options.get("producer"), revision)
     if (not_before := options.get("not_before")) is not None or revision == "next":
         prepared = replace(prepared, not_before=_not_before(not_before), next_revision=revision == "next")
-    return marked(prepared, generated if given else 0)  # a fresh id can only be repeated with these very bytes
+    return marked(prepared, generated if given else 0)  # a generated ID can only recur with identical bytes
 
 
 def _producer_mark(event: Event, producer: str | None, revision: Revision) -> int:
@@ -158,7 +158,7 @@ def _not_before(given: object) -> datetime | None:
 
 
 def key_text(key: object) -> str:
-    """The aggregate ID as an envelope holds it; raises `ContractError` unless `key` is a `Key`."""
+    """Return the aggregate ID as stored in an envelope; raise `ContractError` unless `key` is a `Key`."""
     if isinstance(key, str):
         return key
     if isinstance(key, UUID):
@@ -241,9 +241,9 @@ class Batch(NamedTuple):
 
 
 def batch_of(events: Iterable[PreparedEvent]) -> Batch:
-    """What one call appends. Errors as `envelopes_of`."""
+    """Build the arguments of one append call. Raises the same errors as `envelopes_of`."""
     events = list(events)
-    # An event that release 0.1 pickled has no mark, and neither of the other two attributes.
+    # An event pickled by release 0.1 has no mark, `next_revision` or `not_before`.
     plain = [one.envelope for one in events if mark_of(one) == 0 and not (one.next_revision or one.not_before)]
     if len(plain) == len(events) <= EVENTS_PER_CALL_MAX:
         return Batch(plain, None)
@@ -261,7 +261,7 @@ def envelopes_of(events: Iterable[PreparedEvent]) -> list[bytes]:
 
     Raises:
         LimitExceeded: more than 10,000 events.
-        InvalidEnvelope: a consumer could not open an event that `prepare` did not make.
+        InvalidEnvelope: an event that did not come from `prepare` has an invalid envelope.
     """
     envelopes = [_validated(event) if mark_of(event) is None else event.envelope for event in events]
     if len(envelopes) > EVENTS_PER_CALL_MAX:
@@ -289,7 +289,7 @@ def _validated(event: PreparedEvent) -> bytes:
 
 
 def _require_transaction(connection: psycopg.Connection[Any] | psycopg.AsyncConnection[Any]) -> None:
-    """In autocommit mode an event would commit alone, without the change it speaks of."""
+    """Reject autocommit mode, where the event would commit separately from the change it describes."""
     if not hasattr(connection, "pgconn"):
         raise InvalidSetting(
             f"seapost.append takes a psycopg connection, not {type(connection).__qualname__}; "

@@ -1,4 +1,4 @@
-"""What a producer declares once: its events, and which destination must learn each of them."""
+"""A producer's declaration of its events and their destinations."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ class Destination:
     publish_only: bool = False
 
     def __post_init__(self) -> None:
-        """Refuse invalid and contradictory options."""
+        """Reject invalid and contradictory options."""
         if not isinstance(self.ordered, bool | None) or not isinstance(self.webhook, bool):
             raise ContractError(f"ordered and webhook of {self.name} must be True or False", rule="wrong_type")
         if self.webhook and (self.receipt or self.projection):
@@ -156,7 +156,7 @@ class Application:
         return derive(version, self._members.values(), events=pairs, receipts=self.receipts)
 
     def __iter__(self) -> Iterator[DeliverySetMember]:
-        """The declared lines, in the order of the definition."""
+        """The declared routes, in the order of the definition."""
         return iter(sorted(self._members.values(), key=DeliverySetMember.key))
 
     def _member(self, event: type[Event], destination: Destination) -> DeliverySetMember:

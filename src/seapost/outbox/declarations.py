@@ -1,4 +1,4 @@
-"""What each application last applied: which routes of the delivery set are its own, and its events' schemas."""
+"""The routes and payload schemas that each application last applied."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class DeclaredEvent:
 
 @dataclass(frozen=True, slots=True, order=True)
 class BreakingChange:
-    """An incompatible change within one event version; `pointer` is the field's place in the envelope."""
+    """An incompatible change within one event version; `pointer` is the field's JSON pointer in the envelope."""
 
     event_type: str
     schema_version: str
@@ -51,7 +51,7 @@ Declaration: TypeAlias = dict[Pair, DeclaredEvent]
 
 
 def dumps(declaration: Declaration) -> str:
-    """The stored form."""
+    """Serialize a declaration for storage."""
     return json.dumps([[*pair, asdict(declaration[pair])] for pair in sorted(declaration)], sort_keys=True)
 
 
@@ -61,7 +61,7 @@ def loads(text: str) -> Declaration:
 
 
 def inferred(active: DeliverySetDefinition, source_release: str) -> dict[str, Declaration]:
-    """The owner of a delivery set from release 0.1.0, which named it only in the default source release."""
+    """Infer the owner of a delivery set from release 0.1.0, which recorded it only in the default source release."""
     found = _DEFAULT_SOURCE_RELEASE.fullmatch(source_release)
     if found is None:
         return {}
