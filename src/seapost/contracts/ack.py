@@ -1,7 +1,7 @@
-"""The acknowledgement of a consumer: a closed union over the registered receipt types (DLV-06).
+"""A consumer's acknowledgement: a closed union over the registered receipt types (DLV-06).
 
-Each branch names the complete quad of one receipt under that receipt's own wire names, so that fields of
-two branches can never be mixed. A free string or a plain HTTP 200 has no place in it.
+Each branch holds the quad of one receipt under that receipt type's JSON field names, so fields of two branches cannot
+be mixed. Free text or a bare HTTP 200 is not an acknowledgement.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class ActiveConsumerAck:
-    """A decoded acknowledgement; `receipt_type` is the branch, `applied_receipt` the quad it names."""
+    """A decoded acknowledgement; `receipt_type` identifies the branch and `applied_receipt` is the receipt's quad."""
 
     destination: str
     consumer_name: str
@@ -37,10 +37,10 @@ class ActiveConsumerAck:
 
 
 def decode_ack(registry: ReceiptRegistry, document: bytes | str | dict[str, JSONValue]) -> ActiveConsumerAck:
-    """Read an acknowledgement strictly.
+    """Decode and validate an acknowledgement.
 
     Raises:
-        ContractError: it is no acknowledgement, its branch is unknown, or branches are mixed.
+        ContractError: the document is not an acknowledgement, its branch is unknown, or branches are mixed.
     """
     fields = ack_contract(registry).decode(document).to_json()
     types = {entry.ack_kind: entry for entry in registry}
@@ -58,7 +58,7 @@ def decode_ack(registry: ReceiptRegistry, document: bytes | str | dict[str, JSON
 
 
 def build_ack(registry: ReceiptRegistry, receipt: Receipt) -> bytes:
-    """The canonical bytes of the acknowledgement that names this receipt.
+    """Return the canonical bytes of the acknowledgement for this receipt.
 
     Raises:
         UnknownContract: the receipt's type is not registered.
@@ -83,20 +83,20 @@ def ack_bytes(kind: ReceiptType, receipt: Receipt) -> bytes:
 
 
 def ack_contract(registry: ReceiptRegistry) -> type[Contract]:
-    """`ActiveConsumerAck@1` over the registered kinds, as a class to decode with and to publish."""
+    """Return the `ActiveConsumerAck@1` model for the registered receipt types, for decoding and schema export."""
     return _contract_over(tuple(registry))
 
 
 @lru_cache(maxsize=64)
 def _contract_over(types: tuple[ReceiptType, ...]) -> type[Contract]:
     branches = tuple(_branch(kind) for kind in types)
-    union: Any = Union[branches]  # noqa: UP007 - the branches are known only now
+    union: Any = Union[branches]  # noqa: UP007 - the branches are known only at run time
     if len(branches) > 1:
         union = Annotated[union, Field(discriminator="kind")]
     return create_model(
         "ActiveConsumerAck",
         __base__=Contract,
-        __doc__="A consumer's answer: which event, and which receipt proves that it was applied.",
+        __doc__="A consumer's acknowledgement: identifies an event and the receipt that proves it was applied.",
         destination=(Name, ...),
         consumer_name=(Name, ...),
         event_id=(EventId, ...),
@@ -108,7 +108,7 @@ def _contract_over(types: tuple[ReceiptType, ...]) -> type[Contract]:
 
 def _branch(kind: ReceiptType) -> type[Contract]:
     ref, schema_version, algorithm, digest = _quad_names(kind.prefix)
-    # The version is a literal: a receipt of another schema version is another branch.
+    # The version is a literal, so each schema version of a receipt has its own branch.
     fields: dict[str, Any] = {
         "kind": (Literal[kind.ack_kind], ...),  # pyright: ignore[reportInvalidTypeForm]
         ref: (Identifier, ...),

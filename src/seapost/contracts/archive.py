@@ -1,7 +1,7 @@
-"""What a restore archive says of itself, and what a drill found out about it (RET-05, RET-07, REF-55).
+"""The formats of restore archives and restore drill evidence (RET-05, RET-07, REF-55).
 
-An archive is a folder of compressed JSON Lines. A line is `{"envelope":…,"facts":…}`: the canonical envelope as it was
-stored, byte for byte, and one of the `…Facts` below. Only the manifest makes the files an archive.
+An archive is a directory of compressed JSON Lines files. Each line is `{"envelope":…,"facts":…}`: the stored canonical
+envelope, byte for byte, and one of the `…Facts` models below. An archive is valid only once it has a manifest.
 """
 
 from __future__ import annotations
@@ -23,27 +23,27 @@ _Uuid = Annotated[str, Field(pattern=r"^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12
 _Text = Annotated[str, Field(min_length=1, max_length=200)]
 
 FACTS_LIMITS: Final = Limits(bytes_max=67_108_864, items_max=5_000_000)
-"""An event may have been tried for months, and every attempt is a fact."""
+"""Large, because an event may have been retried for months and every attempt is archived."""
 
 MANIFEST_LIMITS: Final = Limits(bytes_max=16_777_216, items_max=1_000_000)
 
 
 class _Large(Contract):
-    """A document that may be longer than what is sent between programs."""
+    """A document that may exceed the default size limits."""
 
     limits: ClassVar[Limits]
 
     @classmethod
     def read(cls, text: bytes) -> Self:
-        """Read a document that this release or another one wrote; errors as in `decode`."""
+        """Decode a document written by any release. Raises the same errors as `decode`."""
         return cls._decode_value(*canonicalise(text, limits=cls.limits))
 
 
 class SourceDigest(Contract):
-    """The digest of the set of members: SHA-256 over the digests of groups of 10,000 of them.
+    """The digest of an archive's events: SHA-256 over the digests of groups of 10,000 events.
 
-    A group is hashed over the identifier (16 bytes) and the envelope digest (32 bytes) of each member, in the order of
-    the identifiers. It says nothing about files, so it stays when the events move.
+    A group's digest covers the ID (16 bytes) and envelope digest (32 bytes) of each event, in ID order. It does not
+    depend on how the events are divided into files.
     """
 
     kind: Literal["members"] = "members"
@@ -52,7 +52,7 @@ class SourceDigest(Contract):
 
 
 class ArchivedDefinition(Contract):
-    """The quad of a delivery set definition that an archived event froze."""
+    """The quad of the delivery set definition under which an archived event was appended."""
 
     delivery_set_version: Label
     delivery_set_definition_schema_version: Version
@@ -61,7 +61,7 @@ class ArchivedDefinition(Contract):
 
 
 class ArchiveFile(Contract):
-    """One file, as it was written."""
+    """The manifest entry of one archive file."""
 
     name: FileName
     bytes: Positive
@@ -70,7 +70,7 @@ class ArchiveFile(Contract):
 
 
 class ArchiveManifest(_Large):
-    """The last file of an archive: without it there is none."""
+    """The file that is written last and marks an archive as complete."""
 
     limits: ClassVar[Limits] = MANIFEST_LIMITS
 
@@ -97,7 +97,7 @@ class AttemptFinish(Contract):
 
 
 class ArchivedAttempt(Contract):
-    """One attempt at a delivery."""
+    """One delivery attempt."""
 
     attempt_id: Positive
     attempt_number: Positive
@@ -108,7 +108,7 @@ class ArchivedAttempt(Contract):
 
 
 class ArchivedAcknowledgement(Contract):
-    """What proved a delivery; `receipt` is the text that the digest covers, where the archiving database knew it."""
+    """A delivery's acknowledgement; `receipt` is the digested text, if the archiving database had it."""
 
     attempt_id: Positive
     acknowledged_at: Timestamp
@@ -118,7 +118,7 @@ class ArchivedAcknowledgement(Contract):
 
 
 class ArchivedDelivery(Contract):
-    """One delivery with everything that happened to it. Only a retired delivery has no acknowledgement."""
+    """One delivery with its full history. Only a retired delivery has no acknowledgement."""
 
     destination: Name
     created_at: Timestamp
@@ -151,7 +151,7 @@ class ArchivedQuarantine(Contract):
 
 
 class ArchivedRedelivery(Contract):
-    """A later generation of a delivery. `quarantine` is the record of the generation before it."""
+    """A later generation of a delivery. `quarantine` is the record of the previous generation."""
 
     destination: Name
     generation: Positive
@@ -167,7 +167,7 @@ class ArchivedRedelivery(Contract):
 
 
 class EventFacts(_Large):
-    """The facts of an event that the archiving database appended itself."""
+    """The archived metadata of an event that was appended in the archiving database."""
 
     limits: ClassVar[Limits] = FACTS_LIMITS
 
@@ -179,7 +179,7 @@ class EventFacts(_Large):
 
 
 class AcceptedFacts(_Large):
-    """The facts of another producer's event that a projection of the archiving database applied."""
+    """The archived metadata of another producer's event that a projection in the archiving database applied."""
 
     limits: ClassVar[Limits] = FACTS_LIMITS
 
@@ -187,7 +187,7 @@ class AcceptedFacts(_Large):
 
 
 class DrilledArchive(Contract):
-    """An archive that was restored; `restored` events came back byte for byte, with all their facts."""
+    """A restored archive; `restored` counts the events restored byte for byte, with all their metadata."""
 
     source_kind: SourceKind
     source_id: SourceId
@@ -198,7 +198,7 @@ class DrilledArchive(Contract):
 
 
 class DrilledTable(Contract):
-    """A table of a view that was built from the archives."""
+    """A projection table that was rebuilt from the archives."""
 
     table: Annotated[str, Field(min_length=3, max_length=200)]
     rows: Count
@@ -206,7 +206,7 @@ class DrilledTable(Contract):
 
 
 class DrilledProjection(Contract):
-    """A projection that was built from the archives; `comparison` is with the view of the running database."""
+    """A projection that was rebuilt from the archives; `comparison` compares it with the live database's."""
 
     projection_name: Name
     projection_version: Version
@@ -217,7 +217,7 @@ class DrilledProjection(Contract):
 
 
 class RestoreDrillEvidence(Contract):
-    """What a restore drill found; a recovery baseline rests on it (RET-07)."""
+    """The results of a restore drill, which a recovery baseline requires (RET-07)."""
 
     archives: Annotated[list[DrilledArchive], Field(min_length=1)]
     definitions: Count

@@ -1,18 +1,18 @@
 """Canonical JSON: one byte string for each document (RFC 8785 over I-JSON, RFC 7493).
 
-Two documents are the same exactly when these bytes are the same, in every language. The written rules:
+Two documents are equal if and only if their canonical bytes are equal, in every language. The rules:
 
 - A number is an IEEE 754 double. `1`, `1.0` and `10e-1` are one number, and so are `0`, `-0` and
   `-0.0`: both are read as the integer and written without sign, point or exponent (F09).
-- An integer outside +-(2^53 - 1) is refused, because a reader in another language would round it (F06).
+- An integer outside +-(2^53 - 1) is rejected, because a parser in another language would round it (F06).
   So is a whole-numbered float from there up to 10^21: its canonical text would be such an integer.
-  From 10^21 on the canonical text has an exponent, and the number is legal RFC 8785.
+  From 10^21 on the canonical text has an exponent, and the number is valid under RFC 8785.
 - Duplicate names, NaN and the infinities, U+0000, lone surrogates, a byte order mark, and text that is
-  not UTF-8 are refused with the JSON pointer of the value (F04). Nothing is ever repaired.
+  not UTF-8 are rejected with the JSON pointer of the value (F04). Invalid input is never repaired.
 
-The usual document takes a fast path through compiled coders: `orjson` writes, and reads what it then writes again
-in the same bytes. It is used only where its text is known to be the canonical text (no very large or small numbers, no
-names above U+FFFF); property tests compare it with `rfc8785` and with the exact path.
+Most documents take a fast path: `orjson` serializes them, and its parse is accepted if it serializes back to the same
+bytes. The fast path applies only where orjson's output is known to be canonical (no very large or small numbers, no
+names above U+FFFF); property tests compare it with `rfc8785` and with the slow path.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ _CONTAINERS: Final = frozenset({dict, list, tuple})
 
 
 class _LeaveFastPath(Exception):
-    """The document needs the exact path: either it is refused there, or it only looks strange."""
+    """The document needs the slow path, which decides whether it is valid."""
 
 
 def _members(pairs: list[tuple[str, JSONValue]]) -> dict[str, JSONValue]:
@@ -100,10 +100,9 @@ _PARSER: Final = json.JSONDecoder(
 
 
 def parse(text: bytes | str, *, limits: Limits = DEFAULT_LIMITS) -> JSONValue:
-    """Read strict I-JSON text.
+    """Parse strict I-JSON text.
 
-    Whole-numbered floats come back as `int`, so that a contract's verdict never depends on the
-    spelling of a number.
+    Whole-numbered floats are returned as `int`, so that validation never depends on a number's notation.
 
     Raises:
         CanonicalError: the text is not JSON, or has no canonical form; with pointer and rule.
@@ -118,7 +117,7 @@ def encode(value: object, *, limits: Limits = DEFAULT_LIMITS) -> bytes:
     """Write the RFC 8785 bytes of `value`.
 
     Accepts exactly `None`, `bool`, `int`, `float`, `str`, `list`, `tuple` and `dict` with `str` names,
-    and their subclasses; anything else is refused rather than converted.
+    and their subclasses; anything else is rejected rather than converted.
 
     Raises:
         CanonicalError: the value has no canonical form; with pointer and rule.
@@ -129,7 +128,7 @@ def encode(value: object, *, limits: Limits = DEFAULT_LIMITS) -> bytes:
         return _within(_exact(value), limits)
     try:
         data = orjson.dumps(value, option=_SORTED)
-    except orjson.JSONEncodeError:  # half a surrogate pair, or deeper than orjson writes
+    except orjson.JSONEncodeError:  # a lone surrogate, or nesting beyond orjson's limit
         examine_value(value, limits)
         return _within(_exact(value), limits)
     if len(data) > limits.string_max or _has_nul(data):
@@ -140,19 +139,19 @@ def encode(value: object, *, limits: Limits = DEFAULT_LIMITS) -> bytes:
 
 
 def write_plain(value: object) -> bytes:
-    """Write a document of our own making, which needs no check of `encode`: short names, usual numbers, any length.
+    """Serialize an internal document without the checks of `encode`: short names, ordinary numbers, any length.
 
     Raises:
-        TypeError: a value has no JSON form, or a string holds half of a surrogate pair.
+        TypeError: a value has no JSON form, or a string contains a lone surrogate.
     """
     return orjson.dumps(value, option=_SORTED)
 
 
 def canonicalise(text: bytes | str, *, limits: Limits = DEFAULT_LIMITS) -> tuple[JSONValue, bytes]:
-    """Read text in any legal spelling; return its value and its canonical bytes. Errors as in `parse`."""
+    """Parse any valid JSON text; return its value and its canonical bytes. Raises the same errors as `parse`."""
     try:
         data = text if isinstance(text, bytes) else text.encode()
-    except UnicodeEncodeError:  # half a surrogate pair
+    except UnicodeEncodeError:  # a lone surrogate
         data = b""
     if (value := read_plain(data, limits)) is not None:
         return value, data
@@ -161,11 +160,10 @@ def canonicalise(text: bytes | str, *, limits: Limits = DEFAULT_LIMITS) -> tuple
 
 
 def check_canonical(text: bytes, *, limits: Limits = DEFAULT_LIMITS) -> JSONValue:
-    """Read text that must already be canonical, byte for byte; consumers call this for each event.
+    """Parse text that must already be canonical, byte for byte; consumers call this for each event.
 
     Raises:
-        CanonicalError: rule `not_canonical` when the text is legal but spelled in another way; the
-            rules of `parse` otherwise.
+        CanonicalError: rule `not_canonical` if the text is valid but not canonical; otherwise the rules of `parse`.
         LimitExceeded: as in `parse`.
     """
     value = read_plain(text, limits)
@@ -179,10 +177,10 @@ def check_canonical(text: bytes, *, limits: Limits = DEFAULT_LIMITS) -> JSONValu
 
 
 def read_plain(text: bytes, limits: Limits = DEFAULT_LIMITS) -> JSONValue:
-    """The value of a canonical text that needs no exact check; None says only that it needs one.
+    """Parse canonical text on the fast path; None means only that the slow path must validate it.
 
-    What is written again in the same bytes had sorted names, none of them twice, and one spelling for everything;
-    left are the numbers that other readers would round, U+0000, order above U+FFFF, and the limits.
+    Text that serializes back to the same bytes has sorted, unique names and canonical notation. That leaves numbers
+    that other parsers would round, U+0000, the order of names above U+FFFF, and the limits to check.
     """
     if len(text) > limits.bytes_max or len(text) > limits.string_max or _has_nul(text):
         return None
@@ -200,20 +198,20 @@ def read_plain(text: bytes, limits: Limits = DEFAULT_LIMITS) -> JSONValue:
 
 
 def _parse(text: bytes | str, limits: Limits) -> JSONValue:
-    """`parse` for a text of which nothing is known."""
+    """`parse` for arbitrary text."""
     document = _decoded(text, limits)
     try:
         value: JSONValue = _PARSER.decode(document)
     except (_LeaveFastPath, ValueError, RecursionError):
         examine_text(document, limits)
-        raise  # unreachable: the examination refuses whatever the parser refused
+        raise  # unreachable: `examine_text` rejects everything that the parser rejects
     if _is_doubtful(document, limits):
         examine_value(value, limits)
     return value
 
 
 def _decoded(text: bytes | str, limits: Limits) -> str:
-    """The text as `str`, once its size and encoding are known to be right."""
+    """Check the text's size and encoding, and return it as `str`."""
     if isinstance(text, str):
         document, size = text, len(text)
         if not text.isascii():
@@ -236,7 +234,7 @@ def _decoded(text: bytes | str, limits: Limits) -> str:
 
 
 def _is_doubtful(document: str, limits: Limits) -> bool:
-    """Whether the text might hold what only a walk over the value can judge; never wrong when False."""
+    """Whether the parsed value needs full validation. False positives are possible, false negatives are not."""
     if "\\u0000" in document or "\\ud" in document or "\\uD" in document:
         return True
     opened = document.count("[") + document.count("{")
@@ -257,21 +255,21 @@ def _is_unicode(document: str) -> bool:
 
 
 def _has_nul(text: bytes) -> bool:
-    """Whether the text might hold U+0000, which is always escaped; one byte is looked for much faster than six."""
+    """Whether the text might contain U+0000, which is always escaped; searching for one byte is faster than for six."""
     return b"\\" in text and b"\\u0000" in text
 
 
 def _is_plain(value: object, limits: Limits) -> bool:
-    """Whether the compiled encoder writes this value canonically, apart from names above U+FFFF.
+    """Whether orjson serializes this value canonically, apart from names above U+FFFF.
 
-    That is: exact builtin types, safe integers, usual fractions, within depth and count. Strings are judged by the
-    caller on the written text, which is cheaper; names of another type the encoder refuses by itself.
+    That requires exact builtin types, safe integers, floats without an exponent, and depth and item count within the
+    limits. The caller checks strings in the serialized text, which is cheaper; orjson itself rejects non-string names.
     """
     values: list[object] = [value]
     opened = 0
-    for item in values:  # grows while it is walked
+    for item in values:  # the loop appends to `values`
         kind = type(item)
-        if kind is str:  # most of a document
+        if kind is str:  # the most common type
             continue
         if kind is dict:
             values += cast("dict[str, object]", item).values()
@@ -292,7 +290,7 @@ def _is_plain(value: object, limits: Limits) -> bool:
 
 
 def _is_shallow(value: object, depth_max: int) -> bool:
-    """Whether at most so many objects and arrays lie inside one another."""
+    """Whether objects and arrays are nested at most `depth_max` deep."""
     level = [value]
     for _ in range(depth_max + 1):
         opened = [item for item in level if type(item) in _CONTAINERS]
@@ -303,7 +301,7 @@ def _is_shallow(value: object, depth_max: int) -> bool:
 
 
 def _inside(item: object) -> Iterable[object]:
-    """The values of an object, the items of an array."""
+    """The values of an object or the items of an array."""
     return cast("dict[str, object]", item).values() if type(item) is dict else cast("list[object]", item)
 
 
@@ -313,9 +311,9 @@ def _is_plain_fraction(number: float) -> bool:
 
 
 def _has_astral_name(value: object) -> bool:
-    """Whether an object inside holds a name above U+FFFF, which JavaScript sorts elsewhere (F07)."""
+    """Whether any object has a name with a character above U+FFFF, which JavaScript sorts differently (F07)."""
     values: list[object] = [value]
-    for item in values:  # grows while it is walked
+    for item in values:  # the loop appends to `values`
         kind = type(item)
         if kind is dict:
             members = cast("dict[str, object]", item)
@@ -328,7 +326,7 @@ def _has_astral_name(value: object) -> bool:
 
 
 def _exact(value: object) -> bytes:
-    """The reference encoding, for an examined value."""
+    """Serialize a validated value with the reference implementation."""
     return rfc8785.dumps(value)  # pyright: ignore[reportArgumentType]
 
 

@@ -1,8 +1,8 @@
-"""Objects that carry the digest of their own content, so that two databases can agree on one (SET-12, RCP-02).
+"""Objects that carry the digest of their own content, so that two databases can compare them (SET-12, RCP-02).
 
 The *quad* of such an object is its reference, schema version, digest algorithm version and digest. The
-*candidate* is the exact part of the object that the digest covers. A reference that a repository assigns
-is never covered, because it is only known after the content; neither is the time of the commit.
+*candidate* is the part of the object that the digest covers. It excludes the commit time and any reference
+that a repository assigns, because these are known only after the content.
 """
 
 from __future__ import annotations
@@ -36,9 +36,9 @@ class Quad:
 
 @dataclass(frozen=True, slots=True)
 class _Addressing:
-    """The wire names a class uses for its quad, and those its digest leaves out.
+    """The JSON field names of a class's quad, and of the fields that its digest excludes.
 
-    `python` maps every wire name of the class to its Python name.
+    `python` maps every JSON field name of the class to its Python name.
     """
 
     prefix: str
@@ -71,17 +71,17 @@ class ContentAddressed(Contract):
     """A contract with a quad.
 
     Class keywords:
-        prefix: first part of the quad's four wire names, such as `consumerReceipt`.
-        schema_version: the one schema version this class reads.
-        outside: further wire names that the digest leaves out.
-        ref: wire name that takes the place of `<prefix>Ref` and *is* covered by the digest.
+        prefix: the prefix of the quad's four JSON field names, such as `consumerReceipt`.
+        schema_version: the only schema version that this class reads.
+        outside: JSON names of further fields that the digest excludes.
+        ref: JSON name of a field that replaces `<prefix>Ref` and *is* covered by the digest.
     """
 
     addressing: ClassVar[_Addressing]
     schema_version: ClassVar[str]
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
-        """Keep the class keywords away from `object`, which knows none."""
+        """Consume the class keywords, which `object` would reject."""
         for keyword in ("prefix", "schema_version", "outside", "ref"):
             kwargs.pop(keyword, None)
         super().__init_subclass__(**kwargs)
@@ -121,7 +121,7 @@ class ContentAddressed(Contract):
 
     @classmethod
     def _decode_both(cls, value: JSONValue, text: bytes) -> tuple[Self, bytes]:
-        """Read a value, then require its digest to be the digest of its candidate."""
+        """Decode a value and verify its digest against its candidate."""
         members = value if isinstance(value, dict) else {}
         cls._refuse_unknown(members)
         decoded = super()._decode_value(value, text)
@@ -134,7 +134,7 @@ class ContentAddressed(Contract):
         """Build an object from its Python field names, without schema version, algorithm and digest.
 
         Raises:
-            ContractError: a field breaks the contract.
+            ContractError: a field is invalid.
         """
         addressing = cls.addressing
         names = addressing.python
@@ -150,13 +150,13 @@ class ContentAddressed(Contract):
 
     @classmethod
     def from_candidate(cls, candidate: bytes, **outside: JSONValue) -> Self:
-        """Put an object together again from its stored candidate and the fields the digest leaves out.
+        """Rebuild an object from its stored candidate and the fields that the digest excludes.
 
         `outside` holds those fields by Python name, without the digest, which is computed.
 
         Raises:
             CanonicalError: the candidate is not canonical.
-            ContractError: a field is missing, unknown or on the wrong side.
+            ContractError: a field is missing, unknown, or wrongly inside or outside the candidate.
         """
         value = check_canonical(candidate)
         if not isinstance(value, dict):
@@ -181,7 +181,7 @@ class ContentAddressed(Contract):
         return encode(self.candidate())
 
     def digest(self) -> str:
-        """The digest computed from the content, whatever the digest field says."""
+        """The digest computed from the content, regardless of the digest field."""
         return sha256_hex(self.candidate_bytes())
 
     def verify(self) -> None:
@@ -212,7 +212,7 @@ class ContentAddressed(Contract):
 
     @classmethod
     def _refuse_unknown(cls, value: Mapping[str, JSONValue]) -> None:
-        """Name an unknown schema or algorithm as such, before its fields are judged by this schema."""
+        """Report an unknown schema version or algorithm before validating the fields against this schema."""
         addressing = cls.addressing
         for name, known, what in (
             (addressing.schema_version, cls.schema_version, "schema"),

@@ -1,4 +1,4 @@
-"""The base of every contract: closed, frozen, strict, and written in one way only."""
+"""Base classes for contracts: immutable, strictly validated models with one canonical serialization."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 else:
 
     class _Translating(type(BaseModel)):
-        """Turns a refused construction into a `ContractError`, so that users see one kind of error."""
+        """Turns a constructor's validation error into a `ContractError`, so that users see one kind of error."""
 
         def __call__(cls, *arguments: Any, **fields: Any) -> object:
             try:
@@ -52,7 +52,7 @@ else:
 
 
 class StrictModel(_Base):
-    """A closed structure; see `strictness` for what it refuses."""
+    """A model that rejects unknown fields; see `strictness` for its other rules."""
 
     model_config: ClassVar[ConfigDict] = ConfigDict(
         strict=True,
@@ -77,7 +77,7 @@ class StrictModel(_Base):
 
     @classmethod
     def ensure_strict(cls) -> None:
-        """Finish the class and raise `TypeError` when it holds a structure that is not strict."""
+        """Complete the class's schema, and raise `TypeError` if it contains a structure that is not strict."""
         _ = cls.model_rebuild()
         for name in strictness.foreign_structures(cls.__pydantic_core_schema__, cls._nested_base()):
             message = f"{cls.__name__} contains {name}; nested structures must derive from EventPart or Contract"
@@ -90,19 +90,19 @@ class StrictModel(_Base):
 
     @classmethod
     def decode(cls, document: bytes | str | dict[str, JSONValue]) -> Self:
-        """Read JSON text, or a JSON object already read, by wire names only.
+        """Decode JSON text or a parsed JSON object, by JSON field names only.
 
-        The verdict depends on the canonical value alone, never on its spelling: `1.0` is an integer.
+        Validation depends only on the canonical value, not on its notation: `1.0` is an integer.
 
         Raises:
             CanonicalError, LimitExceeded: the document has no canonical form.
-            ContractError: it breaks this contract, with the pointer and rule of the first problem.
+            ContractError: it violates this contract. The error has the pointer and rule of the first violation.
         """
         return cls._decode_value(*_read(document))
 
     @classmethod
     def _decode_value(cls, value: JSONValue, text: bytes) -> Self:
-        """Read a value together with its canonical text."""
+        """Decode a parsed value, given its canonical text."""
         try:
             return cls.__pydantic_validator__.validate_json(text, by_alias=True, by_name=False)
         except ValidationError as error:
@@ -130,7 +130,7 @@ class StrictModel(_Base):
         return decoded if unknown <= set(_computed_places(decoded)) else None
 
     def to_json(self) -> dict[str, JSONValue]:
-        """The document by wire names; absent optional fields are left out, never null (REF-02)."""
+        """The document with its JSON field names; absent optional fields are omitted, never null (REF-02)."""
         return self.model_dump(mode="json", by_alias=True, warnings=False)  # a warning would quote the value
 
     def canonical(self) -> bytes:
@@ -139,15 +139,15 @@ class StrictModel(_Base):
 
 
 class Contract(StrictModel):
-    """A published document of Seapost: snake_case in Python, camelCase on the wire."""
+    """A published Seapost document: snake_case in Python, camelCase in JSON."""
 
     model_config: ClassVar[ConfigDict] = ConfigDict(alias_generator=to_camel)
 
 
 def refusal(error: ValidationError, document: object) -> ContractError:
-    """The first problem pydantic found, as an error that names the field and the rule.
+    """Convert pydantic's first error into one that names the field and the rule.
 
-    Input values are never repeated: a payload may hold what a log must not.
+    Input values are never quoted, because a payload may contain data that must not be logged.
     """
     problems = error.errors(include_url=False, include_context=False, include_input=False)
     first = problems[0]
@@ -198,7 +198,7 @@ def _read(document: bytes | str | dict[str, JSONValue]) -> tuple[JSONValue, byte
 
 
 def _pointer(problem: ErrorDetails, document: object) -> str:
-    """The place of a problem; pydantic also lists union branches on the way, which the document lacks."""
+    """The JSON pointer of an error, without the union branch names that pydantic adds to its location."""
     pointer, here = "", document
     parts = problem["loc"]
     for position, part in enumerate(parts):

@@ -1,4 +1,4 @@
-"""What is published together: contracts by name and version, and the events of one application."""
+"""Sets of contracts and event classes whose schemas are exported together."""
 
 from __future__ import annotations
 
@@ -28,13 +28,13 @@ class Published:
 
     @property
     def title(self) -> str:
-        """Name and version in one word, such as `ConsumerReceipt@1`; also its file name."""
+        """Name and version, such as `ConsumerReceipt@1`; also used as the file name."""
         return f"{self.name}@{self.version}"
 
 
 @dataclass(frozen=True, slots=True)
 class ContractSet:
-    """The contracts of one package, such as the kernel's.
+    """The contracts of one package, such as Seapost itself.
 
     Attributes:
         name: file name of the TypeScript module.
@@ -52,7 +52,7 @@ class ContractSet:
 
 
 def kernel_contracts(receipts: ReceiptRegistry = DEFAULT_RECEIPTS, events: Iterable[type[Event]] = ()) -> ContractSet:
-    """The kernel's contracts over these receipt types, with the events of an application."""
+    """Return Seapost's own contracts for these receipt types, with an application's events."""
     contracts = [
         Published("ArchiveManifest", "1", ArchiveManifest),
         Published("CanonicalEventEnvelope", "1", CanonicalEventEnvelope),

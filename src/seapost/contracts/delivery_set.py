@@ -1,7 +1,7 @@
-"""The delivery set definition: which event must reach which destination, frozen and digested (SET-01).
+"""The delivery set definition: an immutable, digested list of routes from events to destinations (SET-01).
 
-Order is by Unicode code point, the same as PostgreSQL's `collate "C"` (AMB-15). What a registry adds
-(status, times, source release) is no part of it (SET-13).
+Lists are sorted by Unicode code point, like PostgreSQL's `collate "C"` (AMB-15). Registry metadata
+(status, timestamps, source release) is not part of the definition (SET-13).
 """
 
 from __future__ import annotations
@@ -37,13 +37,13 @@ MEMBERS_MAX: Final = 5_000
 
 
 class ApplicableEvent(Contract):
-    """One exact pair; there are no prefixes, wildcards or aliases."""
+    """An event type and schema version, matched exactly: there are no prefixes, wildcards or aliases."""
 
     event_type: EventType
     event_schema_version: Version
 
     def key(self) -> tuple[str, str]:
-        """What the list is sorted by (SET-02)."""
+        """The sort key (SET-02)."""
         return (self.event_type, self.event_schema_version)
 
 
@@ -65,7 +65,7 @@ ProjectionTarget = Annotated[NoProjectionTarget | RequiredProjectionTarget, Fiel
 
 
 class DeliverySetMember(Contract):
-    """One line: this event goes to this destination, and this receipt proves it."""
+    """One route: an event type, its destination, and the receipt type that proves delivery."""
 
     event_type: EventType
     event_schema_version: Version
@@ -77,18 +77,18 @@ class DeliverySetMember(Contract):
     mandatory: bool
 
     def key(self) -> tuple[str, str, str, str]:
-        """What the list is sorted by (SET-03)."""
+        """The sort key (SET-03)."""
         return (self.event_type, self.event_schema_version, self.destination, self.consumer_name)
 
     def event_key(self) -> tuple[str, str]:
-        """The pair that must be applicable (SET-06)."""
+        """The event type and schema version, which must be among the applicable events (SET-06)."""
         return (self.event_type, self.event_schema_version)
 
 
 class DeliverySetDefinition(ContentAddressed, prefix="deliverySetDefinition", ref="deliverySetVersion"):
-    """A complete, closed delivery set. Its version plays the part of the reference and is digested (SET-12).
+    """A complete delivery set. Its version serves as the reference and is covered by the digest (SET-12).
 
-    `from_candidate` does not ask which receipt types exist: a registered definition was checked when it was made,
+    `from_candidate` does not check receipt types: a registered definition was checked when it was created,
     and an old one may expect a type that this application no longer registers.
     """
 
@@ -103,7 +103,7 @@ class DeliverySetDefinition(ContentAddressed, prefix="deliverySetDefinition", re
 
     @model_validator(mode="after")
     def _consistent(self) -> Self:
-        """Everything SET-02 to SET-07 ask of the two lists."""
+        """Validate the two lists (SET-02 to SET-07)."""
         _require_count(self.applicable_event_count, self.applicable_events, "applicableEvent")
         _require_count(self.member_count, self.members, "member")
         _require_order([event.key() for event in self.applicable_events], "applicableEvents")
@@ -127,17 +127,17 @@ class DeliverySetDefinition(ContentAddressed, prefix="deliverySetDefinition", re
         *,
         receipts: ReceiptRegistry | None = DEFAULT_RECEIPTS,
     ) -> Self:
-        """Read a definition strictly (SET-14).
+        """Decode and validate a definition (SET-14).
 
         Args:
-            document: JSON text, or a JSON object already read.
-            receipts: the receipt types members may expect. None skips this one check, for readers that
-                only look at a definition, such as an operator's command.
+            document: JSON text or a parsed JSON object.
+            receipts: the receipt types that members may expect. None skips this check, for callers that
+                only display a definition, such as operator commands.
 
         Raises:
             UnknownContract: unknown schema, algorithm or receipt type.
-            DigestMismatch: the digest does not belong to the content.
-            ContractError: any other rule of SET-01 to SET-14, with pointer and rule.
+            DigestMismatch: the digest does not match the content.
+            ContractError: any other violation of SET-01 to SET-14, with pointer and rule.
         """
         definition = super().decode(document)
         if receipts is not None:
@@ -145,11 +145,11 @@ class DeliverySetDefinition(ContentAddressed, prefix="deliverySetDefinition", re
         return definition
 
     def check_receipts(self, receipts: ReceiptRegistry) -> None:
-        """Require of each member: a projection target exactly when it expects a projection receipt (AMB-38).
+        """Check that a member has a projection target if and only if it expects a projection receipt (AMB-38).
 
         Raises:
             UnknownContract: a member expects a receipt type that is not registered.
-            ContractError: receipt type and projection target do not fit.
+            ContractError: the receipt type and projection target do not match.
         """
         for index, member in enumerate(self.members):
             try:
@@ -163,18 +163,18 @@ class DeliverySetDefinition(ContentAddressed, prefix="deliverySetDefinition", re
                 raise ContractError(message, pointer=f"/members/{index}/projectionTarget", rule="member_branch")
 
     def find(self, event_type: str, schema_version: str, destination: str) -> DeliverySetMember | None:
-        """The one member that sends this exact pair to this destination (SET-07), or None."""
+        """The member that routes this event type and schema version to this destination (SET-07), or None."""
         for member in self.members:
             if member.key()[:3] == (event_type, schema_version, destination):
                 return member
         return None
 
     def mandatory_members(self, event_type: str, schema_version: str) -> list[DeliverySetMember]:
-        """The deliveries that an append of this exact pair must create (SET-08)."""
+        """The members for which an append of this event type and schema version must create deliveries (SET-08)."""
         return [m for m in self.members if m.mandatory and m.event_key() == (event_type, schema_version)]
 
     def definition_quad(self) -> DefinitionQuad:
-        """The complete identity, as the rest of Seapost carries it."""
+        """The definition's identity as a `DefinitionQuad`."""
         quad = self.quad()
         return DefinitionQuad(quad.ref, quad.schema_version, quad.digest_algorithm_version, quad.digest)
 
@@ -195,13 +195,13 @@ def derive(
 
     Args:
         version: the new delivery set version.
-        members: the lines, in any order.
-        events: further applicable pairs of event type and schema version, which may go nowhere yet.
+        members: the routes, in any order.
+        events: further applicable pairs of event type and schema version, which need not have a route.
         receipts: the receipt types members may expect; None skips this check.
 
     Raises:
         UnknownContract: a member expects a receipt type that is not registered.
-        ContractError: the lines break a rule, for example one destination with two consumers.
+        ContractError: the routes are invalid, for example one destination with two consumers.
     """
     lines = sorted(members, key=DeliverySetMember.key)
     pairs = sorted({*events, *(member.event_key() for member in lines)})

@@ -1,4 +1,4 @@
-"""The one digest of Seapost: SHA-256 over canonical JSON, named `jcs-sha256-v1` (REF-02)."""
+"""Seapost's digest algorithm, `jcs-sha256-v1`: SHA-256 over canonical JSON (REF-02)."""
 
 from __future__ import annotations
 

@@ -21,7 +21,7 @@ from seapost.contracts.fields import (
 
 
 class EnvelopeAggregate(Contract):
-    """The thing an event is about."""
+    """The entity that an event is about."""
 
     kind: AggregateKind
     id: Identifier
@@ -29,7 +29,7 @@ class EnvelopeAggregate(Contract):
 
 
 class EnvelopeTenant(Contract):
-    """Whose event it is (REF-12)."""
+    """The tenant that owns an event (REF-12)."""
 
     tenant_kind: Literal["organization", "user"]
     tenant_id: Identifier
@@ -38,7 +38,7 @@ class EnvelopeTenant(Contract):
 
 
 class EnvelopeCorrelation(Contract):
-    """Which story an event belongs to, and what caused it."""
+    """The correlation and causation IDs of an event."""
 
     correlation_id: Identifier
     causation_id: Identifier | None = None
@@ -47,7 +47,7 @@ class EnvelopeCorrelation(Contract):
 
 
 class CanonicalEventEnvelope(Contract):
-    """What is stored, delivered and digested: `eventEnvelopeSha256` is the SHA-256 of its canonical bytes."""
+    """An event as stored and delivered. `eventEnvelopeSha256` is the SHA-256 of its canonical bytes."""
 
     event_id: EventId
     event_type: EventType

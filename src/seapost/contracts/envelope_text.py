@@ -1,12 +1,11 @@
-"""The usual envelope, read by the shape of its canonical text, without building the document.
+"""The fast path for reading envelopes: matches the canonical text without parsing the whole document.
 
-Names in a canonical text are sorted, so the payload stands between a head and a tail whose every character two
-expressions can judge; the payload itself is judged by `canonical.read_plain`. Head, a canonical object, tail: together
-that is one canonical text, and the only way to read it.
+Names in canonical JSON are sorted, so the payload lies between a head and a tail that two regular expressions validate
+completely; `canonical.read_plain` validates the payload. If all three parts are valid, the whole text is canonical and
+has no other parse.
 
-Nothing is refused here. A text with any rarer feature (an identifier outside printable ASCII, an escape, a fraction, a
-revision of sixteen digits, a defect) is left to the exact reader in `envelope`; a property test holds the two to one
-result.
+Nothing is rejected here. Any other text (an identifier outside printable ASCII, an escape, a fraction, a revision of
+sixteen digits, an error) falls back to `envelope.read_exactly`; a property test checks that the two agree.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ from seapost.contracts.canonical import DEFAULT_LIMITS, read_plain
 from seapost.contracts.examination import JSONValue, Limits
 
 HEAD_VALUES: Final = 30
-"""More values and objects than an envelope has around its payload."""
+"""An upper bound on the values and objects of an envelope outside its payload."""
 
 _IDENTIFIER: Final = r"(?! )[ !#-\[\]-~]{1,200}(?<! )"
 _KIND: Final = r"[a-z][a-z0-9_.-]{0,199}"
@@ -57,12 +56,12 @@ _PAYLOAD_LIMITS: Final = Limits(
 
 @dataclass(slots=True)
 class EnvelopeText:
-    """An envelope known to be canonical and legal, with what every consumer needs of it.
+    """A validated canonical envelope, with the fields that every consumer needs.
 
     Attributes:
-        event_id: in canonical spelling.
+        event_id: in canonical form.
         payload_text: the canonical bytes of `payload`.
-        head, tail: what was recognised before and after the payload; None when the exact reader read it.
+        head, tail: the matches before and after the payload; None if the slow path parsed the envelope.
     """
 
     text: bytes
@@ -78,7 +77,7 @@ class EnvelopeText:
 
 @dataclass(frozen=True, slots=True)
 class Around:
-    """The fields of a recognised envelope that only some consumers ask for."""
+    """The envelope fields that only some consumers need."""
 
     aggregate_id: str
     aggregate_kind: str
@@ -95,7 +94,7 @@ class Around:
 
 
 def scan_envelope(text: bytes) -> EnvelopeText | None:
-    """Read the usual envelope; None says only that the exact reader must judge it."""
+    """Read an envelope on the fast path; None means only that the slow path must validate it."""
     head = _HEAD.match(text)
     if head is None or len(text) > DEFAULT_LIMITS.bytes_max:
         return None
@@ -155,7 +154,7 @@ def _read_tail(text: bytes) -> re.Match[bytes] | None:
 
 @lru_cache(maxsize=CACHE_MAX)
 def _is_date(text: bytes) -> bool:
-    """Whether the digits are a date that exists."""
+    """Whether the digits are a valid date."""
     try:
         _ = date.fromisoformat(text.decode())
     except ValueError:

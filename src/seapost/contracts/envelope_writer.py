@@ -1,7 +1,7 @@
 """The fast path of `prepare`: an event with a generated ID and time, written into a template for its class.
 
-It runs the same checks as `build_envelope` but reports nothing. An event that fails one, or comes close to a limit, is
-left to that function.
+It runs the same checks as `build_envelope` but raises no errors. An event that fails one, or comes close to a limit,
+falls back to that function.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from seapost.contracts.round_trip import check_round_trip, payload_of
 from seapost.model.errors import ContractError
 
 HEAD_BYTES: Final = 8_192
-"""More bytes than these envelopes have around their payload."""
+"""An upper bound on the bytes of these envelopes outside the payload."""
 
 _PAYLOAD_LIMITS: Final = replace(
     DEFAULT_LIMITS,
@@ -47,7 +47,7 @@ _SINGLE_TENANT: Final = write_plain(SINGLE_TENANT.document)
 def write_from_template(
     event: object, key: str | None, revision: object, tenant: object, traceparent: str | None
 ) -> PreparedEvent | None:
-    """What `prepare` returns for these arguments, or None if `build_envelope` must decide."""
+    """Return the result of `prepare` for these arguments, or None to fall back to `build_envelope`."""
     is_next = key is not None and revision == "next"
     if is_next or (key is None and revision is None):
         revision = 1

@@ -1,4 +1,4 @@
-"""What applications write: one strict class for each event type, and the registry that reads them back."""
+"""Base classes for event payloads, and the registry that finds a class by event type and schema version."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ class Event(EventPart):
     def __pydantic_init_subclass__(
         cls,
         *,
-        type: str | None = None,  # noqa: A002 - reads as the sentence it is
+        type: str | None = None,  # noqa: A002 - the public class keyword
         version: str | None = None,
         producer: str | None = None,
         aggregate: str | None = None,
@@ -113,7 +113,7 @@ class Event(EventPart):
 
 @lru_cache(maxsize=1_024)
 def _extra(event: type[Event]) -> Literal["allow", "ignore"]:
-    """The setting overrides that of every nested model, and must not empty one that collects extra fields."""
+    """Pydantic's `extra` setting for decoding. It overrides nested models, so it must keep fields that one collects."""
     return "allow" if keeps_extra_fields(event.__pydantic_core_schema__) else "ignore"
 
 
@@ -147,7 +147,7 @@ def _untyped(event: type[Event]) -> ContractError:
 
 
 class EventRegistry:
-    """The event classes an application knows, found by the exact pair of type and schema version (SET-39)."""
+    """An application's event classes, looked up by exact event type and schema version (SET-39)."""
 
     def __init__(self, *events: type[Event]) -> None:
         self._classes: dict[tuple[str, str], type[Event]] = {}
@@ -158,7 +158,7 @@ class EventRegistry:
         """Add a class; registering the same class again changes nothing.
 
         Raises:
-            ContractError: another class already has this pair, or the class has no event type.
+            ContractError: another class has this event type and schema version, or the class has no event type.
         """
         if not hasattr(event, "event_type"):
             raise _untyped(event)
@@ -172,10 +172,10 @@ class EventRegistry:
         return event
 
     def get(self, event_type: str, schema_version: str) -> type[Event]:
-        """The class of an exact pair.
+        """Return the class of this event type and schema version.
 
         Raises:
-            UnknownContract: there is none; a similar name is never tried.
+            UnknownContract: no class matches exactly.
         """
         try:
             return self._classes[event_type, schema_version]
@@ -184,11 +184,11 @@ class EventRegistry:
             raise UnknownContract(message, pointer="/eventType", rule="unknown_event") from None
 
     def decode(self, event_type: str, schema_version: str, payload: dict[str, JSONValue]) -> Event:
-        """Read a payload by its exact pair.
+        """Decode a payload with the class of this event type and schema version.
 
         Raises:
-            UnknownContract: the pair is not registered.
-            ContractError: the payload breaks the class, with the pointer inside the payload.
+            UnknownContract: no such class is registered.
+            ContractError: the payload is invalid. The error's JSON pointer is relative to the payload.
         """
         return self.get(event_type, schema_version).decode(payload)
 

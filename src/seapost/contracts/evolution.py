@@ -1,4 +1,4 @@
-"""Whether two classes of one event version can read each other's payloads, judged by their JSON Schemas.
+"""Compares JSON Schemas to check whether two classes of one event version can read each other's payloads.
 
 Producers and consumers are deployed in either order, so a change must be compatible in both directions: widening a type
 breaks old consumers, and narrowing it breaks stored events.

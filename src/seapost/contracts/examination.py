@@ -1,7 +1,7 @@
-"""The exact judgement of a document: slow, and able to name the offending value by JSON pointer.
+"""The slow path of JSON validation, which reports the JSON pointer of the invalid value.
 
-`canonical` comes here only when its fast path cannot vouch for a document. A text is parsed once more
-with duplicate names and number spellings kept, then walked in document order.
+`canonical` calls it only for documents that its fast path cannot accept. Text is parsed again, keeping
+duplicate names and number literals, and then traversed in document order.
 """
 
 from __future__ import annotations
@@ -17,16 +17,16 @@ JSONValue: TypeAlias = "bool | int | float | str | list[JSONValue] | dict[str, J
 
 INTEGER_MAX = 2**53 - 1
 EXPONENT_MIN = 1e21
-"""From here on ECMAScript writes a number with an exponent, so its text is no integer literal."""
+"""The magnitude from which ECMAScript writes a number with an exponent instead of as an integer literal."""
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """What a document may cost its reader.
+    """Size limits of a document.
 
     Attributes:
         bytes_max: UTF-8 bytes of the text read, and of the canonical text written.
-        depth_max: objects and arrays inside one another.
+        depth_max: nesting depth of objects and arrays.
         items_max: members of all objects and items of all arrays together.
         string_max: characters of one string or name.
     """
@@ -45,19 +45,19 @@ class _Members(list[tuple[str, object]]):
 
 
 class _Integer(str):
-    """The spelling of an integer."""
+    """An integer literal."""
 
     __slots__ = ()
 
 
 class _Float(str):
-    """The spelling of a number with a point or an exponent."""
+    """A number literal with a decimal point or an exponent."""
 
     __slots__ = ()
 
 
 class _Constant(str):
-    """`NaN`, `Infinity` or `-Infinity`, which Python's parser knows and JSON does not."""
+    """`NaN`, `Infinity` or `-Infinity`, which Python's parser accepts but JSON does not allow."""
 
     __slots__ = ()
 
@@ -71,7 +71,7 @@ def escape(name: object) -> str:
 
 
 def examine_text(document: str, limits: Limits) -> None:
-    """Raise the refusal of a text that the parser could not take; return when it is legal."""
+    """Validate text that the fast parser rejected; raise the first error, or return if the text is valid."""
     try:
         value = _TRACER.decode(document)
     except RecursionError:
@@ -83,7 +83,7 @@ def examine_text(document: str, limits: Limits) -> None:
 
 
 def examine_value(value: object, limits: Limits) -> None:
-    """Raise the first refusal in document order; return when the value has a canonical form.
+    """Raise the first error in document order, or return if the value has a canonical form.
 
     Raises:
         CanonicalError: rules `duplicate_name`, `name_not_string`, `not_finite`, `integer_range`,
@@ -120,7 +120,7 @@ class _Examination:
                 raise CanonicalError(message, pointer=pointer, rule="unsupported_type")
 
     def _text(self, text: str, pointer: str) -> None:
-        """A string, or the spelling of a number in a traced text."""
+        """Validate a string, or a number literal kept by `examine_text`."""
         match text:
             case _Integer():
                 self._integer_text(text, pointer)
@@ -167,13 +167,13 @@ class _Examination:
             message = "The string must not contain U+0000, which PostgreSQL cannot store"
             raise CanonicalError(message, pointer=printable(pointer), rule="nul_character")
         try:
-            _ = text.encode()  # refuses exactly the lone surrogates
+            _ = text.encode()  # fails only for lone surrogates
         except UnicodeEncodeError:
             message = "The string must not contain an unpaired surrogate"
             raise CanonicalError(message, pointer=printable(pointer), rule="lone_surrogate") from None
 
     def _integer_text(self, digits: str, pointer: str) -> None:
-        # The length is checked first: reading a million digits is itself an attack.
+        # Check the length first: converting a million digits would allow a denial of service.
         if len(digits) > len(str(INTEGER_MAX)) + 1:
             raise _out_of_range(pointer)
         self._integer(int(digits), pointer)

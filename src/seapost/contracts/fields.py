@@ -1,4 +1,4 @@
-"""The field types of contracts: each is one written rule, the same in Python, JSON Schema and TypeScript."""
+"""Field types for contracts, with the same validation rules in Python, JSON Schema and TypeScript."""
 
 from __future__ import annotations
 
@@ -41,18 +41,18 @@ def _traceparent(value: str) -> str:
 
 
 Algorithm = Literal["jcs-sha256-v1"]
-"""The only digest algorithm so far; another one is unknown and refused (SET-14)."""
+"""The only supported digest algorithm; any other is rejected (SET-14)."""
 
 Digest = Annotated[str, Field(pattern=identifiers.DIGEST_PATTERN)]
 """SHA-256 as 64 lower-case hexadecimal characters."""
 
 EventId = Annotated[str, Field(pattern=identifiers.EVENT_ID_PATTERN)]
-"""UUIDv7 in lower-case canonical spelling."""
+"""A UUIDv7 in canonical lower-case form."""
 
 EventType = Annotated[str, Field(pattern=identifiers.EVENT_TYPE_PATTERN, max_length=identifiers.EVENT_TYPE_LENGTH_MAX)]
 
 Version = Annotated[str, Field(pattern=identifiers.VERSION_PATTERN, max_length=identifiers.VERSION_LENGTH_MAX)]
-"""A version is a string: as JSON numbers, `2.0` and `2` would be one (AMB-14)."""
+"""A version is a string, because the JSON numbers `2.0` and `2` are equal (AMB-14)."""
 
 Name = Annotated[str, Field(pattern=identifiers.NAME_PATTERN, max_length=identifiers.NAME_LENGTH_MAX)]
 
@@ -69,7 +69,7 @@ Label = Annotated[str, Field(min_length=1, max_length=identifiers.NAME_LENGTH_MA
 Identifier = Annotated[
     str, Field(min_length=1, max_length=identifiers.IDENTIFIER_LENGTH_MAX), AfterValidator(_identifier)
 ]
-"""An identifier of somebody's data; see `identifiers`."""
+"""An identifier from application data; see `identifiers`."""
 
 Timestamp = Annotated[str, Field(pattern=identifiers.TIMESTAMP_PATTERN), AfterValidator(_timestamp)]
 """RFC 3339 in UTC with six decimals and `Z`."""

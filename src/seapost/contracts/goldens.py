@@ -2,13 +2,13 @@
 
 A golden is a file `goldens/<Type>@<version>/<case>.json` with the fields
 
-- `raw`: JSON text in any legal spelling,
-- `canonicalBytesHex`: the canonical bytes of what the digest covers: the whole document or, for a
+- `raw`: any valid JSON text,
+- `canonicalBytesHex`: the canonical bytes that the digest covers: the whole document or, for a
   content-addressed one, its candidate,
 - `digest`: SHA-256 of these bytes; a content-addressed document holds the same value as its own digest.
 
 The type `CanonicalJson` is any document. Under `CanonicalJsonRefused` a file has `raw`, `rule` and
-`pointer`: text that every implementation must refuse. The files are data for other languages; the suite
+`pointer`: text that every implementation must reject. The files are data for other languages; the suite
 runs them through an independent implementation in JavaScript.
 """
 
@@ -69,8 +69,8 @@ def verify_goldens(root: Traversable | None = None, contracts: ContractSet | Non
     """Check every vector in both directions: from the text to bytes and digest, and back from the bytes.
 
     Args:
-        root: folder of the vectors; absent, those packaged with Seapost.
-        contracts: the contracts they are read by; absent, the kernel's.
+        root: the directory of the vectors. Defaults to those packaged with Seapost.
+        contracts: the contracts to decode them with. Defaults to Seapost's own.
     """
     known = kernel_contracts() if contracts is None else contracts
     return [GoldenResult(golden.title, golden.case, _problem(golden, known)) for golden in read_goldens(root)]

@@ -1,10 +1,9 @@
-"""The alphabets of names and identifiers, checked once at the boundary and never repaired (F11).
+"""Validates names and identifiers on input. Invalid values are rejected, never normalized (F11).
 
-A *name* is chosen by a programmer (event type, producer, destination) and has a tight ASCII alphabet. An
-*identifier* is chosen by somebody's data (aggregate id, tenant id, correlation id): any script, but only
-in Unicode normalisation form C, without surrounding white space and without control or format characters.
-Two spellings of one identifier can therefore never exist side by side, and nobody is surprised by a
-silent rewrite.
+A *name* is chosen by a programmer (event type, producer, destination) and has a small ASCII alphabet. An
+*identifier* comes from application data (aggregate ID, tenant ID, correlation ID). It may use any script, but must be
+in Unicode normalization form C, without surrounding white space and without control or format characters.
+Each identifier therefore has only one valid encoding.
 """
 
 from __future__ import annotations
@@ -35,7 +34,7 @@ EVENT_ID_PATTERN: Final = r"^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]
 TIMESTAMP_PATTERN: Final = r"^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}\.[0-9]{6}Z$"
 TRACEPARENT_PATTERN: Final = r"^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$"
 
-# Cc: control, Cf: format (zero-width space, direction marks), Cs: half a surrogate pair.
+# Cc: control, Cf: format (zero-width space, direction marks), Cs: surrogate.
 _FORBIDDEN_CATEGORIES: Final = frozenset({"Cc", "Cf", "Cs"})
 _SAFETY: Final = SafeUUID.unknown
 _set: Final = object.__setattr__
@@ -54,22 +53,22 @@ _traceparent = _matcher(TRACEPARENT_PATTERN)
 
 
 def check_event_type(value: str, pointer: str = "/eventType") -> str:
-    """Return `value`; raise `ContractError` when it is no event type, such as `order.placed@1`."""
+    """Return `value`; raise `ContractError` unless it is a valid event type, such as `order.placed@1`."""
     return _checked(value, _event_type, EVENT_TYPE_LENGTH_MAX, "event_type", pointer)
 
 
 def check_version(value: str, pointer: str = "/eventSchemaVersion") -> str:
-    """Return `value`; raise `ContractError` when it is no schema version, a string such as `1` or `2.0` (AMB-14)."""
+    """Return `value`; raise `ContractError` unless it is a schema version: a string such as `1` or `2.0` (AMB-14)."""
     return _checked(value, _version, VERSION_LENGTH_MAX, "schema_version", pointer)
 
 
 def check_name(value: str, pointer: str = "", length_max: int = NAME_LENGTH_MAX) -> str:
-    """Return `value`; raise `ContractError` when it is no name of a producer, destination or consumer."""
+    """Return `value`; raise `ContractError` unless it is a valid producer, destination or consumer name."""
     return _checked(value, _name, length_max, "name", pointer)
 
 
 def check_identifier(value: str, pointer: str = "") -> str:
-    """Return `value`; raise `ContractError` when it is no identifier (F11)."""
+    """Return `value`; raise `ContractError` unless it is a valid identifier (F11)."""
     if not isinstance(value, str):  # pyright: ignore[reportUnnecessaryIsInstance] - callers are not all typed
         message = f"An identifier must be a string, not {type(value).__name__}"
         raise ContractError(message, pointer=pointer, rule="wrong_type")
@@ -80,7 +79,7 @@ def check_identifier(value: str, pointer: str = "") -> str:
 
 
 def identifier_problem(value: str) -> str | None:
-    """What keeps `value` from being an identifier, as a sentence; None when nothing does."""
+    """Return a sentence that explains why `value` is not a valid identifier, or None if it is valid."""
     if not 1 <= len(value) <= IDENTIFIER_LENGTH_MAX:
         return f"An identifier must have 1 to {IDENTIFIER_LENGTH_MAX} characters, not {len(value)}"
     if value[0].isspace() or value[-1].isspace():
@@ -95,7 +94,7 @@ def identifier_problem(value: str) -> str | None:
 
 
 def check_event_id(value: str, pointer: str = "/eventId") -> UUID:
-    """Return the UUID; raise `ContractError` unless it is a UUIDv7 in canonical lower-case spelling."""
+    """Return the UUID; raise `ContractError` unless it is a UUIDv7 in canonical lower-case form."""
     if not isinstance(value, str) or _event_id(value) is None:  # pyright: ignore[reportUnnecessaryIsInstance]
         message = "The event ID must be a version 7 UUID in lower-case hyphenated form"
         raise ContractError(message, pointer=pointer, rule="event_id")
@@ -127,10 +126,10 @@ def is_traceparent(value: object) -> bool:
 
 
 def write_timestamp(moment: datetime, pointer: str = "/occurredAt") -> str:
-    """Write a moment in the one spelling contracts use: RFC 3339, UTC, six decimals, `Z`.
+    """Format a datetime as a contract timestamp: RFC 3339, UTC, six decimals, `Z`.
 
     Raises:
-        ContractError: the moment has no zone, or is outside the years 1 to 9999 in UTC.
+        ContractError: the datetime has no time zone, or is outside the years 1 to 9999 in UTC.
     """
     if moment.tzinfo is None or moment.utcoffset() is None:
         message = "A timestamp must have a time zone; pass an aware datetime"
@@ -143,10 +142,10 @@ def write_timestamp(moment: datetime, pointer: str = "/occurredAt") -> str:
 
 
 def read_timestamp(text: str, pointer: str = "/occurredAt") -> datetime:
-    """Read the spelling of `write_timestamp`; any other spelling of the same moment is refused.
+    """Parse the format of `write_timestamp`, and no other.
 
     Raises:
-        ContractError: another spelling, or a date that does not exist.
+        ContractError: the text has another format, or the date does not exist.
     """
     if isinstance(text, str) and _timestamp(text) is not None:  # pyright: ignore[reportUnnecessaryIsInstance]
         try:

@@ -1,4 +1,4 @@
-"""An event that is ready to be appended, and what the library knows about its envelope."""
+"""A serialized event, and a private mark that says which of its fields the library generated."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ GENERATED_PRODUCER: Final = 8
 
 
 class _Marked:
-    """The mark is no dataclass field, so `replace`, pickling and the constructor all give an unmarked event."""
+    """The mark is not a dataclass field, so `replace`, pickling and the constructor all give an unmarked event."""
 
     __slots__ = ("_generated",)
 

@@ -1,4 +1,4 @@
-"""Which receipt types exist, and which of them prove a projection; closed once the application has started (AMB-38)."""
+"""The registry of receipt types. It is closed to new types once the application has started (AMB-38)."""
 
 from __future__ import annotations
 
@@ -29,10 +29,10 @@ class ReceiptType:
         name: the contract's name, such as `ConsumerReceipt`; members name it as their expected receipt.
         schema_version: the exact version `model` reads.
         ack_kind: `kind` of its branch in the acknowledgement, such as `consumer_receipt`.
-        prefix: first part of the quad's wire names, such as `consumerReceipt`.
-        is_projection: whether it proves a projection, and so needs a projection target.
-        compare: compares what the receipt says beyond the common fields with the event it is for, and
-            raises `ContractError`; for receipt types with a business identity of their own (DLV-19).
+        prefix: the prefix of the quad's JSON field names, such as `consumerReceipt`.
+        is_projection: whether it is a projection receipt, and so needs a projection target.
+        compare: checks the receipt's custom fields against its event and raises `ContractError` on a
+            mismatch; for receipt types with a business identity of their own (DLV-19).
     """
 
     name: str

@@ -1,9 +1,9 @@
-"""The texts of `ConsumerReceipt@1` and its acknowledgement, written and recognised without building the documents.
+"""The fast path for `ConsumerReceipt@1` and its acknowledgement: byte templates instead of JSON serialization.
 
-Every value in them is a name, version, digest, id or time whose alphabet needs no escaping, and the fields of each
-template stand in canonical order. Consumers write them for every event (`inbox.receipts`); the dispatcher, which knows
-from the frozen member and the stored event what the receipt must say, writes the same text once more and compares
-(`verification`). Property tests hold them byte for byte to the contracts `ConsumerReceipt` and `ActiveConsumerAck`.
+Every value is a name, version, digest, ID or timestamp that needs no escaping, and each template has its fields in
+canonical order. Consumers fill the templates for every event (`inbox.receipts`). The dispatcher fills them from the
+delivery set member and the stored event, and compares the bytes (`verification`). Property tests check that the output
+matches the contracts `ConsumerReceipt` and `ActiveConsumerAck` byte for byte.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _END: Final = b'"}'
 
 
 class ConsumerReceiptTexts(NamedTuple):
-    """What never changes in the texts of one consumer, destination and exact pair of event type and schema version."""
+    """The constant parts of the templates for one consumer, destination, event type and schema version."""
 
     candidate_head: bytes
     receipt_name: bytes
@@ -52,7 +52,7 @@ class ConsumerReceiptTexts(NamedTuple):
     def receipt(
         self, event_id: bytes, event_digest: bytes, *, receipt_digest: bytes, reference: bytes, moment: bytes
     ) -> bytes:
-        """The canonical receipt; `reference` is one that JSON writes as it is, the digests are in hexadecimal."""
+        """The canonical receipt. `reference` must need no JSON escaping; the digests are in hexadecimal."""
         return b"".join(
             (
                 _BEFORE_MOMENT,
@@ -71,7 +71,7 @@ class ConsumerReceiptTexts(NamedTuple):
         )
 
     def ack(self, event_id: bytes, event_digest: bytes, *, receipt_digest: bytes, reference: bytes) -> bytes:
-        """The canonical acknowledgement that names this receipt."""
+        """The canonical acknowledgement for this receipt."""
         return b"".join(
             (
                 _ACK_START,
@@ -87,11 +87,11 @@ class ConsumerReceiptTexts(NamedTuple):
         )
 
     def variables(self, receipt: bytes, event_id: bytes) -> tuple[bytes, bytes] | None:
-        """Reference and time of a receipt that has this shape; None when they are not legal or not found.
+        """Extract a receipt's reference and timestamp; None if they are invalid or not at the expected offsets.
 
-        The reference of our own writer, which names consumer and event, is legal without a look at its characters.
+        The default reference, made of the consumer name and event ID, is accepted without checking its characters.
 
-        Says nothing about the rest of the text: write it again with `receipt` and compare.
+        The rest of the text is not validated: the caller must rebuild it with `receipt` and compare.
         """
         start = len(_BEFORE_MOMENT)
         moment = receipt[start : start + _MOMENT_LENGTH]
@@ -129,10 +129,10 @@ class LocalReceipt:
 def consumer_receipt_texts(
     consumer_name: str, destination: str, event_type: str, schema_version: str
 ) -> ConsumerReceiptTexts:
-    """The texts of one consumer, destination and pair.
+    """Return the templates for one consumer, destination, event type and schema version.
 
     Raises:
-        ContractError: an argument breaks its rule; a legal one JSON writes as it is.
+        ContractError: an argument is invalid. Valid ones need no JSON escaping.
     """
     check_name(consumer_name, "/consumerName")
     check_name(destination, "/destination")
@@ -158,18 +158,18 @@ def consumer_receipt_texts(
 
 
 def hex_digest(candidate: bytes) -> bytes:
-    """The SHA-256 of a candidate in hexadecimal, as the texts carry it."""
+    """The SHA-256 of a candidate, as hexadecimal bytes."""
     return sha256(candidate).hexdigest().encode()
 
 
 def is_event_id(text: bytes) -> bool:
-    """Whether the canonical text of a UUID is that of an event id: version 7 of the usual variant."""
+    """Whether a UUID in canonical form is a valid event ID: version 7, RFC 9562 variant."""
     return text[14:15] == b"7" and text[19:20] in b"89ab"
 
 
-@lru_cache(maxsize=TEXTS_MAX)  # one transaction commits many receipts at one time
+@lru_cache(maxsize=TEXTS_MAX)  # the receipts of one transaction share a timestamp
 def _is_moment(text: bytes) -> bool:
-    """Whether the text is a timestamp in the one spelling of contracts, of a date that exists."""
+    """Whether the text is a valid date and time in the contract timestamp format."""
     if _MOMENT.fullmatch(text) is None:
         return False
     try:

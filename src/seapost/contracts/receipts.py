@@ -1,4 +1,4 @@
-"""The receipts that the kernel brings: a consumer's durable proof that one event was applied (AMB-38)."""
+"""The built-in receipt types. A receipt is a consumer's durable proof that it applied one event (AMB-38)."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class ProjectionReceipt(Receipt):
 
 
 class ProjectionAppliedReceipt(ProjectionReceipt, prefix="projectionAppliedReceipt", outside=("appliedAt",)):
-    """The receipt of a projection that needs none of its own: this version applied the event."""
+    """The default projection receipt: this projection version applied the event."""
 
     projection_applied_receipt_ref: Identifier
     projection_applied_receipt_schema_version: Literal["1"]
@@ -52,8 +52,8 @@ class ProjectionAppliedReceipt(ProjectionReceipt, prefix="projectionAppliedRecei
 class ConsumerReceipt(Receipt, prefix="consumerReceipt", outside=("committedAt",)):
     """The receipt of an ordinary consumer, committed in one transaction with the effect.
 
-    The digest leaves out the reference and the time of the commit, so that a consumer can compute the
-    candidate before it knows either.
+    The digest excludes the reference and the commit time, so that a consumer can compute the candidate
+    before it knows either.
     """
 
     consumer_receipt_ref: Identifier

@@ -1,4 +1,4 @@
-"""The producer's check that a consumer reads a payload back equal (APP-03). Errors name the field, never its value."""
+"""The producer's check that a payload reaches a consumer unchanged (APP-03). Errors name the field, never its value."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ def _equal(sent: object, read: object) -> bool:
 
 
 def _matching(item: object, candidates: Collection[object]) -> object:
-    """The key or set item that `_compare` takes for the same one."""
+    """Find the key or set item among `candidates` that `_compare` should compare with `item`."""
     if item in candidates:
         return item
     for candidate in candidates:
@@ -99,7 +99,7 @@ def _matching(item: object, candidates: Collection[object]) -> object:
 
 
 def _members(value: object) -> dict[object, object] | None:
-    """The parts of a value that is equal when its parts are."""
+    """The components of a value that is compared component by component."""
     if isinstance(value, BaseModel):
         return _fields(value)
     if isinstance(value, Mapping):
@@ -113,7 +113,7 @@ def _members(value: object) -> dict[object, object] | None:
 
 
 def _fields(model: BaseModel) -> dict[object, object]:
-    """Values by wire name. Private attributes and cached properties are local to a process and left out."""
+    """Values by JSON field name. Private attributes and cached properties are local to a process and left out."""
     declared = type(model).model_fields
     values = {**model.__dict__, **(model.__pydantic_extra__ or {})}
     fields: dict[object, object] = {name: values.get(name) for name in model.model_fields_set - declared.keys()}

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class _WithComputedFields(GenerateJsonSchema):
-    """A computed field is written and not needed for reading, so it is an optional property."""
+    """Lists computed fields as optional properties: they are serialized, but not required for decoding."""
 
     @override
     def model_fields_schema(self, schema: ModelFieldsSchema) -> dict[str, Any]:
@@ -58,7 +58,7 @@ def export_json_schema(directory: Path, contracts: ContractSet | None = None) ->
 
 
 def _tidy(node: object) -> None:
-    """Drop what says nothing, and say what a default hides: a constant is always on the wire."""
+    """Remove generated titles and null defaults, and mark constants as required, since they are always serialized."""
     if isinstance(node, list):
         for item in cast("list[object]", node):
             _tidy(item)

@@ -1,12 +1,12 @@
-"""What strict means for every contract and event, beyond pydantic's own strict mode (F12).
+"""Validation rules for every contract and event, beyond pydantic's strict mode (F12).
 
-Pydantic's strict mode still reads `"1700000000"` as a moment, `" 1"` as a decimal and a time without
-zone as a time. The rules below close these doors on the JSON side. They are applied to the schema that
-pydantic builds for a class, so that a nested list of optional moments is covered as well.
+Pydantic's strict mode still accepts `"1700000000"` as a datetime, `" 1"` as a decimal, and times without a
+time zone. The rules below reject such JSON input. They are applied to the core schema that pydantic builds
+for a class, so they also cover nested types, such as a list of optional datetimes.
 
-- An optional field that is absent is left out, in both directions; `null` in its place is refused (REF-02).
-- A moment is an RFC 3339 string with a zone; dates, times, durations and decimals are strings in one form.
-- A nested dataclass, typed dict or named tuple is refused when the class is made. A plain pydantic model keeps its
+- An absent optional field is omitted, on input and output; `null` in its place is rejected (REF-02).
+- A datetime is an RFC 3339 string with an offset; dates, times, durations and decimals are strings in one format.
+- A nested dataclass, typed dict or named tuple is rejected at class definition. A plain pydantic model keeps its
   own, laxer rules, so only events may contain one.
 """
 
@@ -60,7 +60,7 @@ _DESCENDED: Final = frozenset(
 
 
 def tighten(schema: CoreSchema) -> CoreSchema:
-    """The schema of one class with the rules above built in."""
+    """Apply the rules above to the schema of one class."""
     return _tightened(schema)
 
 
@@ -73,7 +73,7 @@ def foreign_structures(schema: CoreSchema, strict: type) -> Iterator[str]:
 
 
 def computed_names(schema: CoreSchema) -> set[str]:
-    """The wire names of the computed fields of a complete schema, nested structures included."""
+    """The JSON names of the computed fields of a complete schema, nested structures included."""
     fields = (field for node in _nodes(schema) for field in node.get("computed_fields", ()))
     return {field.get("alias", field["property_name"]) for field in fields}
 
@@ -106,7 +106,7 @@ def _tightened(part: Any) -> Any:  # noqa: ANN401 - core schemas are untyped tre
 
 
 def _omittable(field: _Node) -> _Node:
-    """A field whose default is None refuses `null` in JSON, and is left out when it is None."""
+    """Make a field whose default is None reject `null` in JSON input, and omit it from the output when it is None."""
     inner: _Node = field["schema"]
     if inner["type"] != "default" or inner.get("default", ...) is not None or inner["schema"]["type"] != "nullable":
         return field
@@ -116,7 +116,7 @@ def _omittable(field: _Node) -> _Node:
 
 
 def _one_form(node: _Node) -> CoreSchema:
-    """A scalar that JSON carries as a string in one spelling."""
+    """Restrict a scalar that JSON carries as a string to one format."""
     kind: str = node["type"]
     pattern, form = _FORMS[kind]
     matches = re.compile(pattern, re.ASCII).fullmatch
@@ -129,8 +129,8 @@ def _one_form(node: _Node) -> CoreSchema:
     if kind == "datetime":
         node = {**node, "tz_constraint": "aware"}
     strict = cast("CoreSchema", node)
-    # A function hands its result on as a Python value, where strict mode would want a finished object;
-    # the spelling is already exact, so reading it laxly can convert nothing else.
+    # A validator function returns a Python string, which strict mode would not convert. The format has
+    # already been checked, so lax mode cannot accept anything else.
     lax = cast("CoreSchema", {**node, "strict": False})
     published = {"pydantic_js_functions": [_published(kind, pattern)]}
     return core_schema.json_or_python_schema(
@@ -140,7 +140,7 @@ def _one_form(node: _Node) -> CoreSchema:
 
 
 def _published(kind: str, pattern: str) -> Callable[[CoreSchema, GetJsonSchemaHandler], dict[str, Any]]:
-    """The same spelling in JSON Schema: a string with a pattern, and its format where there is a standard one."""
+    """Express the format in JSON Schema: a string with a pattern, and a standard `format` if there is one."""
     schema: dict[str, Any] = {"type": "string", "pattern": f"^{pattern}$"}
     if kind in _FORMATS:
         schema["format"] = _FORMATS[kind]
@@ -148,7 +148,7 @@ def _published(kind: str, pattern: str) -> Callable[[CoreSchema, GetJsonSchemaHa
 
 
 def _nodes(part: object) -> Iterator[_Node]:
-    """Every node of a schema, from the outside in."""
+    """Every node of a schema, parents first."""
     if isinstance(part, (list, tuple)):
         for item in cast("list[object]", part):
             yield from _nodes(item)

@@ -1,7 +1,7 @@
 """TypeScript types generated from the JSON Schemas, one module for each contract set.
 
-The types are closed: unions are discriminated, literals are literals, and a field is optional exactly
-when the contract lets it be left out. Patterns and lengths stay with the JSON Schema.
+Unions are discriminated, constants become literal types, and a field is optional if and only if the
+contract allows omitting it. Patterns and length limits appear only in the JSON Schema.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ class _Writer:
         _ = self._place(name, "", schema, names)
 
     def _place(self, name: str, owner: str, schema: dict[str, Any], names: dict[str, str]) -> str:
-        """Declare a structure under its own name, or with its owner's in front when that is taken."""
+        """Declare a structure under its own name, prefixed with its owner's if that name is taken."""
         body = _typed(schema, names)
         if self._bodies.get(name, body) != body:
             name = f"{owner}{name}"
@@ -132,7 +132,7 @@ def _union(branches: Iterable[str]) -> str:
 
 
 def _event_union(payloads: list[tuple[str, str, str]]) -> str:
-    """One branch for each exact pair, for a consumer's closed switch."""
+    """A union with one branch per event type and schema version, for an exhaustive `switch` in a consumer."""
     branches = [
         f"  | {{ readonly eventType: {json.dumps(kind)}; readonly eventSchemaVersion: {json.dumps(version)};"
         f" readonly payload: {name} }}"

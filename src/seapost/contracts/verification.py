@@ -1,12 +1,10 @@
-"""Whether a consumer's answer proves that this delivery was applied (DLV-07, DLV-08, DLV-11, DLV-19).
+"""Verifies that a consumer's response proves that a delivery was applied (DLV-07, DLV-08, DLV-11, DLV-19).
 
-Every expected value comes from the frozen member and the stored event of the claim. Nothing the consumer
-says about itself is ever used as what it is compared with (SET-11, SET-20). That the claim still holds
-its lease is the database's part of the check.
+Every expected value comes from the claim's delivery set member and stored event, never from the consumer's
+response (SET-11, SET-20). The database checks that the claim still holds its lease.
 
-The usual answer, a canonical `ConsumerReceipt@1` and its acknowledgement, is recognised by writing down what they must
-say and comparing bytes. Whatever differs in one byte is judged field by field; a property test holds both ways to one
-verdict.
+The fast path handles a canonical `ConsumerReceipt@1` and its acknowledgement by building the expected bytes and
+comparing them. Any other response is validated field by field; a property test checks that the two paths agree.
 """
 
 from __future__ import annotations
@@ -62,7 +60,7 @@ class LocalVerifier:
         self._expected: dict[int, ConsumerReceiptTexts | None] = {}
 
     def verify(self, claim: Claim, acknowledged: Acknowledged) -> LocalReceipt | None:
-        """The receipt if it proves this delivery; otherwise `verify_acknowledgement` must decide."""
+        """Return the receipt if it proves this delivery, or None to fall back to `verify_acknowledgement`."""
         receipt, member = acknowledged.source, claim.member
         if type(receipt) is not LocalReceipt:
             return None
@@ -90,9 +88,8 @@ def verify_acknowledgement(registry: ReceiptRegistry, claim: Claim, acknowledged
 
     Raises:
         UnknownContract: this release does not know the receipt type the member expects.
-        ContractError: anything does not match; `rule` says what, `pointer` where. The rules of a
-            receipt start with `receipt_`, those of an acknowledgement with `ack_`, unless the
-            document itself breaks its contract.
+        ContractError: a value does not match; see its `rule` and `pointer`. Rules start with `receipt_`
+            for the receipt and `ack_` for the acknowledgement, unless the document itself is invalid.
     """
     member = claim.member
     kind = registry.get(member.receipt_type, member.receipt_schema_version)
@@ -104,7 +101,7 @@ def verify_acknowledgement(registry: ReceiptRegistry, claim: Claim, acknowledged
 
 
 def verify_by_contract(registry: ReceiptRegistry, claim: Claim, acknowledged: Acknowledged) -> VerifiedReceipt:
-    """Check receipt and acknowledgement field by field, whatever legal spelling they have; raises as above."""
+    """The slow path of `verify_acknowledgement`: compare field by field, accepting non-canonical JSON too."""
     member = claim.member
     kind = registry.get(member.receipt_type, member.receipt_schema_version)
     receipt, candidate = kind.model.decode_with_candidate(acknowledged.receipt)
@@ -126,7 +123,7 @@ def verify_by_contract(registry: ReceiptRegistry, claim: Claim, acknowledged: Ac
 
 
 def _recognise(kind: ReceiptType, claim: Claim, acknowledged: Acknowledged) -> VerifiedReceipt | None:
-    """The verified receipt when both texts are, byte for byte, what this claim's must be; None says nothing."""
+    """The fast path: return the verified receipt if both texts equal the expected bytes, or None to fall back."""
     member = claim.member
     if member.projection is not None:
         return None
@@ -150,7 +147,7 @@ def _recognise(kind: ReceiptType, claim: Claim, acknowledged: Acknowledged) -> V
 
 
 def _compare_receipt(receipt: Receipt, claim: Claim) -> None:
-    """The receipt is for this event, in this form, from this consumer."""
+    """Check that the receipt matches the claim's event, digest and consumer."""
     member = claim.member
     _require(receipt.destination, member.destination, "destination", "receipt_destination")
     _require(receipt.consumer_name, member.consumer_name, "consumerName", "receipt_consumer")
@@ -164,19 +161,19 @@ def _compare_receipt(receipt: Receipt, claim: Claim) -> None:
 
 
 def _compare_projection(receipt: Receipt, kind: ReceiptType, claim: Claim) -> None:
-    """A projection's receipt is from the frozen target, never from a shadow or another version (SET-32)."""
+    """Check that a projection receipt is from the member's target version, not a shadow or any other (SET-32)."""
     target = claim.member.projection
     if kind.is_projection != (target is not None):
         message = "The member's projection target does not match its expected receipt type"
         raise ContractError(message, rule="member_branch")
     if target is not None:
-        assert isinstance(receipt, ProjectionReceipt)  # noqa: S101 - what `is_projection` means
+        assert isinstance(receipt, ProjectionReceipt)  # noqa: S101 - implied by `is_projection`
         _require(receipt.projection_name, target.name, "projectionName", "receipt_projection")
         _require(receipt.projection_version, target.version, "projectionVersion", "receipt_projection")
 
 
 def _compare_ack(registry: ReceiptRegistry, kind: ReceiptType, receipt: Receipt, document: bytes) -> None:
-    """The acknowledgement is legal, though perhaps spelled in another way, and names this receipt."""
+    """Check that the acknowledgement is valid, though not necessarily canonical, and refers to this receipt."""
     ack = decode_ack(registry, document)
     _require(ack.destination, receipt.destination, "destination", "ack_destination")
     _require(ack.consumer_name, receipt.consumer_name, "consumerName", "ack_consumer")

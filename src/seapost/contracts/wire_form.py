@@ -1,4 +1,4 @@
-"""Adjustments to pydantic's core schema for the field types that it does not read back as it writes them."""
+"""Adjusts pydantic's core schema for the field types that do not survive a serialization round trip."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def lossless() -> Generator[None]:
 
 
 def adjusted(node: Node) -> Node:
-    """One schema node whose children are adjusted already. An application's own serializer is never replaced."""
+    """Adjust one schema node, after its children. An application's own serializer is never replaced."""
     kind, serialization = node["type"], node.get("serialization")
     if kind == "model-fields":
         return {**node, "fields": _reading_written_names(node["fields"])}
@@ -47,7 +47,7 @@ def adjusted(node: Node) -> Node:
 
 
 def _reading_written_names(fields: dict[str, Node]) -> dict[str, Node]:
-    """Each field is also read under the name it is written under, unless a field is read from that name already."""
+    """Accept each field's serialization alias on input too, unless a field already uses that name for input."""
     paths = {name: _paths(field.get("validation_alias", name)) for name, field in fields.items()}
     taken = {path[0] for choices in paths.values() for path in choices}
     result = dict(fields)
