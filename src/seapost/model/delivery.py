@@ -1,4 +1,4 @@
-"""A delivery as the dispatcher sees it, and the closed names of its states (STO-19, STO-24)."""
+"""Value types for deliveries: statuses, claims and fencing tokens (STO-19, STO-24)."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from seapost.model.delivery_set import Member
 
 
 class DeliveryStatus(StrEnum):
-    """Where a delivery is; each value is one table that holds it (STO-08, design of the kernel)."""
+    """The state of a delivery; each value corresponds to one table (STO-08)."""
 
     PENDING = "pending"
     LEASED = "leased"
@@ -21,25 +21,25 @@ class DeliveryStatus(StrEnum):
 
 
 class Fence(NamedTuple):
-    """The condition every change of a leased delivery must carry (CLM-05): equality decides, not time."""
+    """The fencing token that every change of a leased delivery must match (CLM-05). Lease expiry is not compared."""
 
     event_id: UUID
     attempt_id: int
     token: UUID
 
 
-@dataclass(slots=True)  # not frozen: thousands are made in a second, and a frozen one takes three times as long to make
+@dataclass(slots=True)  # not frozen: thousands are created per second, and freezing triples the construction time
 class Claim:
-    """One leased delivery: the right to call the consumer once, until the lease is recovered. Nothing ever changes it.
+    """One leased delivery, which permits one call of the consumer until the lease is recovered. Never modified.
 
     Attributes:
         attempt_number: 1 for the first claim of this delivery, counted at claim (AMB-24).
-        failure_count: finishes so far that count towards `policy_max_attempts`.
-        lost_count: attempts in a row that ended without any answer about this very delivery.
+        failure_count: finished attempts that count towards `policy_max_attempts`.
+        lost_count: consecutive attempts that ended without a result for this delivery.
         company: deliveries claimed in the same call, this one included.
         event_digest: sha256 of `envelope`, 32 bytes, as stored.
         envelope: canonical event envelope, the exact stored bytes.
-        lane: the fair lane it waited in; 0 where the destination has one only.
+        lane: its fair lane; 0 if the destination has only one.
     """
 
     destination: str
@@ -57,10 +57,10 @@ class Claim:
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """A delivery that a settle call did not move, and why.
+    """A delivery that a settle call rejected, and the reason.
 
-    `stale`: another attempt or nobody holds it (CLM-09); forget it. `invalid`: the lease is still
-    ours, but the acknowledgement does not match the frozen member or event (PUB-03, AMB-52).
+    `stale`: the lease has ended or belongs to another attempt (CLM-09); the caller drops the delivery. `invalid`: the
+    lease is still held, but the acknowledgement does not match the stored member or event (PUB-03, AMB-52).
     """
 
     event_id: UUID

@@ -1,4 +1,4 @@
-"""The frozen agreement: which event must reach which destination, and which receipt proves it."""
+"""Value types for delivery sets, which route events to destinations and name the expected receipts."""
 
 from __future__ import annotations
 
@@ -28,9 +28,9 @@ class ProjectionTarget:
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """One frozen line of a delivery set definition (STO-07, SET-18).
+    """One immutable route of a delivery set definition (STO-07, SET-18).
 
-    `member_id` is the database's short name of the line; it means nothing outside that database.
+    `member_id` is a surrogate key, valid only within its database.
     """
 
     member_id: int

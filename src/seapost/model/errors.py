@@ -1,4 +1,4 @@
-"""Every error Seapost raises on purpose.
+"""Seapost's exception classes.
 
 One tree, rooted at `SeapostError`. The docstring of a class is its default message and its row in
 `docs/reference/errors.md`. A class with a `sqlstate` is what the database functions raise under that
@@ -22,7 +22,7 @@ class SeapostError(Exception):
         super().__init__(self.message if detail is None else f"{self.message} ({detail})")
 
 
-# Contracts: what a document must be before it may be stored or believed ---------------------------
+# Contracts -----------------------------------------------------------------------------------------
 
 
 class ContractError(SeapostError):

@@ -1,4 +1,4 @@
-"""How a destination is doing: its workers, its recent activity and the diagnosis."""
+"""The health of a destination: its workers, its recent activity and its diagnosis."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ HANDLERS_IDLE: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Diagnosis:
-    """Why a destination is or is not moving.
+    """Why a destination is or is not making progress.
 
     Attributes:
         code: stable across releases, unlike `message`. Only `delivering` and `idle` have the severity `ok`.

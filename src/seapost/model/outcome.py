@@ -1,4 +1,4 @@
-"""What a call to a consumer can end in: three closed values (DLV-03), and the closed error codes (REF-07)."""
+"""The three outcomes of a call to a consumer (DLV-03), and the fixed set of error codes (REF-07)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ RECEIPT_EXPIRED = "receipt_expired"
 
 
 class ErrorCode(StrEnum):
-    """Normalized, low-cardinality reason of a finish that is not an acknowledgement (REF-07)."""
+    """The normalized, low-cardinality reason why an attempt ended without an acknowledgement (REF-07)."""
 
     DEPENDENCY_UNAVAILABLE = "dependency_unavailable"
     TIMEOUT = "timeout"
@@ -62,8 +62,8 @@ NON_RETRYABLE_CODES = frozenset(
     }
 )
 
-# Waiting for something that must come anyway never exhausts a configured maximum (AMB-18); a
-# stopped worker or a deferral says nothing about the event; an operator can raise a body limit.
+# These do not count towards the maximum of attempts: waiting for a prerequisite is not a failure (AMB-18), a
+# stopped worker or a deferral is not the event's fault, and an operator can raise a body limit.
 UNCOUNTED_CODES = frozenset(
     {
         ErrorCode.REVISION_GAP,
@@ -119,11 +119,11 @@ class Retryable:
 
     Attributes:
         reference: opaque id of a redacted log record, for `sanitized_error_ref`.
-        retry_after_seconds: the consumer's own wish; the policy clamps it.
-        answered: whether the consumer said something about this very delivery. A call that ended
-            without an answer makes its deliveries suspects, which are retried in ever smaller batches.
-        reached: whether the call got as far as the consumer. One that did not (connection refused, an endpoint that is
-            busy or wrong) was dangerous to nobody and tells nothing: a suspect stays a suspect (F20).
+        retry_after_seconds: the delay that the consumer requested; the policy clamps it.
+        answered: whether the consumer returned a result for this delivery. Deliveries without one may have crashed
+            the consumer, so they become suspects and are retried in progressively smaller batches.
+        reached: whether the call reached the consumer. One that did not (connection refused, a busy or wrong
+            endpoint) neither makes a delivery a suspect nor clears it (F20).
     """
 
     code: ErrorCode
@@ -149,4 +149,4 @@ class NonRetryable:
 Outcome = Acknowledged | Retryable | NonRetryable
 
 OUTCOMES: Final = (Acknowledged, Retryable, NonRetryable)
-"""The same for `isinstance`, which would build the union anew for every answer."""
+"""The outcome types for `isinstance`, prebuilt to avoid constructing the union on every call."""

@@ -1,4 +1,4 @@
-"""Stored events of one pair, with the status of their deliveries; for tests of an application."""
+"""Reads the stored events of one type, with the status of their deliveries, for application tests."""
 
 from __future__ import annotations
 
@@ -31,6 +31,6 @@ class StoredEvent:
 
 
 def events(connection: psycopg.Connection[Any], *, event_type: str, schema_version: str) -> list[StoredEvent]:
-    """The events of an exact pair as the connection's transaction sees them, oldest first, at most 10,000."""
+    """Up to 10,000 events of this type and schema version that the current transaction can see, oldest first."""
     rows = call(connection, _EVENTS, (event_type, schema_version, EVENTS_MAX))
     return [StoredEvent(envelope, deliveries) for envelope, deliveries in rows]

@@ -1,8 +1,8 @@
 """Array parameters in PostgreSQL's binary format, built with one join.
 
-The driver's general list dumper walks every item in Python; on the hot path that cost more than the rest of the
-client together. These types are the same arrays with the walk taken out: each is a list whose items are known to have
-one type. Wire format: PostgreSQL `array_recv` (dimensions, null flag, element oid, then length-prefixed items).
+psycopg's generic list dumper inspects every item in Python, which on the hot path costs more than the rest of the
+client together. These list types declare their item type, so their dumpers skip that inspection.
+Wire format: PostgreSQL `array_recv` (dimensions, null flag, element oid, then length-prefixed items).
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ class IntervalArray(list[timedelta]):
 
 
 class TimestampArray(list["datetime | None"]):
-    """timestamptz[] whose items may be null, as a parameter; each datetime knows its offset."""
+    """timestamptz[] whose items may be null, as a parameter; each datetime must be timezone-aware."""
 
 
 class _ArrayDumper(Dumper):
@@ -71,8 +71,8 @@ class _ArrayDumper(Dumper):
     is_nullable: ClassVar[bool] = False
 
     @abstractmethod
-    def items(self, obj: Any) -> Iterable[bytes]:  # noqa: ANN401 - each subclass knows its own
-        """The items of a non-empty array, each with its length in front."""
+    def items(self, obj: Any) -> Iterable[bytes]:  # noqa: ANN401 - each subclass narrows the type
+        """The length-prefixed items of a non-empty array."""
 
     @override
     def dump(self, obj: Any) -> bytes:

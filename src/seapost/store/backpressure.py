@@ -1,4 +1,4 @@
-"""Limits on what may wait for a destination (`functions/backpressure/`): set by an operator, asked for by looking."""
+"""Reads and sets the backlog limits of destinations (`functions/backpressure/`)."""
 
 from __future__ import annotations
 
@@ -16,15 +16,15 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class LimitRecord:
-    """The limit of one destination, and how its gate stands.
+    """The backlog limit of one destination, and the state of its gate.
 
     Attributes:
-        watermark: deliveries that may wait.
-        action: refuse, slow or off.
-        wait_seconds: what slow waits at most; 0 for the others.
-        closed_for: how long appends are refused without a new count; zero when the gate is open.
-        credit: deliveries that may be appended before somebody counts again.
-        waiting: what the last closure saw; None when the gate is open.
+        watermark: the maximum number of waiting deliveries.
+        action: `refuse`, `slow` or `off`.
+        wait_seconds: the longest that `slow` delays an append; 0 for the other actions.
+        closed_for: how long appends are rejected before the backlog is recounted; zero when the gate is open.
+        credit: deliveries that may be appended before the backlog is recounted.
+        waiting: the backlog when the gate last closed; None when the gate is open.
     """
 
     destination: str
@@ -38,7 +38,7 @@ class LimitRecord:
 
     @property
     def is_closed(self) -> bool:
-        """Whether appends to this destination are refused at this moment."""
+        """Whether appends to this destination are currently rejected."""
         return self.action != "off" and self.closed_for > timedelta()
 
 
@@ -55,10 +55,10 @@ async def limits(connection: Connection) -> list[LimitRecord]:
 async def set_limit(
     connection: Connection, *, destination: str, watermark: int, action: str, wait_seconds: int, actor: str
 ) -> None:
-    """Decide how many deliveries may wait for a destination, and what append does with more.
+    """Set a destination's backlog limit, and the action that an append takes when it is exceeded.
 
     Raises:
-        InvalidArgument: the destination is in no registered delivery set, or a value is beyond its limit.
+        InvalidArgument: the destination is not in any registered delivery set, or a value is out of range.
     """
     _ = await call_async(
         connection,

@@ -1,4 +1,4 @@
-"""Taking over an old outbox (`functions/bootstrap/`): one controlled migration, in many short transactions."""
+"""Backfills events from a legacy outbox table, in many short transactions (`functions/bootstrap/`)."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ _CLAIM: Final = (
 
 
 class Migration(NamedTuple):
-    """One old outbox that this database takes over; `evidence` is the canonical bytes of the last evidence."""
+    """The backfill of one legacy outbox; `evidence` is its latest evidence document, as canonical bytes."""
 
     migration_id: int
     source_name: str
@@ -61,7 +61,7 @@ class Definition(NamedTuple):
 
 
 def claim(connection: psycopg.Connection[Any], *, source_name: str) -> bool:
-    """Whether this session may run the take-over; it does until it ends."""
+    """Try to take the backfill's lock, which is held until the session ends; return whether it was granted."""
     [(granted,)] = call(connection, _CLAIM, (source_name,))
     return granted
 
@@ -80,7 +80,7 @@ def begin(
     source_release: str,
     actor: str,
 ) -> int:
-    """Register the bootstrap definition; return the migration's number, also when it had begun already.
+    """Register the bootstrap definition and return the migration's ID, also if it has already begun.
 
     Raises:
         DeliverySetConflict: the delivery set version is in use.
@@ -99,7 +99,7 @@ def take(
     envelopes: Sequence[bytes],
     published_at: Sequence[datetime | None],
 ) -> dict[str, str]:
-    """Insert or compare historical events; return the class of each row that cannot be one.
+    """Insert historical events or compare them with stored ones; return the error class of each rejected row.
 
     Raises:
         BackPressure: half of a destination's watermark is reached.
@@ -115,17 +115,17 @@ def take(
 
 
 def move(connection: psycopg.Connection[Any], *, migration_id: int, key: str | None) -> None:
-    """Remember where to go on."""
+    """Save the key from which the backfill resumes."""
     _ = call(connection, _MOVE, (migration_id, key))
 
 
 def compare(
     connection: psycopg.Connection[Any], *, migration_id: int, digests: Mapping[str, bytes]
 ) -> tuple[int, list[str]]:
-    """How many digests are those of the stored events, and the keys of the rows for which they are not.
+    """Compare digests with the stored events; return the number of matches and the keys of the mismatches.
 
     Args:
-        digests: by key; empty where no envelope could be made.
+        digests: by key; empty if no envelope could be built for the row.
     """
     arguments = (migration_id, TextArray(digests), ByteaArray(digests.values()))
     [(passed, failed)] = call(connection, _COMPARE, arguments)
@@ -133,14 +133,14 @@ def compare(
 
 
 def stored(connection: psycopg.Connection[Any], *, migration_id: int, keys: Sequence[str]) -> dict[str, bytes]:
-    """The stored envelopes of old rows."""
+    """The stored envelopes of legacy rows, by key."""
     return dict(call(connection, _STORED, (migration_id, TextArray(keys))))  # pyright: ignore[reportArgumentType]
 
 
 def finish(
     connection: psycopg.Connection[Any], *, migration_id: int, version: str, passed: int, failed: int, actor: str
 ) -> bytes:
-    """Write the evidence and return it; the former one where nothing has changed.
+    """Write and return the evidence; if nothing has changed, return the previous evidence.
 
     Raises:
         InvalidArgument: the golden run has not passed for every event.
@@ -150,12 +150,12 @@ def finish(
 
 
 def migrations(connection: psycopg.Connection[Any]) -> list[Migration]:
-    """Every old outbox of this database, in the order of their beginnings."""
+    """Every backfill in this database, in order of start."""
     return [Migration(*row) for row in call(connection, _MIGRATIONS)]
 
 
 def counts(connection: psycopg.Connection[Any], migration: Migration) -> dict[str, int]:
-    """How many rows were taken, were repetitions, and fell in each class of the quarantine."""
+    """The numbers of imported rows, of duplicates, and of quarantined rows by error class."""
     found: dict[str, int] = dict(call(connection, _OUTCOMES, (migration.migration_id,)))  # pyright: ignore[reportArgumentType]
     _ = found.pop("set_aside", None)
     return found | dict(call(connection, _CLASSES, (migration.source_name,)))  # pyright: ignore[reportArgumentType]

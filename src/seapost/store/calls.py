@@ -1,7 +1,7 @@
 """One round trip to one SQL function, with SQLSTATEs turned into exceptions.
 
-Queries are `LiteralString`: no caller can build one from data. Results come in binary form as plain tuples, whatever
-row factory and kind of cursor the user's connection has: a `ClientCursor`, which is Django's default, knows no binary
+Queries are `LiteralString`, so no caller can build one from data. Results are binary-format tuples, regardless of the
+row factory and cursor class of the application's connection: `ClientCursor`, Django's default, does not support binary
 parameters.
 """
 
@@ -32,7 +32,7 @@ def call(connection: psycopg.Connection[Any], query: LiteralString, arguments: S
 
 
 def send(connection: psycopg.Connection[Any], query: LiteralString, arguments: Sequence[object] = ()) -> None:
-    """Run one statement whose result nobody needs; within a pipeline, go on before it is done."""
+    """Run one statement and discard its result; in pipeline mode, return without waiting for it."""
     announce(connection, query)
     with translated():
         _ = Cursor(connection, row_factory=tuple_row).execute(query, arguments, binary=True)

@@ -1,4 +1,4 @@
-"""Proofs of completeness (`functions/completeness/`); every call belongs into one REPEATABLE READ transaction."""
+"""Completeness proofs of projections (`functions/completeness/`). Each call needs a REPEATABLE READ transaction."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _WATCH: Final = "select seapost.completeness_watch_v1(%b, %b)"
 def prove(
     connection: psycopg.Connection[Any], *, target: ProjectionTarget, semantic: Mapping[str, str], rehash: bool
 ) -> bytes:
-    """Prove how complete a version is and keep the manifest; return its canonical bytes (ORD-05, SEC-19).
+    """Check a version's completeness and store the manifest; return its canonical bytes (ORD-05, SEC-19).
 
     Raises:
         WrongIsolation: the transaction is not REPEATABLE READ.
@@ -42,6 +42,6 @@ def query(
 
 
 def watch(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> int:
-    """Keep the sums of the view's tables from now on; return how many were not watched before."""
+    """Start maintaining checksums of the version's tables; return the number of newly tracked tables."""
     [(number,)] = call(connection, _WATCH, (target.name, target.version))
     return number

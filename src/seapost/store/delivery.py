@@ -1,7 +1,7 @@
-"""The verbs of a delivery: claim, renew, acknowledge, retry, quarantine, recover (`functions/delivery/`).
+"""Delivery state changes: claim, renew, acknowledge, retry, quarantine, recover (`functions/delivery/`).
 
 Every function is one round trip and must be committed by the caller; the pools run in autocommit mode, so each call is
-its own transaction. Settle functions return what they refused; everything else was moved.
+its own transaction. Settle functions return the deliveries that they rejected; all others changed state.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class Settlement(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Postponement:
-    """A retry to write: when (seconds from now), why, and how it counts (see `delivery_retry_v1`)."""
+    """A retry to write: its delay, its reason, and which counters it increments (see `delivery_retry_v1`)."""
 
     fence: Fence
     delay_seconds: float
@@ -80,10 +80,10 @@ async def claim(
 ) -> list[Claim]:
     """Lease due deliveries of one destination, oldest first (CLM-01..03).
 
-    `low` is the low-water hint of each fair lane from 0 on (None: sweep everything); `first_lane` is where a claim
-    smaller than the number of lanes begins. `members` is the caller's cache of frozen members; it is filled here when a
-    claim shows a member it does not know yet, which happens once after each activation. `bytes_max` limits the sum of
-    the envelopes; the first delivery is claimed whatever its size.
+    `low` is the low-water hint of each fair lane from 0 on (None: scan everything); `first_lane` is where a claim
+    smaller than the number of lanes begins. `members` is the caller's cache of delivery set members; it is reloaded
+    when a claim refers to an unknown member, which happens once after each activation. `bytes_max` limits the total
+    size of the envelopes; the first delivery is claimed regardless of its size.
     """
     rows = await call_async(
         connection,
@@ -141,7 +141,7 @@ async def acknowledge(
     receipt_algorithm: str,
     settlements: Sequence[Settlement],
 ) -> list[Refusal]:
-    """Confirm deliveries of one destination and one receipt type; return the refused ones (DLV-07, DLV-12)."""
+    """Acknowledge deliveries of one destination and receipt type; return the rejected ones (DLV-07, DLV-12)."""
     fences, digests, references, candidates = columns(settlements, 4)
     return await _refusals(
         connection,
@@ -193,7 +193,7 @@ async def quarantine(connection: Connection, *, destination: str, isolations: Se
 async def renew(
     connection: Connection, *, destination: str, fences: Sequence[Fence], lease_seconds: float
 ) -> set[UUID]:
-    """Lengthen the leases still held; return the events renewed. What is missing is lost (CLM-05)."""
+    """Extend the leases that are still held and return their event IDs; the other leases are lost (CLM-05)."""
     rows = await call_async(
         connection,
         "select * from seapost.delivery_renew_v1(%b, %b, %b, %b, %b)",

@@ -49,7 +49,7 @@ async def register(connection: Connection, *, candidate: bytes, source_release: 
 
 
 async def activate(connection: Connection, *, delivery_set_version: str, digest: bytes, actor: str) -> None:
-    """Make a registered definition the active one, after every append in flight (SET-30, SET-31).
+    """Activate a registered definition, after waiting for all in-flight appends (SET-30, SET-31).
 
     Raises `UnknownDeliverySet`, `IllegalTransition`.
     """
@@ -78,7 +78,7 @@ async def lock(connection: Connection) -> None:
 
 
 async def copy(connection: Connection, *, candidate: bytes, source_release: str, actor: str) -> None:
-    """Like `register`, but keep a definition whose version is taken as a copy."""
+    """Like `register`, but store the definition as a copy if its version is already in use."""
     _ = await call_async(
         connection, "select seapost.delivery_set_copy_v1(%b, %s, %s)", (candidate, source_release, actor)
     )
@@ -137,7 +137,7 @@ async def queue_state(connection: Connection, destination: str) -> QueueState:
 
 
 async def members(connection: Connection) -> dict[int, Member]:
-    """Every line of every definition by its short name; definitions are few and immutable, so callers keep them."""
+    """The members of all definitions, by member ID. Definitions are few and immutable, so callers cache the result."""
     rows = await call_async(
         connection,
         "select member_id, delivery_set_version, delivery_set_definition_schema_version,"

@@ -1,4 +1,4 @@
-"""Operational settings of destinations (`functions/destination/`); they are part of no delivery set."""
+"""Operational settings of destinations (`functions/destination/`), which are not part of any delivery set."""
 
 from __future__ import annotations
 
@@ -47,10 +47,10 @@ async def fair_lanes(connection: Connection) -> dict[str, int]:
 
 
 async def set_fair_lanes(connection: Connection, *, destination: str, fair_lanes: int, actor: str) -> None:
-    """Spread new events of a destination over so many lanes by their tenant; 1 keeps one queue (F23).
+    """Shard a destination's new events by tenant over `fair_lanes` lanes; 1 means a single queue (F23).
 
     Raises:
-        InvalidArgument: not 1 to 256 lanes, no registered destination, or no actor.
+        InvalidArgument: `fair_lanes` is not 1 to 256, the destination is not registered, or the actor is empty.
     """
     _ = await call_async(
         connection,

@@ -1,4 +1,4 @@
-"""The declaration that a dispatcher sleeps (`functions/dispatcher/`), made on its LISTEN connection."""
+"""Registers an idle dispatcher for notifications, on its LISTEN connection (`functions/dispatcher/`)."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ if TYPE_CHECKING:
 
 
 async def sleep(connection: psycopg.AsyncConnection[Any], destination: str) -> bool:
-    """Declare this session asleep for the destination; False means not declared (claim again)."""
+    """Register this session as sleeping for the destination; on False, the caller must claim again instead."""
     [(declared,)] = await call_async(connection, "select seapost.dispatcher_sleep_v1(%s)", (destination,))
     return declared
 
 
 async def wake(connection: psycopg.AsyncConnection[Any], destination: str) -> bool:
-    """Withdraw the declaration; False when this session had not made it."""
+    """Undo `sleep`; return False if this session was not registered."""
     [(withdrawn,)] = await call_async(connection, "select seapost.dispatcher_wake_v1(%s)", (destination,))
     return withdrawn

@@ -1,7 +1,7 @@
 """The statements around inbox handlers, on a psycopg or asyncpg connection.
 
 On a blocking connection these coroutines never suspend, so one implementation serves both kinds of handler.
-Parameters are read and restored by plain SQL: a function of ours would hide the caller's `search_path` and role.
+Parameters are read and restored by plain SQL, because a SQL function would hide the caller's `search_path` and role.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from (select g.*, coalesce(pg_catalog.current_setting(g.name, true), '') as foun
       from unnest(%b::text[], %b::text[]) as g (name, wanted) offset 0) as p
 where p.found <> coalesce(p.wanted, '')"""  # noqa: S608 - constants
 IDLE_LOCK_KEY: Final = "pg_catalog.hashtextextended('seapost.idle/' || %b::text, 0)"
-"""Of a shared advisory lock per destination, which any role on the server can see and nothing waits for."""
+"""The key of a destination's shared advisory lock, which every role can see and which blocks no session."""
 _MARK_IDLE: Final = f"select pg_catalog.pg_advisory_xact_lock_shared({IDLE_LOCK_KEY})::text"
 _INSPECT: Final = "select * from seapost.inbox_inspect_v1()"
 
@@ -91,7 +91,7 @@ async def restore(connection: AnyConnection, values: Mapping[str, str | None], *
 
 
 async def mark_idle(connection: AnyConnection, destination: str) -> None:
-    """Show `health.has_idle_handlers` that this transaction is one of those which exhaust the destination's pool."""
+    """Mark this transaction as idle while the destination's pool is exhausted, for `health.has_idle_handlers`."""
     _ = await _fetch(connection, _MARK_IDLE, destination)
 
 

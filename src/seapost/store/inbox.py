@@ -1,4 +1,4 @@
-"""The consumer's receipts (`functions/inbox/`), in both colours: they run inside the handler's transaction."""
+"""The consumer's receipts (`functions/inbox/`); sync and async, because they run inside the handler's transaction."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class KnownReceipt:
 
 @dataclass(frozen=True, slots=True)
 class ReadReceipt:
-    """The answer of a targeted read: `found`, `not_found` or `conflicting`; the rest is None unless found."""
+    """The result of a receipt lookup: `found`, `not_found` or `conflicting`. The other fields are None unless found."""
 
     result: str
     receipt_ref: str | None
@@ -76,9 +76,9 @@ async def receive_at_async(
 def meet(
     connection: psycopg.Connection[Any], *, consumer: str, events: Sequence[tuple[UUID, bytes]]
 ) -> tuple[dict[UUID, KnownReceipt], datetime]:
-    """Take events for this transaction, each with its digest; return the known receipts by event, and `committed_at`.
+    """Lock events, given with their digests, for this transaction; return the known receipts and `committed_at`.
 
-    A copy that another transaction holds is waited for, and known afterwards if that one committed (DLV-14, DLV-20).
+    If another transaction holds an event, wait for it; its receipt is returned if it commits (DLV-14, DLV-20).
     """
     event_ids, digests = UuidArray(item[0] for item in events), ByteaArray(item[1] for item in events)
     return _known_at(call(connection, _MEET, (consumer, event_ids, digests)))
@@ -115,7 +115,7 @@ async def read(
     receipt_ref: str,
     receipt_digest: bytes,
 ) -> ReadReceipt:
-    """Read one receipt by its complete identity; there is no list and no latest (RCP rules)."""
+    """Read one receipt by its complete identity; receipts cannot be listed or read by recency (RCP rules)."""
     [row] = await call_async(connection, _READ, (consumer, event_id, event_digest, receipt_ref, receipt_digest))
     return ReadReceipt(*row)
 
@@ -135,7 +135,7 @@ def read_sync(
 
 
 def _known_at(rows: list[Row]) -> tuple[dict[UUID, KnownReceipt], datetime]:
-    """The moment stands in every row; the one row of a call that knew nothing holds no event."""
+    """Every row has the timestamp. If no receipt was known, there is one row without an event."""
     moment: datetime = rows[0][0]
     return {row[1]: KnownReceipt(*row[1:]) for row in rows if row[1] is not None}, moment
 

@@ -1,7 +1,7 @@
-"""Reads an old outbox: a table that is not ours, with names that only its owner knows.
+"""Reads a legacy outbox: an application's table whose name and columns are known only at run time.
 
-The only queries that are composed, from identifiers alone (`psycopg.sql`); every value is an argument. All values are
-read as text, so that none can fail to load.
+These queries are composed dynamically, from identifiers only (`psycopg.sql`); every value is a parameter. All values
+are read as text, so that none can fail to load.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     import psycopg
 
 TEXT_LENGTH_MAX: Final = 1_100_000
-"""Characters read of one value: more than an envelope may have, so a longer one is refused in any case."""
+"""The characters read per value. This exceeds the envelope limit, so a truncated value is always rejected."""
 
 ROW: Final = sql.Identifier("seapost_legacy_row")
 _PREPARE: Final = (
@@ -42,7 +42,7 @@ _UNIQUE: Final = (
 
 
 class Outside(NamedTuple):
-    """A row that is no event, as `LegacyTable.set_aside` needs it."""
+    """A legacy row that cannot be imported, as passed to `LegacyTable.set_aside`."""
 
     key: str
     event_id: str
@@ -53,11 +53,11 @@ class Outside(NamedTuple):
 
 
 class LegacyTable:
-    """An old outbox and its key.
+    """A legacy outbox table and its key.
 
     Args:
-        name: of the table or view, with its schema.
-        key: column that is unique and never null.
+        name: the schema-qualified name of the table or view.
+        key: a column that is unique and not null.
     """
 
     def __init__(self, name: str, key: str) -> None:
@@ -67,13 +67,13 @@ class LegacyTable:
         self._key = sql.SQL("{}.{}").format(ROW, sql.Identifier(key))
 
     def open(self, connection: psycopg.Connection[Any]) -> None:
-        """Look at the table and make the session write text in one way; without a table `columns` stays empty."""
+        """Read the columns, if the table exists, and pin the session's output formats and planner settings."""
         _ = call(connection, _PREPARE)
         rows = call(connection, _COLUMNS, (self._quoted.as_string(connection),))
         self.columns = tuple(name for (name,) in rows)
 
     def has_unique_key(self, connection: psycopg.Connection[Any]) -> bool:
-        """Whether each row has a key of its own: by its index, else by counting."""
+        """Whether the key is unique, according to an index or else to a count of the rows."""
         [(is_unique,)] = call(connection, _UNIQUE, (self._quoted.as_string(connection), self.key))
         if is_unique:
             return True
@@ -92,7 +92,7 @@ class LegacyTable:
         """The next rows in the order of the key, each as its key and all columns.
 
         Args:
-            without: leave out what this migration has dealt with.
+            without: omit the rows that this migration has processed.
         """
         values = sql.SQL(", ").join(
             sql.SQL("left({}.{}::text, {})").format(ROW, sql.Identifier(column), sql.Literal(TEXT_LENGTH_MAX))
@@ -121,7 +121,7 @@ class LegacyTable:
         return self._run(connection, sql.SQL("select distinct {values} from {table} as {row}"), values=values)
 
     def left(self, connection: psycopg.Connection[Any], *, migration_id: int) -> int:
-        """How many rows a migration has not dealt with."""
+        """The number of rows that a migration has not processed."""
         query = sql.SQL(
             "select count(*) from {table} as {row} where not exists (select from seapost.bootstrap_rows as r"
             " where r.migration_id = %s::int and r.legacy_key = {key}::text)"
@@ -130,7 +130,7 @@ class LegacyTable:
             return self._run(connection, query, (migration_id,))[0][0]
 
     def gone(self, connection: psycopg.Connection[Any], *, migration_id: int, after: str, limit: int) -> list[str]:
-        """The next keys, by their text, of events whose old rows no longer exist."""
+        """The next keys, in text order, of imported events whose legacy rows no longer exist."""
         query = sql.SQL(
             "select r.legacy_key from seapost.bootstrap_rows as r where r.migration_id = %s::int and r.legacy_key > %s"
             " and r.outcome <> 'set_aside' and not exists"
@@ -141,18 +141,18 @@ class LegacyTable:
             return [key for (key,) in self._run(connection, query, (migration_id, after, limit))]
 
     def set_aside(self, connection: psycopg.Connection[Any], rows: Sequence[Outside], *, migration_id: int) -> None:
-        """Keep whole rows in the quarantine of the bootstrap; their bytes never leave the server."""
+        """Copy whole rows into the backfill's quarantine, on the server side."""
         query = sql.SQL(
             "select seapost.bootstrap_set_aside_v1(%s::int, {key}::text, %s::uuid, %s, %s, %s, %s,"
             " convert_to({row}::text, 'UTF8')) from {table} as {row} where {key} = %s"
         ).format(key=self._key, row=ROW, table=self._quoted)
-        # Highest identifier first: only that one changes the row which says up to where identifiers are reserved.
+        # Highest ID first, so that the row with the upper bound of reserved IDs is updated only once.
         ordered = sorted(rows, key=lambda row: row.event_id, reverse=True)
         with translated():
             Cursor(connection).executemany(query, [(migration_id, *row[1:], row.key) for row in ordered])
 
     def writers(self, connection: psycopg.Connection[Any]) -> int:
-        """How many other sessions are writing to the table at this moment."""
+        """The number of other sessions that are currently writing to the table."""
         query = (
             "select count(distinct l.pid) from pg_catalog.pg_locks as l where l.relation = pg_catalog.to_regclass(%b)"
             " and l.pid <> pg_catalog.pg_backend_pid() and l.mode in ('RowExclusiveLock', 'ShareRowExclusiveLock',"
@@ -176,7 +176,7 @@ class LegacyTable:
 
 @contextmanager
 def _whole(connection: psycopg.Connection[Any]) -> Generator[None]:
-    """For a question about all rows at once: batches must never read the other table whole, this one should."""
+    """Allow full scans, for a query over all rows. Batch queries must never scan the whole joined table."""
     with connection.transaction():
         _ = call(connection, _WHOLE)
         yield

@@ -29,14 +29,14 @@ def accept(connection: psycopg.Connection[Any], *, observation_id: UUID, project
 def feed(
     connection: psycopg.Connection[Any], *, target: ProjectionTarget, limit: int
 ) -> list[tuple[UUID, bytes, bytes]]:
-    """The observations that a version has no receipt of: identifier, envelope, digest."""
+    """The ID, envelope and digest of the observations for which a version has no receipt."""
     return [(row[0], row[1], row[2]) for row in call(connection, _FEED, (target.name, target.version, limit))]
 
 
 def record(
     connection: psycopg.Connection[Any], *, target: ProjectionTarget, observations: Sequence[tuple[UUID, bytes]]
 ) -> None:
-    """Write the receipts of observations, each with its digest, behind the gate of the version."""
+    """Write the receipts of observations, given with their digests, if the version accepts writes."""
     identifiers = UuidArray(observation_id for observation_id, _ in observations)
     digests = ByteaArray(digest for _, digest in observations)
     _ = call(connection, _RECORD, (target.name, target.version, identifiers, digests))

@@ -1,8 +1,8 @@
 """The calls that run inside an application's own transaction, for drivers other than psycopg.
 
-Each text is the call of `store.outbox` or `store.inbox` in another parameter style. With asyncpg the functions here do
-what their psycopg twins do; the other libraries run the text themselves and only ask for the translation of errors.
-No driver is imported here: whoever uses one has it.
+Each statement is that of `store.outbox` or `store.inbox` in another parameter style. The functions here are the asyncpg
+equivalents of those modules; the other adapters execute the statements themselves and use only the error translation.
+No driver is imported here, because all are optional dependencies.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ COMMITTED_AT: Final = "select seapost.inbox_committed_at_v1()"
 
 
 class AsyncpgConnection(Protocol):
-    """What is used of `asyncpg.Connection`, or of the proxy that an asyncpg pool hands out."""
+    """The part of `asyncpg.Connection`, or of an asyncpg pool's connection proxy, that Seapost uses."""
 
     async def fetchval(self, query: str, *args: Any) -> Any:  # noqa: ANN401 - as the driver declares it
         """The only value of a query."""
@@ -51,10 +51,10 @@ class AsyncpgConnection(Protocol):
 
 @contextmanager
 def translated_cause() -> Generator[None]:
-    """Raise the Seapost error in place of one of another driver, or of a library that wrapped a driver's.
+    """Translate an error of another driver, or of a library that wraps one, into the Seapost error.
 
-    The driver's error is the innermost cause that has a SQLSTATE, and becomes the cause of ours: a wrapper's text may
-    quote the parameters, which are whole events. Every other exception passes as it is.
+    The driver's error is the innermost cause that has a SQLSTATE. It becomes the new error's cause, because a wrapper's
+    message may quote the parameters, which are whole events. Other exceptions propagate unchanged.
     """
     try:
         yield
@@ -67,7 +67,7 @@ def translated_cause() -> Generator[None]:
 
 
 def _error_for(error: BaseException) -> SeapostError | None:
-    """Our error for a driver's; asyncpg keeps message and detail on the error, the others in `diag`."""
+    """The Seapost error for a driver error; asyncpg keeps message and detail on the error, the others in `diag`."""
     said = getattr(error, "diag", None)
     if said is None:
         return error_of(sqlstate_of(error), getattr(error, "message", None), getattr(error, "detail", None))

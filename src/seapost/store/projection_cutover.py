@@ -1,4 +1,4 @@
-"""The steps of a switch (`functions/projection/cutover_*.sql`): each is a transaction of its own."""
+"""The steps of a projection cutover (`functions/projection/cutover_*.sql`); each runs in its own transaction."""
 
 from __future__ import annotations
 
@@ -37,14 +37,14 @@ _APPLIED: Final = "select * from seapost.projection_applied_v1(%b, %b)"
 
 
 class Frozen(NamedTuple):
-    """A frozen candidate: the claim that may catch up, and how many members are missing."""
+    """The cutover snapshot: the claim that may catch up to it, and how many of its events are not yet applied."""
 
     claim_token: UUID
     rest: int
 
 
 class UnderWay(NamedTuple):
-    """A switch that has not ended."""
+    """A cutover in progress."""
 
     token: UUID
     from_version: str
@@ -63,11 +63,11 @@ def begin(
     producers: Sequence[str],
     actor: str,
 ) -> UUID:
-    """Begin a switch, or find the same one again; return its token.
+    """Begin a cutover, or resume an identical one; return its token.
 
     Raises:
-        WrongPhase: another switch of the projection is under way.
-        NotReady: the version or the delivery set is not fit for it.
+        WrongPhase: another cutover of the projection is in progress.
+        NotReady: the version or the delivery set is not ready for it.
     """
     arguments = (
         target.name,
@@ -82,13 +82,13 @@ def begin(
 
 
 def freeze(connection: psycopg.Connection[Any], *, name: str, token: UUID, rest_max: int) -> Frozen:
-    """Freeze the candidate in one snapshot and bind a new claim to it (ORD-16)."""
+    """Fix the set of events that the new version must apply, in one snapshot, and bind a new claim to it (ORD-16)."""
     [row] = call(connection, _FREEZE, (name, token, rest_max))
     return Frozen(*row)
 
 
 def stop_active(connection: psycopg.Connection[Any], *, name: str, token: UUID) -> None:
-    """End the shadow claim, stop and drain the version that is left (ORD-17)."""
+    """End the shadow claim, then stop and drain the outgoing version (ORD-17)."""
     _ = call(connection, _STOP_ACTIVE, (name, token))
 
 
@@ -101,45 +101,45 @@ def switch(
     rollback: timedelta,
     actor: str,
 ) -> bytes:
-    """Switch; return the readiness proof (SET-30)."""
+    """Make the new version active; return the readiness proof (SET-30)."""
     [(proof,)] = call(connection, _SWITCH, (name, token, manifest_digest, rollback, actor))
     return proof
 
 
 def activated(connection: psycopg.Connection[Any], *, name: str, token: UUID, producer: str) -> None:
-    """Note that another producer's database has activated the delivery set (AMB-03)."""
+    """Record that another producer's database has activated the delivery set (AMB-03)."""
     _ = call(connection, _ACTIVATED, (name, token, producer))
 
 
 def finish(connection: psycopg.Connection[Any], *, name: str, token: UUID, actor: str) -> None:
-    """End a switch that every producer has followed."""
+    """End a cutover once every producer has activated the delivery set."""
     _ = call(connection, _FINISH, (name, token, actor))
 
 
 def abandon(connection: psycopg.Connection[Any], *, name: str, token: UUID, actor: str) -> None:
-    """Give up a switch that has not switched."""
+    """Cancel a cutover whose new version is not yet active."""
     _ = call(connection, _ABANDON, (name, token, actor))
 
 
 def retire(connection: psycopg.Connection[Any], *, target: ProjectionTarget, confirmed: str, actor: str) -> None:
-    """Retire a version that drains; `confirmed` says whose word it is that nobody else needs it."""
+    """Retire a draining version; `confirmed` names who confirmed that other producers have no deliveries for it."""
     _ = call(connection, _RETIRE, (target.name, target.version, confirmed, actor))
 
 
 def under_way(connection: psycopg.Connection[Any], *, name: str) -> UnderWay | None:
-    """The switch of a projection that has not ended."""
+    """The projection's cutover in progress, if any."""
     rows = call(connection, _UNDER_WAY, (name,))
     return UnderWay(*rows[0]) if rows else None
 
 
 def current(connection: psycopg.Connection[Any], *, name: str) -> str | None:
-    """The version that is read now."""
+    """The version that currently serves reads."""
     [(version,)] = call(connection, _CURRENT, (name,))
     return version
 
 
 def applied(connection: psycopg.Connection[Any], *, name: str, event_ids: Sequence[UUID]) -> tuple[str | None, bool]:
-    """The version that is read now, and whether it has applied all of these events (F41)."""
+    """The version that currently serves reads, and whether it has applied all of these events (F41)."""
     rows = call(connection, _APPLIED, (name, UuidArray(event_ids)))
     return (rows[0][0], rows[0][1]) if rows else (None, False)
 

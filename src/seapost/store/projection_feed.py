@@ -1,4 +1,4 @@
-"""What feeds a version of a projection beside its deliveries (`functions/projection/`, AMB-39)."""
+"""Feeds a projection version from stored events instead of deliveries (`functions/projection/`, AMB-39)."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from seapost.model.delivery_set import ProjectionTarget
 
 FIRST: Final = UUID(int=0)
-"""Before every identifier."""
+"""Sorts before every event ID."""
 
 _CLAIM: Final = "select seapost.projection_claim_v1(%b, %b, %b)"
 _PAUSE: Final = "select seapost.projection_pause_v1(%b, %b, %b)"
@@ -41,7 +41,7 @@ _APPLIED: Final = (
 
 
 class SourceEvent(NamedTuple):
-    """An event as its source keeps it: the canonical bytes, and the digest that was computed over them."""
+    """A stored event: its canonical bytes and their stored digest."""
 
     event_id: UUID
     envelope: bytes
@@ -49,7 +49,7 @@ class SourceEvent(NamedTuple):
 
 
 class Slot(NamedTuple):
-    """The share of one feeder: the aggregates that hash to `number` of `slots`."""
+    """One feeder's shard: the aggregates that hash to `number` of `slots`."""
 
     number: int
     slots: int
@@ -60,14 +60,14 @@ def claim(connection: psycopg.Connection[Any], *, target: ProjectionTarget, acto
 
     Raises:
         InvalidArgument: the version is not registered here, or is retired.
-        SwitchUnderWay: a switch holds the claim.
+        SwitchUnderWay: a cutover holds the claim.
     """
     [(token,)] = call(connection, _CLAIM, (target.name, target.version, actor))
     return token
 
 
 def pause(connection: psycopg.Connection[Any], *, target: ProjectionTarget, actor: str) -> None:
-    """End the shadow claim of a version; what was in flight under it has ended."""
+    """End the shadow claim of a version. No transaction under it is in flight afterwards."""
     _ = call(connection, _PAUSE, (target.name, target.version, actor))
 
 
@@ -81,7 +81,7 @@ def feed(
     slot: Slot,
     is_bounded: bool = False,
 ) -> list[SourceEvent]:
-    """The next events of the hot source without a receipt of this version, in the order of their identifiers.
+    """The next unpurged events for which this version has no receipt, in ID order.
 
     Raises:
         ClaimFenced: the claim was taken over or paused.
@@ -97,7 +97,7 @@ def missing(
     token: UUID,
     event_ids: Sequence[UUID],
 ) -> set[UUID]:
-    """Those of the events that the version has no receipt of.
+    """The given events for which the version has no receipt.
 
     Raises:
         ClaimFenced: the claim was taken over or paused.
@@ -116,7 +116,7 @@ def progress(
     expected: int | None = None,
     is_caught_up: bool = False,
 ) -> str:
-    """Add to the record of the rebuild; return the state of the version. `cursor` is None at the end of a pass."""
+    """Record rebuild progress and return the version's state. `cursor` is None at the end of a pass."""
     arguments = (target.name, target.version, token, cursor, applied, expected, is_caught_up)
     [(state,)] = call(connection, _PROGRESS, arguments)
     return state
@@ -125,18 +125,18 @@ def progress(
 def stall(
     connection: psycopg.Connection[Any], *, target: ProjectionTarget, token: UUID, event_id: UUID, reason: str
 ) -> None:
-    """Remember the event that the feed cannot pass (F40)."""
+    """Record the event that blocks the feed (F40)."""
     _ = call(connection, _STALL, (target.name, target.version, token, event_id, reason))
 
 
 def expected(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> int:
-    """How many events of the source the version folds in all."""
+    """The total number of source events that the version must apply."""
     [(number,)] = call(connection, _EXPECTED, (target.name, target.version))
     return number
 
 
 def applied(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> int:
-    """How many events the version has applied, by its summary."""
+    """The number of events that the version has applied, according to its summary."""
     [(number,)] = call(connection, _APPLIED, (target.name, target.version))
     return number
 
@@ -154,6 +154,6 @@ def has_appended(connection: psycopg.Connection[Any]) -> bool:
 
 
 def may_append(connection: psycopg.Connection[Any]) -> bool:
-    """Whether the session's role could append events: what a replay must never do (F39)."""
+    """Whether the session's role could append events, which a replay must never do (F39)."""
     [(found,)] = call(connection, _MAY_APPEND)
     return found

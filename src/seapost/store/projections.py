@@ -30,7 +30,7 @@ _WAIT: Final = "select seapost.projection_wait_v1(%b, %b, %b, %b, %b, %b, %b)"
 
 
 class AggregateKey(NamedTuple):
-    """What a revision is counted in (AMB-29); sorts as the database sorts it, by code points."""
+    """Identifies an aggregate, the scope of revisions (AMB-29). Sorts by code point, as the database does."""
 
     producer: str
     kind: str
@@ -38,7 +38,7 @@ class AggregateKey(NamedTuple):
 
 
 class Advance(NamedTuple):
-    """An aggregate that moved; `event_id` is the event of `to_revision`."""
+    """An aggregate's new applied revision; `event_id` is the event of `to_revision`."""
 
     key: AggregateKey
     from_revision: int
@@ -47,7 +47,7 @@ class Advance(NamedTuple):
 
 
 class Gap(NamedTuple):
-    """A revision that came while `expected` had not been applied."""
+    """A revision that arrived before revision `expected` was applied."""
 
     key: AggregateKey
     expected: int
@@ -63,7 +63,7 @@ def register(
     receipt_key: str,
     actor: str,
 ) -> str:
-    """Make a version of a projection known with its events and tables (schema, name); return its state."""
+    """Register a projection version with its events and tables (schema, name); return its state."""
     arguments = (
         target.name,
         target.version,
@@ -79,12 +79,12 @@ def register(
 
 
 def versions(connection: psycopg.Connection[Any]) -> list[tuple[Any, ...]]:
-    """Every version of every projection, as an operator looks at them."""
+    """Every version of every projection, for operator commands."""
     return call(connection, _VERSIONS)
 
 
 def is_registered(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> bool:
-    """Whether the version is known here; for the operator."""
+    """Whether the version is registered in this database; for operator commands."""
     [(found,)] = call(connection, _IS_REGISTERED, (target.name, target.version))
     return found
 
@@ -97,7 +97,7 @@ def meet(
     event_ids: Sequence[UUID],
     keys: Sequence[AggregateKey],
 ) -> list[int]:
-    """Pass the gate of the version, lock or create the aggregates; return how far each was applied, 0 for never.
+    """Check that the version accepts writes and lock or create the aggregates; return their revisions, 0 if new.
 
     Args:
         token: of the shadow claim that feeds these events; None for deliveries (OPS-03, AMB-39).
@@ -111,7 +111,7 @@ def meet(
 
 
 def accept(connection: psycopg.Connection[Any], *, events: Sequence[tuple[UUID, bytes]]) -> int:
-    """Keep the envelopes of events that this database did not append itself; return how many are new (AMB-39)."""
+    """Store the envelopes of events that were appended in another database; return how many are new (AMB-39)."""
     arguments = (UuidArray(event_id for event_id, _ in events), ByteaArray(envelope for _, envelope in events))
     [(kept,)] = call(connection, _ACCEPT, arguments)
     return kept
@@ -120,7 +120,7 @@ def accept(connection: psycopg.Connection[Any], *, events: Sequence[tuple[UUID, 
 def advance(
     connection: psycopg.Connection[Any], *, target: ProjectionTarget, advances: Sequence[Advance]
 ) -> int | None:
-    """Move the aggregates, resolve the gaps that this filled and add to the summary (OPS-07, OPS-11).
+    """Advance the aggregates' revisions, resolve the gaps that this fills, and update the summary (OPS-07, OPS-11).
 
     Returns how many gaps are open now; None when none was resolved.
     """
@@ -140,7 +140,7 @@ def advance(
 
 
 def wait(connection: psycopg.Connection[Any], *, target: ProjectionTarget, gaps: Sequence[Gap]) -> int:
-    """Record what came too early; return how many gaps are open now (OPS-11)."""
+    """Record revisions that arrived out of order; return the number of open gaps (OPS-11)."""
     [(open_gaps,)] = call(
         connection,
         _WAIT,

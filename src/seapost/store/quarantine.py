@@ -1,6 +1,6 @@
-"""An operator's word about a quarantined delivery (`functions/quarantine/`); the delivery stays where it is.
+"""Operator acknowledgements of quarantined deliveries, which stay in quarantine (`functions/quarantine/`).
 
-Beside deliveries there are rows of old outboxes that a take-over set aside: they are no events and have no delivery.
+Also lists the legacy outbox rows that a backfill quarantined. These are not events and have no deliveries.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class LegacyRecord:
-    """One row of an old outbox that is no event (AMB-02); its bytes stay in the database."""
+    """A legacy outbox row that could not be imported (AMB-02), without its contents."""
 
     source_name: str
     legacy_key: str
@@ -32,7 +32,7 @@ class LegacyRecord:
 async def acknowledge(
     connection: psycopg.AsyncConnection[Any], *, event_id: UUID, destination: str, case_id: str | None, actor: str
 ) -> None:
-    """Record that `actor` has seen a quarantined delivery and, perhaps, which case deals with it (REF-08).
+    """Record that `actor` has seen a quarantined delivery, optionally with a case ID (REF-08).
 
     Raises:
         UnknownDelivery: it is not in quarantine.
@@ -47,7 +47,7 @@ async def acknowledge(
 
 
 async def set_aside(connection: psycopg.AsyncConnection[Any]) -> list[tuple[str, int]]:
-    """Every old outbox with the number of its rows that were set aside; counts stop as those of destinations do."""
+    """Every legacy outbox with its number of quarantined rows, capped like the counts of destinations."""
     rows = await call_async(connection, "select source_name, quarantined from seapost.bootstrap_status order by 1")
     return [(name, number) for name, number in rows]
 
@@ -59,7 +59,7 @@ async def legacy_page(
     after: tuple[str, str] | None = None,
     classification: str | None = None,
 ) -> list[LegacyRecord]:
-    """One page of these rows by source and key, from `after` (left out itself) on."""
+    """One page of quarantined legacy rows, ordered by source and key, starting after `after`."""
     source, key = after or ("", "")
     return await records_async(
         connection,

@@ -1,7 +1,7 @@
-"""What operators ask: one event, one delivery with its attempts, each destination, the quarantine, the audit.
+"""Operator queries: events, deliveries and their attempts, destinations, the quarantine and the audit.
 
-Only reads, only over views, each bounded: an event and a delivery by their key, lists by keyset pages, counts by the
-view's own ceiling. Looking must never cost the database more than a moment (F83).
+All are read-only queries on views, and bounded so that they stay cheap (F83): events and deliveries are read by key,
+lists use keyset pagination, and the views cap their counts.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ RecordT = TypeVar("RecordT")
 
 PAGE_LIMIT_MAX: Final = 1_000
 COUNT_CEILING: Final = 100_000
-"""Where the counts of `destination_status` stop; a count this high means "at least so many"."""
+"""The cap on the counts of `destination_status`; a count of this value is a lower bound."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +103,7 @@ class AttemptRecord:
 
 @dataclass(frozen=True, slots=True)
 class DestinationRecord:
-    """How one destination stands (MET-01); counts stop at `COUNT_CEILING`.
+    """The queue statistics of one destination (MET-01); counts are capped at `COUNT_CEILING`.
 
     Attributes:
         blocked: the pending deliveries that wait for their key.
@@ -138,7 +138,7 @@ class DestinationRecord:
 
     @property
     def starved_seconds(self) -> float:
-        """How long a due delivery has waited in a fair lane with no more than an equal share of what is due (F23)."""
+        """How long a due delivery has waited in a fair lane that holds at most an equal share of the backlog (F23)."""
         return 0.0 if self.starved_since is None else (self.read_at - self.starved_since).total_seconds()
 
 
@@ -173,7 +173,7 @@ class ReceiptRecord:
 
 @dataclass(frozen=True, slots=True)
 class Defect:
-    """One row of `audit_places`: something that must never be."""
+    """One row of `audit_places`: a violated invariant."""
 
     defect: str
     event_id: UUID
@@ -182,7 +182,7 @@ class Defect:
 
 @dataclass(frozen=True, slots=True)
 class GuardRecord:
-    """The guard level of a database, and since when."""
+    """The guard level of a database, and when it was set."""
 
     level: str
     changed_at: datetime
@@ -190,7 +190,7 @@ class GuardRecord:
 
 @dataclass(frozen=True, slots=True)
 class QuarantineKey:
-    """Where a page of the quarantine ended; pages go from new to old and never skip or repeat a row (F49)."""
+    """The keyset cursor of a quarantine page. Pages run from newest to oldest and never skip or repeat a row (F49)."""
 
     quarantined_at: datetime
     event_id: UUID
@@ -246,7 +246,7 @@ async def delivery(connection: Connection, *, event_id: UUID, destination: str) 
 
 
 async def attempts(connection: Connection, *, event_id: UUID, destination: str, limit: int) -> list[AttemptRecord]:
-    """The newest attempts of one delivery, oldest of them first."""
+    """The latest `limit` attempts of one delivery, in chronological order."""
     return (
         await records_async(
             connection,
@@ -284,10 +284,10 @@ async def quarantine_page(
     open_only: bool = False,
     reason: str | None = None,
 ) -> list[QuarantineRecord]:
-    """One page of the quarantine, newest first, from `before` (left out itself) towards older rows.
+    """One page of the quarantine, newest first, of rows older than `before`.
 
     Args:
-        open_only: only what no operator has acknowledged.
+        open_only: omit the deliveries that an operator has acknowledged.
     """
     key = (None, None, None) if before is None else (before.quarantined_at, before.event_id, before.destination)
     return await records_async(
@@ -329,7 +329,7 @@ async def receipt(connection: Connection, *, consumer: str, event_id: UUID) -> R
 
 
 async def audit(connection: Connection, *, limit: int) -> list[Defect]:
-    """The first defects of `audit_places`; none is what must be. This one reads everything."""
+    """The first rows of `audit_places`, which is empty in a healthy database. This query scans whole tables."""
     return await records_async(
         connection, Defect, "select defect, event_id, destination from seapost.audit_places limit %s", (limit,)
     )
@@ -341,5 +341,5 @@ async def guards(connection: Connection) -> GuardRecord | None:
 
 
 def _only(records: list[RecordT]) -> RecordT | None:
-    """The record of a key, which has one or none."""
+    """The single result of a lookup by key, or None."""
     return records[0] if records else None
