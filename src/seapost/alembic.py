@@ -92,7 +92,7 @@ _LAST: dict[str, Any] = {"priority": util.DispatchPriority.LAST} if hasattr(util
 
 @comparators.dispatch_for("schema", **_LAST)
 def _keep_schema(context: AutogenContext, operations: UpgradeOps, _schemas: object) -> Any:  # noqa: ANN401 - varies by version
-    """Without `include_name`, autogenerate would drop every table of ours."""
+    """Keep autogenerate from dropping Seapost's tables when `include_name` is not used."""
     if "seapost" in _search_path(context.connection):
         raise util.CommandError(
             f"The schema seapost is on the search_path, so autogenerate would drop its tables. {_SET_SEARCH_PATH}"

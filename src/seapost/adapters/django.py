@@ -111,7 +111,7 @@ class DjangoTransaction:
         return store.committed_at(self._driver())
 
     def _driver(self) -> psycopg.Connection[Any]:
-        """The connection below, which holds the same transaction."""
+        """The underlying psycopg connection, which is in the same transaction."""
         return cast("psycopg.Connection[Any]", self.handed.connection)
 
 
@@ -183,7 +183,7 @@ class DjangoTransactions(Transactions):
             with link.committing() as committed, _atomic(self._using), link.monitor.attached(driver):
                 connection.on_commit(committed)
                 yield DjangoTransaction(connection, link)
-            if not link.is_committed:  # `atomic` rolls back silently when it was told to
+            if not link.is_committed:  # `atomic` rolls back silently if the transaction was marked for rollback
                 raise TransactionLost
 
 

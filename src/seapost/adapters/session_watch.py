@@ -40,7 +40,7 @@ class SessionWatch:
 
     @contextmanager
     def committing(self) -> Generator[None]:
-        """Surround the commit, so that an error of an `after_commit` listener is told from a failed commit."""
+        """Surround the commit, to distinguish an error of an `after_commit` listener from a failed commit."""
         with self.link.committing() as committed:
             events.listen(self._session, "after_commit", committed, insert=True)
             try:

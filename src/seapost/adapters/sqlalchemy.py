@@ -55,7 +55,7 @@ AsyncAppendTarget = AsyncSession | async_scoped_session[Any] | AsyncConnection
 
 
 class _Envelopes(UserDefinedType[list[bytes]]):
-    """bytea[]: handed to the driver as it is, which writes it in binary form."""
+    """bytea[], passed unchanged to the driver, which sends it in binary format."""
 
     cache_ok = True
 
@@ -367,16 +367,16 @@ def _watched(session: Session, connection: Connection) -> Generator[SessionWatch
 
 @contextmanager
 def _kept_open(connection: Connection) -> Generator[None]:
-    """Within the block nobody commits the connection's transaction: who tries has it rolled back.
+    """Within the block, an attempt to commit the connection's transaction rolls it back instead.
 
-    A rollback needs no guard: whatever comes after it is another transaction, in which no receipt can be written.
+    A rollback needs no guard: later statements run in another transaction, in which no receipt can be written.
     """
     _require_driver(connection)
     if _commits_by_itself(connection) or isinstance(connection.get_transaction(), TwoPhaseTransaction):
         raise InvalidSetting("Inbox sessions must not use AUTOCOMMIT or two-phase transactions.")
 
     def refuse(refused: Connection) -> None:
-        # SQLAlchemy believes that a commit ends the transaction, and would hand the connection on as it is.
+        # SQLAlchemy assumes that a commit ends the transaction, and would reuse the connection without a rollback.
         refused.dialect.do_rollback(refused.connection)
         raise TransactionLost("A handler must not commit; the inbox commits its changes together with the receipt.")
 

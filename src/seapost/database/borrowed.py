@@ -1,4 +1,4 @@
-"""What Seapost reads from another library's connection."""
+"""Reads connection parameters and the search path from another library's connection."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The pool classes: what happens when a connection is opened, taken and returned.
+"""The pool classes: opening, checking out and returning connections.
 
 The only round trip is the check for a write freeze, which a pool makes at most once per `FREEZE_CHECK_SECONDS`.
 """
@@ -129,7 +129,7 @@ class _Supervised:
 
     @contextmanager
     def _growth(self, get_stats: Callable[[], dict[str, int]]) -> Generator[bool]:
-        """Whether to open a connection for this caller, which raising the minimum size for a moment does.
+        """Yield whether this caller should open a connection, which it does by briefly raising the minimum size.
 
         On its own, psycopg opens one connection at a time, however many callers wait.
         """

@@ -1,7 +1,7 @@
-"""Statements that end with whoever waits for them, also when the server is silent (F16).
+"""Aborts a statement as soon as its caller is cancelled, even if the server does not respond (F16).
 
-psycopg asks the server to cancel a statement whose caller is cancelled, and waits for its answer for several seconds. A
-process that is told to stop has no use for that answer.
+When a caller is cancelled, psycopg sends a cancel request and waits several seconds for the server's response. That
+would delay a shutdown, so the socket is shut down instead.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ ResultT = TypeVar("ResultT")
 
 
 def cut(connection: BaseConnection[Any]) -> None:
-    """Shut the socket down through a duplicate; the connection itself stays psycopg's to close."""
+    """Shut the socket down through a duplicate descriptor; psycopg still closes the connection."""
     with suppress(OSError, psycopg.Error), socket.socket(fileno=socket.dup(connection.pgconn.socket)) as duplicate:
         duplicate.shutdown(socket.SHUT_RDWR)
 
 
 async def cut_when_cancelled(connection: AsyncConnection[Any], statements: Coroutine[Any, Any, ResultT]) -> ResultT:
-    """Run statements on a connection that nobody else uses; a cancelled caller leaves it with its socket cut."""
+    """Run statements on an unshared connection, and shut its socket down if the caller is cancelled."""
     running = asyncio.ensure_future(statements)
     try:
         return await asyncio.shield(running)

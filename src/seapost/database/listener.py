@@ -1,15 +1,14 @@
-"""The listening connection: notifications in under two milliseconds, and the truth about being deaf (F72).
+"""The LISTEN connection: delivers notifications in under two milliseconds, and detects a lost session (F72).
 
-Authority: none. A notification is a hint; whoever waits also polls.
-States: connecting → listening → (lost) → connecting …; `run` never ends by itself.
-Failures: the server goes away (the socket says so); the network swallows the session without a word (a
-probe every ten seconds is not answered in time). Either way the session is dropped, a new one is made after
-a growing, jittered delay, and `on_connected` is called once it listens: what was sent in between is lost,
-so the owner sweeps. Declarations of sleep are session locks and die with the session.
+Notifications are only hints; callers also poll. `run` reconnects until it is cancelled.
 
-One connection carries notifications and queries. While it is idle, the event loop watches its socket and
-takes notifications as they arrive; a query has the socket for itself, and notifications that arrive with
-its answer go the same way. It is always in autocommit: a transaction would hold notifications back.
+A session is lost when its socket closes or when a probe, sent every ten seconds, times out. The listener then
+reconnects with jittered exponential backoff and calls `on_connected`. Notifications sent in between are lost, so the
+caller must then scan for work. Sleep declarations are session-level advisory locks and end with the session.
+
+One connection carries notifications and queries. While it is idle, the event loop watches its socket and reads
+notifications as they arrive. A query has exclusive use of the socket, and notifications that arrive with its result go
+to the same callback. The connection is always in autocommit mode, because a transaction would delay notifications.
 """
 
 from __future__ import annotations
@@ -44,12 +43,12 @@ CHANNEL: Final = "seapost"
 
 ResultT = TypeVar("ResultT")
 Declaration = Callable[[AsyncConnection, str], Awaitable[bool]]
-"""A store function that declares or withdraws the sleep of a destination on the given connection."""
+"""A store function that registers or unregisters a destination's sleeping dispatcher on the given connection."""
 
 
 @dataclass(frozen=True, slots=True)
 class ListenerTimes:
-    """How often the session is probed and how it comes back, in seconds."""
+    """The probe and reconnection times, in seconds."""
 
     probe_every_seconds: float = 10.0
     probe_timeout_seconds: float = 5.0
@@ -63,7 +62,7 @@ class ListenerTimes:
             raise InvalidSetting("backoff_max_seconds: must be at least backoff_base_seconds.")
 
     def backoff_seconds(self, failures: int) -> float:
-        """Full jitter: anything up to the doubled delay of this failure (1 is the first)."""
+        """Exponential backoff with full jitter; `failures` counts from 1."""
         ceiling = min(self.backoff_max_seconds, self.backoff_base_seconds * 2 ** min(failures - 1, 30))
         return random.uniform(0, ceiling)
 
@@ -72,16 +71,16 @@ DEFAULT_TIMES: Final = ListenerTimes()
 
 
 class Listener:
-    """Hears one channel on a session of its own.
+    """Listens on one channel, with a dedicated session.
 
     Args:
-        dsn: a direct connection; behind a connection pooler nothing would be heard.
+        dsn: a direct connection; notifications do not arrive through a connection pooler.
         on_notify: called in the event loop with each payload; must not block or raise.
-        on_connected: called each time the session listens, the first time included: sweep then.
+        on_connected: called after every successful LISTEN, including the first; the caller should then scan for work.
         declare, withdraw: store functions behind the methods of the same names.
-        role: role that the session takes on.
+        role: the role to set in the session.
 
-    Run it as a task; `connected`, `age_seconds` and `connections` tell how it is.
+    Run it as a task; `connected`, `age_seconds` and `connections` report its state.
     """
 
     def __init__(
@@ -116,34 +115,34 @@ class Listener:
 
     @property
     def connected(self) -> bool:
-        """Whether a session listens, as far as the last probe knows."""
+        """Whether a session is listening, as of the last probe."""
         return self._session is not None
 
     @property
     def age_seconds(self) -> float:
-        """Seconds since the server was last heard (notification, answer or probe); infinite before the first time."""
+        """Seconds since the last notification, query result or probe response; infinite before the first."""
         return time.monotonic() - self._heard_at
 
     @property
     def connections(self) -> int:
-        """How often a session was made; more than 1 means that it was lost."""
+        """The number of sessions opened; more than 1 means that one was lost."""
         return self._connections
 
     @property
     def last_error(self) -> str | None:
-        """Why the session was last lost or refused, without secrets; None while all is well."""
+        """Why the session was last lost or refused, without secrets; None while it is healthy."""
         return self._last_error
 
     @property
     def process_id(self) -> int | None:
-        """Server process of the session, None while there is none."""
+        """The session's backend process ID, or None while disconnected."""
         return None if self._session is None else self._session.process_id
 
     async def run(self) -> None:
         """Listen until cancelled.
 
         Raises:
-            UnsupportedDatabase: a connection pooler stands between.
+            UnsupportedDatabase: the connection goes through a pooler.
         """
         failures = 0
         while True:
@@ -156,14 +155,14 @@ class Listener:
             await asyncio.sleep(self._times.backoff_seconds(failures))
 
     async def declare(self, destination: str) -> bool:
-        """Declare that a dispatcher of `destination` sleeps; False: not declared, so claim again.
+        """Register a sleeping dispatcher for `destination`; on False, the caller must claim again instead.
 
-        The declaration dies with the session; False while there is no session.
+        The registration ends with the session. Returns False while disconnected.
         """
         return await self._ask(self._declare, destination)
 
     async def withdraw(self, destination: str) -> bool:
-        """Take back a declaration; False when the session holds none."""
+        """Undo `declare`; return False if the session has no such registration."""
         return await self._ask(self._withdraw, destination)
 
     async def _ask(self, question: Declaration | None, destination: str) -> bool:
@@ -174,11 +173,11 @@ class Listener:
             return False
         asking = asyncio.ensure_future(session.ask(lambda connection: question(connection, destination)))
         asking.add_done_callback(_hear_out)
-        # Shielded: a caller that is cancelled must not cut the answer off and leave the session in doubt.
+        # Shielded: interrupting the query on cancellation would leave the session's state unknown.
         try:
             return await asyncio.shield(asking)
         except (OSError, psycopg.OperationalError, TimeoutError):
-            return False  # the session is lost; its keeper notices the same and makes a new one
+            return False  # the session is lost; `run` detects that too and reconnects
 
     async def _listen(self) -> None:
         """One session: connect, listen, probe until it fails."""
@@ -243,7 +242,7 @@ class _Session:
         self._loop = asyncio.get_running_loop()
 
     def watch(self) -> None:
-        """Take what has arrived already, then let the loop report more."""
+        """Read pending notifications, then register the socket with the event loop."""
         self._take()
         if not self.lost.is_set():
             self._loop.add_reader(self._socket, self._take)
@@ -252,14 +251,14 @@ class _Session:
         self._loop.remove_reader(self._socket)
 
     def end(self) -> None:
-        """Take no more questions; one under way fails now, or closing the connection would wait for its answer."""
+        """Reject further queries and abort a running one, which would otherwise delay closing the connection."""
         if self._turn.locked():
             self._hang_up()
         self.look_away()
         self.lost.set()
 
     async def ask(self, question: Callable[[AsyncConnection], Awaitable[ResultT]]) -> ResultT:
-        """Run a query with the socket to itself; a server that does not answer in time has lost the session."""
+        """Run a query with exclusive use of the socket. A timeout ends the session."""
         async with self._turn:
             if self.lost.is_set():
                 raise psycopg.OperationalError("the listening session was lost")
@@ -275,7 +274,7 @@ class _Session:
                     self.watch()
 
     def _take(self) -> None:
-        """Read the socket without waiting and hand on the notifications through psycopg's handler."""
+        """Read the socket without blocking, and pass notifications to psycopg's handler."""
         pgconn = self._connection.pgconn
         try:
             pgconn.consume_input()
@@ -286,7 +285,7 @@ class _Session:
             self._hang_up()
 
     def _hang_up(self) -> None:
-        """Cut the socket, so that a waiting query fails now instead of waiting for a dead peer."""
+        """Shut the socket down, so that a running query fails at once instead of waiting for a dead peer."""
         self.look_away()
         self.lost.set()
         with suppress(OSError):
@@ -297,7 +296,7 @@ class _Session:
 async def _watched(
     connection: AsyncConnection, hear: Callable[[str], None], timeout_seconds: float
 ) -> AsyncGenerator[_Session]:
-    """Watch the connection's socket through a duplicate of our own: psycopg registers and removes its own handle."""
+    """Watch the connection's socket through a duplicate descriptor, because psycopg (un)registers its own."""
 
     def handle(notification: Notify) -> None:
         hear(notification.payload)
@@ -314,10 +313,10 @@ async def _watched(
 
 
 def _hear_out(asking: asyncio.Future[bool]) -> None:
-    """Nobody may be left to hear why a question failed."""
+    """Retrieve the query's exception, since its caller may have been cancelled."""
     if not asking.cancelled():
         asking.exception()
 
 
 def _duplicate(connection: AsyncConnection) -> int:
-    return socket.dup(connection.pgconn.socket)  # the handle stays ours when psycopg closes its own
+    return socket.dup(connection.pgconn.socket)  # stays open when psycopg closes its own descriptor

@@ -34,7 +34,7 @@ _REQUIRED: Final = {
     "exit_on_error": "off",
 }
 _RAISED: Final = {"synchronous_commit": ("off", "on"), "client_min_messages": ("error", "warning")}
-"""The one value of each that is too weak, and its replacement. Every other value stays."""
+"""For each parameter, the one value that is too weak and its replacement. Other values are kept."""
 _TRACKED_BY_POOLER: Final = ("DateStyle", "standard_conforming_strings")
 """PgBouncer stores these per client and applies them to whichever server connection it assigns."""
 
@@ -54,13 +54,13 @@ select where case when (
 ) end"""
 """Returns a row if a database or role default would make this session read-only, were it opened again.
 
-Defaults apply at login only. Connection options beat the role's default, which beats the database's.
+Defaults apply at login only. Connection options override the role's default, which overrides the database's.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class RoleTimeouts:
-    """Time limits of every session, in seconds; 0 switches a limit off."""
+    """The timeouts of every session, in seconds; 0 disables one."""
 
     statement_seconds: float = 30.0
     lock_seconds: float = 5.0
@@ -113,7 +113,7 @@ def session_setup(
 
 
 def pooler_setup(defaults: Mapping[str, str]) -> tuple[sql.Composed | None, sql.Composed | None]:
-    """What corrects the rows of `READ_DEFAULTS` behind a transaction pooler: once, and in every transaction.
+    """SQL that corrects the rows of `READ_DEFAULTS` behind a transaction pooler: to run once, and per transaction.
 
     Both are None under PostgreSQL's own defaults.
     """
@@ -124,12 +124,12 @@ def pooler_setup(defaults: Mapping[str, str]) -> tuple[sql.Composed | None, sql.
 
 
 def is_standby(connection: BaseConnection[Any]) -> bool:
-    """Whether the server was in recovery at its last answer. Needs no round trip."""
+    """Whether the server was in recovery at its last response. Needs no round trip."""
     return connection.pgconn.parameter_status(b"in_hot_standby") == b"on"
 
 
 def is_read_only(connection: BaseConnection[Any]) -> bool:
-    """Whether the server refused writes at its last answer. Needs no round trip."""
+    """Whether the server was read-only at its last response. Needs no round trip."""
     return is_standby(connection) or connection.pgconn.parameter_status(READ_ONLY.encode()) == b"on"
 
 

@@ -1,8 +1,8 @@
-"""Connections and pools: named, limited in time, in UTC, and without a password in sight.
+"""Creates connections and pools with application names, timeouts and UTC, and keeps passwords out of messages.
 
-A pool is made closed and opens when it is entered, in the process that uses it: a server that loads the
-application first and forks later never shares a connection between processes (F79). Using a pool in
-another process than the one that opened it is refused.
+A pool is created closed and opens when its context is entered, in the process that uses it. So a server that loads
+the application and then forks never shares a connection between processes (F79). Using a pool in a process other
+than the one that opened it raises an error.
 """
 
 from __future__ import annotations
@@ -54,19 +54,19 @@ IDLE_SECONDS: Final = 15.0
 """A pool above its minimum size closes one unused connection per period."""
 CONNECTING_MAX: Final = 8
 RECONNECT_SECONDS: Final = 5.0
-"""A round of attempts to connect, about 1 and then 2 seconds apart; the next round follows for as long as it takes."""
+"""The length of one round of connection attempts, about 1 and then 2 seconds apart. Rounds repeat indefinitely."""
 SECRET_PARAMETERS: Final = frozenset({"password", "sslpassword", "passfile", "oauth_client_secret", "scram_client_key"})
 PART_BYTES_MAX: Final = 40
 
 
 def part_dsn(dsn: str, part: str, *, program: str = "seapost") -> str:
-    """The connection string of one part of a program, Seapost by default (dispatcher, listener, inbox …).
+    """Return the connection string for one component of a program (dispatcher, listener, inbox …).
 
-    The part is seen in pg_stat_activity as `<program>-<part>`. A peer that vanished without a word is noticed
-    within about half a minute; limits that `dsn` sets itself win.
+    The component appears in pg_stat_activity as `<program>-<part>`. TCP keepalives detect a dead peer within about
+    half a minute; timeouts set in `dsn` take precedence.
 
     Raises:
-        InvalidSetting: `dsn` cannot be read (it is not quoted), or `part` is no short printable name.
+        InvalidSetting: `dsn` cannot be parsed (the error does not quote it), or `part` is not a short printable name.
     """
     if not part or len(part.encode()) > PART_BYTES_MAX or not part.isprintable():
         raise InvalidSetting(f"A connection name must have 1 to {PART_BYTES_MAX} printable bytes, not {part!r}.")
@@ -86,7 +86,7 @@ def redact_dsn(dsn: str) -> str:
 
 
 def check_dsn(dsn: str) -> str:
-    """Return `dsn` in a form that libpq reads; raise InvalidSetting, without quoting it, when there is none."""
+    """Return `dsn` in libpq form; raise InvalidSetting, without quoting it, if it cannot be parsed."""
     dsn = to_libpq(dsn)
     try:
         conninfo.conninfo_to_dict(dsn)
@@ -98,7 +98,7 @@ def check_dsn(dsn: str) -> str:
 
 
 def refuse_pooler(startup_process_id: int, actual_process_id: int) -> None:
-    """Raise UnsupportedDatabase when a pooler stands between: it invents the process id at connect (F84)."""
+    """Raise UnsupportedDatabase behind a pooler, which reports a fake backend process ID at connect (F84)."""
     if startup_process_id != actual_process_id:
         raise UnsupportedDatabase(
             "This connection goes through a connection pooler; session locks and LISTEN need a direct connection. "
@@ -107,7 +107,7 @@ def refuse_pooler(startup_process_id: int, actual_process_id: int) -> None:
 
 
 def configure_session(connection: Connection, timeouts: RoleTimeouts, *, role: str | None = None) -> None:
-    """Set the required parameters, the time limits and the role on a session; leaves no transaction open."""
+    """Set the required parameters, the timeouts and the role on a session; leaves no transaction open."""
     for script in session_setup(connection.info, timeouts, role):
         connection.execute(script, prepare=False)
         if not connection.autocommit:
@@ -117,7 +117,7 @@ def configure_session(connection: Connection, timeouts: RoleTimeouts, *, role: s
 async def configure_session_async(
     connection: AsyncConnection, timeouts: RoleTimeouts, *, role: str | None = None
 ) -> None:
-    """Asynchronous twin of `configure_session`."""
+    """The asynchronous form of `configure_session`."""
     for script in session_setup(connection.info, timeouts, role):
         await connection.execute(script, prepare=False)
         if not connection.autocommit:
@@ -190,7 +190,7 @@ def open_pool(
 
     async def try_again(pool: AsyncConnectionPool[AsyncConnection]) -> None:
         if not pool.get_stats().get("pool_available"):
-            await pool.check()  # who waits for a connection already would not ask for another attempt
+            await pool.check()  # callers that are already waiting do not trigger another attempt
 
     pool = AsyncPool(connection_class=connector.async_class(), reconnect_failed=try_again, **arguments)
     pool.connector = connector

@@ -68,7 +68,7 @@ def _serves(process_id: int, directory: Path) -> bool | None:
 
 
 def _arguments(process_id: int) -> list[str]:
-    """The command line; one empty word if the process has exited."""
+    """The command line; one empty string if the process has exited."""
     if (PROCESSES / "self").exists():
         try:
             return (PROCESSES / str(process_id) / "cmdline").read_text(errors="surrogateescape").split("\0")

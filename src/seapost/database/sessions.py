@@ -33,7 +33,7 @@ set transaction isolation level read committed; set local statement_timeout = 0;
 
 
 def refuse_role(role: str | None) -> None:
-    """Raise InvalidSetting when a session behind a pooler shall take on a role: the next transaction has another."""
+    """Raise InvalidSetting if a role is set behind a pooler, where each transaction may use another server session."""
     if role is not None:
         raise InvalidSetting(
             f"Cannot set the role {role} behind a connection pooler; log in as a member of it, or make it the login "

@@ -1,8 +1,8 @@
-"""Who uses the embedded server: locks on two folders that the operating system gives back when a process ends.
+"""Tracks the processes that use an embedded server, with directory locks that the OS releases at process exit.
 
-Authority: the locks. A shared one on the data directory says "this process uses it"; whoever can make it exclusive is
-alone. An exclusive one on the folder above is held while somebody starts or leaves, so that a server is never started
-twice and never stopped under a process that has just found it running. Nothing is written, so nothing is left behind.
+Each process holds a shared lock on the data directory; one that can upgrade it to exclusive is the only user. A process
+holds an exclusive lock on the parent directory while it starts or stops using the server, so that a server is never
+started twice or stopped just after another process found it running. No lock files are written.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from pathlib import Path
 
 
 class SharedUse:
-    """The use that this process makes of one data directory."""
+    """This process's locks on one data directory."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
@@ -28,7 +28,7 @@ class SharedUse:
 
     @contextmanager
     def turn(self) -> Generator[None]:
-        """Let one process at a time start or leave."""
+        """Hold the exclusive lock that serializes starting and stopping."""
         folder = os.open(self._directory.parent, os.O_RDONLY)
         try:
             fcntl.flock(folder, fcntl.LOCK_EX)
@@ -37,13 +37,13 @@ class SharedUse:
             os.close(folder)
 
     def join(self) -> None:
-        """Say that this process uses the directory."""
+        """Take the shared lock that marks this process as a user of the directory."""
         if self._handle is None:
             self._handle = os.open(self._directory, os.O_RDONLY)
             fcntl.flock(self._handle, fcntl.LOCK_SH)
 
     def is_alone(self) -> bool:
-        """Whether nobody else uses it; ask in a `turn`, and leave when the answer is no."""
+        """Whether no other process uses the directory. Call it inside `turn`, and call `leave` if it is False."""
         if self._handle is None:
             return False
         with suppress(BlockingIOError):
@@ -52,7 +52,7 @@ class SharedUse:
         return False
 
     def leave(self) -> None:
-        """Say that this process does not use it any more."""
+        """Release the shared lock."""
         if self._handle is not None:
             os.close(self._handle)
             self._handle = None

@@ -69,7 +69,7 @@ class Slots:
             self.failing = False
 
     def remove(self, connection: BaseConnection[Any]) -> None:
-        """Forget a connection. Call it before closing the socket, which another thread might otherwise cut."""
+        """Remove a connection. Call it before closing the socket, which another thread might otherwise shut down."""
         with _LOCK:
             _ = self._in_use.pop(connection, None)
 

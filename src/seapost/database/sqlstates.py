@@ -1,7 +1,7 @@
-"""The registry of SQLSTATEs: what the database functions raise, as exceptions of `seapost.model.errors`.
+"""Maps the SQLSTATEs that the database functions raise to the exceptions of `seapost.model.errors`.
 
-SQL speaks to Python by SQLSTATE, never by message text. Class `SP` is left to implementations by the SQL
-standard. psycopg raises such a code as plain `DatabaseError` with `.sqlstate`, so one dictionary maps it.
+Errors are identified by SQLSTATE, never by message text. The SQL standard leaves class `SP` to implementations.
+psycopg raises such a code as a plain `DatabaseError` with `.sqlstate`, so one dictionary maps it.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ REGISTRY: Final[Mapping[str, type[SeapostError]]] = build_registry()
 
 
 def error_for(error: psycopg.Error) -> SeapostError | None:
-    """The Seapost error that a database function meant, or None when the error is not one of ours.
+    """The Seapost error that a database function raised, or None for any other error.
 
     The message and detail are those that the function raised.
     """
@@ -61,13 +61,13 @@ def error_for(error: psycopg.Error) -> SeapostError | None:
 
 
 def error_of(sqlstate: str | None, message: str | None, detail: str | None) -> SeapostError | None:
-    """The Seapost error with this SQLSTATE, whatever driver the parts come from; None when it is not one of ours."""
+    """The Seapost error with this SQLSTATE, for any driver; None if the code is not Seapost's."""
     kind = REGISTRY.get(sqlstate or "")
     return None if kind is None else kind(message, detail=detail)
 
 
 def driver_error(error: BaseException) -> BaseException | None:
-    """The innermost cause that has a SQLSTATE, the error itself included: what a wrapping library was told."""
+    """The innermost cause that has a SQLSTATE, possibly `error` itself: the driver error that a library wrapped."""
     found: BaseException | None = None
     cause: BaseException | None = error
     seen: set[int] = set()  # `raise error from error` makes a cycle
@@ -114,6 +114,6 @@ _TRANSLATED: Final = _Translated()
 def translated() -> _Translated:
     """Context manager: raise the Seapost error in place of a psycopg error of class `SP`.
 
-    Synchronous, and may surround awaits. Every other exception passes as it is.
+    Synchronous, and may surround awaits. Other exceptions propagate unchanged.
     """
     return _TRANSLATED

@@ -1,4 +1,4 @@
-"""Observes the statements that application code sends on a connection, and how far their effects reach.
+"""Observes the statements that application code sends on a connection, and classifies the scope of their effects.
 
 Events can share a transaction only while their handlers do nothing but read and write rows. Asking the server after
 each handler would double the round trips, so the client classifies statements instead. An exchange whose text the
@@ -45,7 +45,7 @@ _SET_IN_TEXT: Final = re.compile(r"\bset_config\s*\(\s*'([\w.]+)'|\bset\s+(?:loc
 
 
 class Scope(IntEnum):
-    """The widest thing that statements may have changed."""
+    """The widest scope of state that statements may have changed."""
 
     NOTHING = 0
     DATA = 1
@@ -74,7 +74,7 @@ def classify(text: str) -> tuple[Scope, frozenset[str]]:
 
 
 def _keyword(text: str) -> str:
-    """The first command or function that takes the text beyond rows. It contains no data, so it can be logged."""
+    """The first command or function that changes more than rows. It contains no data, so it can be logged."""
     for statement in _COMMENT_OR_LITERAL.sub(_blank, text.lower()).split(";"):
         found = _SESSION.search(statement) or _TRANSACTION.search(statement)
         if found or not _DATA.match(statement):
@@ -91,15 +91,15 @@ _keyword_cached: Final = lru_cache(maxsize=128)(_keyword)
 
 
 class StatementMonitor:
-    """What has been sent on one connection.
+    """Tracks the statements sent on one connection.
 
     Attributes:
-        scope: of everything since the last `reset`.
-        floor: assumed of every handler, where the driver does not report all statements.
+        scope: the widest scope since the last `reset`.
+        floor: the minimum scope assumed for every handler, where the driver does not report all statements.
         parameters: names of the parameters that were set.
         discard: the connection must be closed instead of reused.
         may_hide_errors: a savepoint may have been rolled back since the last `reset`.
-        announced: exchanges still to come whose text was seen.
+        announced: the number of pending exchanges whose text the monitor has seen.
     """
 
     def __init__(self) -> None:
@@ -164,7 +164,7 @@ class StatementMonitor:
 
 
 def announce(connection: Connection[Any] | AsyncConnection[Any], query: object) -> StatementMonitor | None:
-    """Show the connection's monitor, if it has one, the statement that is about to be sent."""
+    """Report a statement that is about to be sent to the connection's monitor, if it has one."""
     monitor: StatementMonitor | None = getattr(connection, _ATTRIBUTE, None)
     if monitor is not None:
         if isinstance(query, str):

@@ -1,4 +1,4 @@
-"""The system user that runs the embedded server when we are root, for PostgreSQL refuses to run as root."""
+"""The system user that runs the embedded server under root, because PostgreSQL refuses to run as root."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ USER_PAUSE_SECONDS: Final = 0.1
 
 @dataclass(frozen=True, slots=True)
 class SystemUser:
-    """Who runs the server when we are root; `initdb` needs a user with a name."""
+    """The account that runs the server under root; `initdb` needs a user with a name."""
 
     name: str
     user_id: int
@@ -30,10 +30,10 @@ class SystemUser:
 
 
 def wheel_user() -> SystemUser:
-    """The system user that the wheel names, made when it does not exist yet.
+    """Return the wheel's system user, creating it if necessary.
 
-    One process at a time makes it: of several `useradd` that run at once, more than one can succeed, each with an id
-    of its own, and only the last id stays. Another program may still be in the way for a moment.
+    Creation is serialized: several concurrent `useradd` calls can succeed with different IDs, of which only the last
+    is kept. Another program may still block `useradd` briefly.
     """
     failure: Exception | None = None
     for _ in range(USER_TRIES_MAX):
@@ -53,7 +53,7 @@ def wheel_user() -> SystemUser:
 
 @contextmanager
 def _turn_to_make_users() -> Generator[None]:
-    """Hold a lock of the whole machine; it is on a folder that exists everywhere, so nothing is left behind."""
+    """Hold a machine-wide lock, on a directory that always exists, so that no lock file is needed."""
     folder = os.open(tempfile.gettempdir(), os.O_RDONLY)
     try:
         fcntl.flock(folder, fcntl.LOCK_EX)

@@ -1,4 +1,4 @@
-"""What the catalogs say about the schema itself, its roles and what acts on the whole database; see `catalog`."""
+"""Catalog queries for the schema itself, its roles and database-wide objects; see `catalog`."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ select 'event trigger ' || e.evtname, '', jsonb_build_object(
 from pg_event_trigger as e
 where not exists (select from pg_depend as d
                   where d.classid = 'pg_event_trigger'::regclass and d.objid = e.oid and d.deptype = 'e')"""
-"""Those of extensions are left out: they belong to how the server is run."""
+"""Event triggers of extensions are excluded, as part of the server's configuration."""
 
 LOGIN_OWNERS: Final = """
 select o.rolname::text, count(*)
@@ -81,7 +81,7 @@ select r.rolname::text, r.rolsuper, array_agg(m.role::text order by m.role)
 from member as m join pg_roles as r on r.oid = m.oid
 where r.rolcanlogin
 group by r.rolname, r.rolsuper order by r.rolname"""
-"""Login roles that are, directly or through others, members of our roles."""
+"""Login roles that are direct or indirect members of Seapost's roles."""
 
 SERVER: Final = """
 select s.name,  -- our sessions override these two, but the application's sessions get the default
@@ -106,6 +106,6 @@ from (select format('session %%s (%%s)', a.pid, coalesce(nullif(a.application_na
 where h.seconds >= %(seconds)s
 order by h.seconds desc
 limit 5"""
-"""Who keeps dead rows of this database, for how many seconds; at most five."""
+"""Up to five holders of old snapshots that prevent vacuum in this database, with their age in seconds."""
 
 NOTIFICATION_QUEUE: Final = "select pg_notification_queue_usage()"

@@ -1,5 +1,6 @@
-"""What goes on in the server that makes the moving tables rot or producers wait (F74, F77): old snapshots, a full
-notification queue. A role sees the snapshots of others only as a superuser or a member of pg_monitor.
+"""Finds old snapshots, which bloat the queue tables, and a full notification queue, which blocks producers (F74, F77).
+
+Only superusers and members of pg_monitor can see the snapshots of other roles.
 """
 
 from __future__ import annotations
@@ -18,10 +19,10 @@ NOTIFICATION_QUEUE_SHARE_MAX: Final = 0.1
 
 
 async def activity_findings(connection: AsyncConnection, *, snapshot_seconds: float) -> list[Finding]:
-    """Warnings about what holds dead rows back, or notifications.
+    """Return warnings about old snapshots and the notification queue.
 
     Args:
-        snapshot_seconds: a snapshot that is older keeps too many dead rows.
+        snapshot_seconds: warn about snapshots held for longer than this.
     """
     cursor = await connection.execute(access.SNAPSHOTS, {"seconds": snapshot_seconds})
     found = list(_snapshots(await cursor.fetchall()))

@@ -1,12 +1,12 @@
-# ruff: noqa: S608 - queries are put together from literals of this module
-"""What the catalogs say about one schema, as facts that do not depend on the server's major version.
+# ruff: noqa: S608 - queries are composed from literals of this module
+"""Catalog queries that describe one schema, independently of the server's major version.
 
 Every query yields `(object, part, properties)`: `table event`, `column digest`, `{"type": "bytea", …}`; the part is
-empty for the object itself. Properties at their usual value are left out, so that absent and usual are the same.
-Indexes and constraints of a partition go by the names that their table gives them, so that all of them compare alike.
+empty for the object itself. Properties with their default value are omitted. Indexes and constraints of a partition
+are reported under the parent table's names for them, so that all partitions compare equal.
 
-Only catalogs that every role may read are asked, and names resolve in pg_catalog: the caller sets the search path. Of a
-column's options only the planner's estimates count; some servers keep notes of their own beside them.
+The queries use only catalogs that every role can read, and the caller sets the search path to pg_catalog. Of a column's
+options only the planner estimates are compared, because some servers add options of their own.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from typing import Final, LiteralString
 def granted(acl: LiteralString, kind: LiteralString, owner: LiteralString) -> LiteralString:
     """SQL that turns an access list, or its default, into an object: holder → sorted privileges.
 
-    `*` marks a grant option. MAINTAIN of the owner is left out, because PostgreSQL 15 and 16 do not know it.
+    `*` marks a grant option. The owner's MAINTAIN is omitted, because PostgreSQL 15 and 16 do not have that privilege.
     """
     return f"""
     (select coalesce(jsonb_object_agg(g.holder, g.rights), '{{}}')
@@ -158,7 +158,7 @@ left join pg_inherits as h on h.inhrelid = i.indexrelid
 left join pg_class as p on p.oid = h.inhparent"""
 )
 
-# Two triggers belong to some partitions only: those that leave, and that of the past.
+# Retention's two triggers are excluded: only partitions that are being or have been purged have them.
 TRIGGERS: Final = (
     _RELATION
     + """

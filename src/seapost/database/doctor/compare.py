@@ -1,4 +1,4 @@
-"""Two sets of objects side by side: what is missing, what is too much, what differs."""
+"""Compares two sets of schema objects and reports the missing, unexpected and changed ones."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from seapost.database.doctor.snapshot import Json, Objects, Partition, Parts, Pr
 
 
 def compare(expected: Objects, found: Objects) -> Iterator[Finding]:
-    """Yield every difference, by object; the parts of an object that is missing or too much are not told again."""
+    """Yield every difference, by object. The parts of a missing or unexpected object are not reported separately."""
     for name in sorted(expected.keys() | found.keys()):
         if name not in found:
             yield drift(name, "", PRESENT, MISSING)
@@ -39,12 +39,12 @@ def _properties(subject: str, expected: Properties, found: Properties) -> Iterat
 
 
 def _told_by_column(expected: Json, found: Json) -> bool:
-    """Whether two lists of columns differ by more than order, which each column's own finding tells."""
+    """Whether two column lists differ by more than order; such differences are reported per column."""
     return isinstance(expected, list) and isinstance(found, list) and set(map(str, expected)) != set(map(str, found))
 
 
 def partition_findings(partitions: Mapping[str, tuple[Partition, ...]]) -> Iterator[Finding]:
-    """Yield partitioned tables that cannot take rows: without any partition, or with a gap between two."""
+    """Yield partitioned tables that would reject rows, because they have no partition or a gap between two."""
     for table, found in sorted(partitions.items()):
         if not found:
             yield drift(f"table {table}", "partitions", "at least one", "none")
@@ -60,11 +60,11 @@ def partition_findings(partitions: Mapping[str, tuple[Partition, ...]]) -> Itera
 
 
 Bound = tuple[int, str]
-"""An end of a range that sorts as PostgreSQL sorts a uuid: MINVALUE, then the hexadecimal text, then MAXVALUE."""
+"""A range bound that sorts as PostgreSQL sorts a uuid: MINVALUE, then the hexadecimal text, then MAXVALUE."""
 
 
 def _range(bound: str) -> tuple[Bound, Bound]:
-    """The two ends in `FOR VALUES FROM (…) TO (…)`."""
+    """The two bounds in `FOR VALUES FROM (…) TO (…)`."""
     low, _, high = bound.removeprefix("FOR VALUES FROM (").removesuffix(")").partition(") TO (")
     return _end(low), _end(high)
 

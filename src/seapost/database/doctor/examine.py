@@ -1,4 +1,4 @@
-"""The examination: one transaction that reads the catalogs, compares them with the manifest, and changes nothing."""
+"""Compares the catalogs with the manifest, in one transaction that changes nothing."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ async def _refuse_missing(connection: AsyncConnection, shipment: Shipment) -> No
 
 
 async def _guard_level(connection: AsyncConnection, tree: SqlTree, findings: list[Finding]) -> GuardLevel | None:
-    """The level that the database says it is at; None when it does not say, and a finding unless drift tells it."""
+    """Read the database's guard level. If that fails, return None and add a finding, unless drift will report it."""
     query = sql.SQL("select level from {}").format(sql.Identifier(tree.schema, "guard_levels"))
     try:
         async with connection.transaction():
@@ -107,7 +107,7 @@ async def _guard_level(connection: AsyncConnection, tree: SqlTree, findings: lis
         findings.append(Finding(FindingKind.UNSEEN, "guard level", text))
         return None
     except (psycopg.errors.UndefinedTable, psycopg.errors.UndefinedColumn):
-        return None  # the view is missing or another, which is told as drift
+        return None  # the view is missing or altered, which is reported as drift
     level = None if row is None else str(row[0])
     if level in set(GuardLevel):
         return GuardLevel(level)
@@ -118,7 +118,7 @@ async def _guard_level(connection: AsyncConnection, tree: SqlTree, findings: lis
 def _closest(
     manifest: Manifest, snapshot: Snapshot, levels: list[GuardLevel]
 ) -> tuple[GuardLevel, Objects, list[Finding]]:
-    """The level among `levels` that differs least, what it expects, and its differences."""
+    """The closest matching level among `levels`, with its expected objects and its differences."""
     compared: list[tuple[GuardLevel, Objects, list[Finding]]] = []
     for level in levels:
         expected = manifest.expected(level, snapshot)

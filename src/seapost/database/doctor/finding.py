@@ -1,4 +1,4 @@
-"""What the doctor says: one finding per thing that differs, is wrong, deserves a look, or could not be seen."""
+"""The results of `seapost doctor`: one finding per difference, defect, warning or skipped check."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ class Examination:
 
 
 def drift(subject: str, about: str, expected: Json, found: Json) -> Finding:
-    """A difference between what is installed and what should be."""
+    """A finding for a difference between the installed and the expected schema."""
     if not about:
         text = f"{subject}: {found if expected == PRESENT else 'is not part of this release'}"
     else:
@@ -97,7 +97,7 @@ def drift(subject: str, about: str, expected: Json, found: Json) -> Finding:
 
 
 def spoken(value: Json) -> str:
-    """One side of a difference for a person."""
+    """Format an expected or found value for display."""
     match value:
         case None:
             return "unset"

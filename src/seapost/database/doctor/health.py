@@ -1,4 +1,4 @@
-"""What is wrong or unwise though nothing drifted: history, settings of the server, logins, default partitions."""
+"""Checks other than schema drift: migration history, server settings, login roles and default partitions."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ if TYPE_CHECKING:
     from psycopg import AsyncConnection
 
 LOCK_TABLE_SHARE_MAX: Final = 0.5
-"""Part of the lock table that settling may need; the rest is for everybody else."""
+"""The share of the lock table that settling may use; the rest is reserved for other sessions."""
 
-# setting → (wrong values, how much that matters, what it means)
+# setting → (unsafe values, severity, explanation)
 _WRONG: Final[Mapping[str, tuple[frozenset[str], FindingKind, str]]] = {
     "fsync": (
         frozenset({"off"}),
@@ -56,16 +56,16 @@ _WRONG: Final[Mapping[str, tuple[frozenset[str], FindingKind, str]]] = {
 
 
 async def history_findings(connection: AsyncConnection, shipment: Shipment) -> list[Finding]:
-    """Migrations that are missing, half done, or left for later.
+    """Report migrations that are missing, incomplete or deferred.
 
     Raises:
-        SchemaNewer, MigrationChanged: the database has another history, so there is nothing to compare with.
+        SchemaNewer, MigrationChanged: the migration history does not match this release.
     """
     try:
         async with connection.transaction():
             state = await read_history_async(connection, shipment.tree)
     except (psycopg.errors.UndefinedTable, psycopg.errors.UndefinedColumn):
-        return []  # the view is missing or another, which is told as drift
+        return []  # the view is missing or altered, which is reported as drift
     except psycopg.errors.InsufficientPrivilege:
         return [Finding(FindingKind.UNSEEN, "migrations", "this role cannot read the migration history")]
     refuse_newer(shipment, state)
@@ -87,7 +87,7 @@ async def history_findings(connection: AsyncConnection, shipment: Shipment) -> l
 async def server_findings(
     connection: AsyncConnection, *, batch: int, dispatchers: int, behind_pooler: bool
 ) -> list[Finding]:
-    """Settings of the server under which promises do not hold or work slows down.
+    """Report server settings that break a guarantee or reduce performance.
 
     Args:
         batch: deliveries settled by one statement.
@@ -110,7 +110,7 @@ async def server_findings(
 
 
 def _lock_table(settings: Mapping[str, str], needed: int) -> Iterator[Finding]:
-    """Settling takes one lock per event with several mandatory members; a full lock table fails everybody."""
+    """Settling takes one lock per event with several mandatory members; a full lock table affects every session."""
     sessions = int(settings["max_connections"]) + int(settings["max_prepared_transactions"])
     slots = int(settings["max_locks_per_transaction"]) * sessions
     if needed > slots * LOCK_TABLE_SHARE_MAX:
@@ -122,7 +122,7 @@ def _lock_table(settings: Mapping[str, str], needed: int) -> Iterator[Finding]:
 
 
 async def login_findings(connection: AsyncConnection, shipment: Shipment) -> list[Finding]:
-    """Login roles that own what nobody should be able to log in as, or hold more than their work needs."""
+    """Report login roles that own objects in the schema or have more privileges than they need."""
     parameters = parameters_of(shipment)
     found: list[Finding] = []
     for name, count in await (await connection.execute(access.LOGIN_OWNERS, parameters)).fetchall():
@@ -140,7 +140,7 @@ async def login_findings(connection: AsyncConnection, shipment: Shipment) -> lis
 
 
 def default_partition_findings(partitions: Mapping[str, tuple[Partition, ...]]) -> Iterator[Finding]:
-    """Yield default partitions with pages: rows in there block the partition that they belong to."""
+    """Yield non-empty default partitions, whose rows block the creation of the partition that they belong in."""
     for table, found in sorted(partitions.items()):
         for one in found:
             if one.is_default and one.size_bytes:

@@ -1,4 +1,4 @@
-"""A snapshot: every fact about one schema that a release decides, read in one transaction."""
+"""Reads all catalog properties of one schema that a release determines, in one transaction."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ ANY_PARTITION: Final = "/*"
 """How a manifest names a partition of a table: `partition event/*`."""
 
 _ASSIGNMENTS: Final = {"options": "option", "settings": "setting"}
-"""Lists of `name=value`, and what one of them is called."""
+"""The properties that are lists of `name=value`, and the label of one entry."""
 _PLAIN_TEXT: Final = """
 select set_config('search_path', 'pg_catalog, pg_temp', true), set_config('TimeZone', 'UTC', true),
        set_config('DateStyle', 'ISO, YMD', true), set_config('IntervalStyle', 'postgres', true),
@@ -53,13 +53,13 @@ class Partition:
 
     @property
     def is_default(self) -> bool:
-        """Whether it takes what no other partition takes."""
+        """Whether it is the default partition."""
         return self.bound == "DEFAULT"
 
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """What is there; `partitions` by partitioned table, which may have none."""
+    """The objects found; `partitions` lists those of each partitioned table, which may have none."""
 
     objects: Objects
     partitions: dict[str, tuple[Partition, ...]]
@@ -72,12 +72,12 @@ def parameters_of(shipment: Shipment) -> dict[str, object]:
 
 
 async def write_plainly(connection: AsyncConnection) -> None:
-    """Settle, for the caller's transaction, everything that decides how the server writes definitions and names."""
+    """Pin the settings that affect how the server prints definitions and names, for the caller's transaction."""
     await connection.execute(_PLAIN_TEXT)
 
 
 async def read_snapshot(connection: AsyncConnection, shipment: Shipment) -> Snapshot:
-    """Read the facts in the caller's transaction, after `write_plainly`."""
+    """Read the catalogs in the caller's transaction, after `write_plainly`."""
     parameters = parameters_of(shipment)
     objects: Objects = {}
     for query in _QUERIES:
@@ -94,7 +94,7 @@ async def read_snapshot(connection: AsyncConnection, shipment: Shipment) -> Snap
 
 
 def _one_by_one(properties: Properties) -> Properties:
-    """Each holder of privileges, option and setting as a property of its own, so that a difference is exact."""
+    """Make each grantee, option and setting a separate property, so that differences are reported individually."""
     shown: Properties = {}
     for name, value in properties.items():
         if name == "privileges" and isinstance(value, dict):

@@ -1,8 +1,8 @@
-"""Whether a view is the one in its file.
+"""Checks that each view matches its SQL file.
 
-PostgreSQL keeps a view as a tree and writes it anew when asked, each major version a little differently. So the file's
-own text is made into a temporary view beside it, the server writes both, and the transaction is rolled back. That
-needs no right on any table, only TEMPORARY on the database, and a session that may write.
+PostgreSQL stores a view as a parse tree, and each major version deparses it slightly differently. So the file is
+created as a temporary view, the server deparses both, and the transaction is rolled back. That needs no table
+privileges, only TEMPORARY on the database and a session that is not read-only.
 """
 
 from __future__ import annotations
@@ -32,13 +32,13 @@ select pg_get_viewdef(c.oid) from pg_class as c where c.relnamespace = pg_my_tem
 
 
 class _Refused(Exception):
-    """This session may not make temporary views."""
+    """This session cannot create temporary views."""
 
 
 async def view_findings(
     connection: AsyncConnection, tree: SqlTree, objects: Iterable[SqlObject]
 ) -> AsyncGenerator[Finding]:
-    """Yield the views whose definition is not that of their file; a missing view is told elsewhere."""
+    """Yield the views whose definition differs from their file. Missing views are reported elsewhere."""
     for one in objects:
         if one.key.kind is not ObjectKind.VIEW:
             continue
@@ -69,7 +69,7 @@ def _statement(tree: SqlTree, one: SqlObject) -> str:
 
 
 async def _written_by_server(connection: AsyncConnection, statement: str, live: str) -> str:
-    """What the server writes for `statement`; after a dump and restore, what it writes for its own writing."""
+    """Deparse `statement`; deparse the result again to match a view that has been dumped and restored."""
     async with _temporary_view(connection, statement) as first:
         if first == live:
             return first
@@ -79,7 +79,7 @@ async def _written_by_server(connection: AsyncConnection, statement: str, live: 
 
 @asynccontextmanager
 async def _temporary_view(connection: AsyncConnection, statement: str) -> AsyncGenerator[str]:
-    """A temporary view and how the server writes it; gone with the block."""
+    """Create a temporary view for the duration of the block, and yield its deparsed definition."""
     async with connection.transaction(force_rollback=True):
         try:
             await connection.execute(cast("LiteralString", statement))
