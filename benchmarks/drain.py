@@ -17,7 +17,7 @@ from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving
 from seapost.model.delivery import Claim
 from seapost.model.outcome import Acknowledged, Outcome
-from seapost.runtime.workers import CONSUMER_POOL_SIZE
+from seapost.runtime.assembly import CONSUMER_POOL_SIZE
 from seapost.transport.inprocess import InProcessTransport
 from seapost.transport.protocol import Transport
 

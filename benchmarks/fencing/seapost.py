@@ -90,8 +90,8 @@ class Seapost(Scenario):
     @override
     async def fail(self, worker: Worker) -> object:
         fence = self._claims[worker].fence
-        postponement = delivery.Postponement(fence, 0.0, "timeout", None, counted=True, lost=False)
-        refusals = await delivery.retry(self._session, destination=DESTINATION, postponements=[postponement])
+        retry = delivery.RetryRequest(fence, 0.0, "timeout", None, counted=True, lost=False)
+        refusals = await delivery.retry(self._session, destination=DESTINATION, retries=[retry])
         return [refusal.result for refusal in refusals]
 
     @override

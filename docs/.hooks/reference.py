@@ -27,8 +27,8 @@ from seapost.model.errors import SeapostError
 from seapost.model.outcome import NON_RETRYABLE_CODES, RETRYABLE_CODES, UNCOUNTED_CODES, ErrorCode
 from seapost.runtime.cli.exit_codes import MEANINGS
 from seapost.runtime.cli.failures import failure_of
-from seapost.runtime.layers import MANY, SettingField
 from seapost.runtime.settings import known_fields
+from seapost.runtime.settings.layers import MANY, SettingField
 from seapost.server.problems import TITLES
 from seapost.telemetry import catalog
 from seapost.telemetry.catalog import LogEvent, Metric

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from seapost import _compat as _compat  # first, so that its import hook sees the other modules
 from seapost.contracts.envelope import Aggregate, Correlation, PreparedEvent, Tenant, new_event_id
 from seapost.contracts.events import Event, EventPart
 from seapost.contracts.fields import Id64
 from seapost.contracts.receipt_registry import ReceiptRegistry
 from seapost.inbox.deciding import Arrived, Conflicting, Deciding, DecidingInbox, read_decided
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.received import Received
+from seapost.inbox.metadata import Received
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import (
     AppendOutsideTransaction,

@@ -7,7 +7,7 @@ from contextlib import suppress
 import pytest
 
 import seapost
-from seapost.inbox.pacing import BatchPace
+from seapost.inbox.scheduling.pacing import BatchPace
 from seapost.model.errors import InvalidSetting
 from seapost.testing import run_until_idle
 from tests.conformance.inbox_rig import KINDS, ids, rig_of
@@ -66,7 +66,7 @@ async def test_a_hanging_event_does_not_hold_its_batch(library, database, monkey
         claims = [rig.claim("hang"), *(rig.claim() for _ in range(7))]
         call = asyncio.create_task(rig.deliver(claims, 300))
         await eventually_async(lambda: rig.batches)
-        monkeypatch.setattr("seapost.inbox.running.BATCH_STALL_SECONDS", 0.01)
+        monkeypatch.setattr("seapost.inbox.scheduling.running.BATCH_STALL_SECONDS", 0.01)
         await eventually_async(lambda: rig.effects(claims) == ids(claims[1:]))
         rig.release.set()
         assert await call == ["applied"] * 8

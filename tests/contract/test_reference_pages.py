@@ -13,8 +13,8 @@ import pytest
 import seapost
 from seapost.database.sqlstates import REGISTRY
 from seapost.model.outcome import ErrorCode
-from seapost.runtime.layers import MANY
 from seapost.runtime.settings import known_fields, load_settings
+from seapost.runtime.settings.layers import MANY
 from seapost.telemetry import catalog
 from seapost.telemetry.catalog import Metric
 from tests.kit.tree import ROOT, relative, sql_objects

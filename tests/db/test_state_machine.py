@@ -147,7 +147,7 @@ class Machine(RuleBasedStateMachine):
     @precondition(lambda self: all(self.memory.values()))
     @rule(worker=WORKERS, position=POSITIONS)
     def quarantine(self, worker: str, position: int) -> None:
-        """Isolate one remembered claim."""
+        """Quarantine one remembered claim."""
         claim = self.remembered(worker, position)
         delivery = self.model.held(claim)
         assert self.kernel.quarantine(claim) == ([] if delivery else self.refusal(claim, "stale"))

@@ -6,7 +6,7 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
-from seapost.inbox.workers import CLOSE_SECONDS
+from seapost.inbox.scheduling.workers import CLOSE_SECONDS
 from seapost.runtime.cli.exit_codes import ExitCode
 from tests.kit.eventually import eventually
 

@@ -228,13 +228,13 @@ async def _say(connection: psycopg.AsyncConnection[Any], verb: Verb, destination
             )
         case Verb.RETRY:
             seconds = LONG.total_seconds()
-            postponements = [
-                delivery.Postponement(fence, seconds, "timeout", "note", counted=True, lost=False) for fence in fences
+            retries = [
+                delivery.RetryRequest(fence, seconds, "timeout", "note", counted=True, lost=False) for fence in fences
             ]
-            refusals = await delivery.retry(connection, destination=destination, postponements=postponements)
+            refusals = await delivery.retry(connection, destination=destination, retries=retries)
         case Verb.QUARANTINE:
-            isolations = [delivery.Isolation(fence, "schema_invalid", "note") for fence in fences]
-            refusals = await delivery.quarantine(connection, destination=destination, isolations=isolations)
+            quarantines = [delivery.QuarantineRequest(fence, "schema_invalid", "note") for fence in fences]
+            refusals = await delivery.quarantine(connection, destination=destination, quarantines=quarantines)
         case Verb.RENEW:
             renewed = await delivery.renew(
                 connection, destination=destination, fences=fences, lease_seconds=LONG.total_seconds()

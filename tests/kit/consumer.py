@@ -19,8 +19,8 @@ from psycopg import AsyncConnection, Connection
 from seapost.contracts.events import Event
 from seapost.database.pool import AsyncPool, RoleTimeouts, SyncPool, open_pool, open_sync_pool
 from seapost.inbox.inbox import Inbox
+from seapost.inbox.metadata import Received
 from seapost.inbox.receive import Receiving
-from seapost.inbox.received import Received
 from seapost.model.delivery import Claim, Fence
 from seapost.model.delivery_set import DefinitionQuad, Member
 from seapost.model.errors import Reject, Retry

@@ -40,7 +40,7 @@ class Held(Recorder):
 def is_free(outcome):
     """Whether the outcome neither uses up the only attempt nor makes the event a suspect."""
     decision = policy.decide(DestinationSettings(name="billing", max_attempts=1), claim(), outcome, random.Random(1))
-    return isinstance(decision, policy.Postpone) and not decision.counted and not decision.lost
+    return isinstance(decision, policy.RetryDecision) and not decision.counted and not decision.lost
 
 
 @pytest.mark.req("BRK-08", "BRK-07")

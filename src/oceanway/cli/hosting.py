@@ -138,7 +138,7 @@ def _monitored(settings: Settings, port: int | None, loops: Sequence[WorkLoop]) 
         return [f"{loop.name}: the last batch failed" for loop in loops if loop.is_failing]
 
     process = process_of(Kind.DRIVE, "billing")
-    return exported(settings, process, port, lambda: [loop.pulse.turn() for loop in loops], obstacles)
+    return exported(settings, process, port, lambda: [loop.heartbeat.status() for loop in loops], obstacles)
 
 
 async def _work(loops: Sequence[WorkLoop], stop: Event) -> None:

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Sequence
 
     from oceanway.installation.settings import Settings
-    from seapost.dispatcher import Turn
+    from seapost.dispatcher import LoopStatus
 
 RETRY_SECONDS: Final = 0.25
 REPORT_SECONDS_MAX: Final = 15.0
@@ -33,7 +33,7 @@ def exported(
     settings: Settings,
     process: Process,
     port: int | None,
-    progress: Callable[[], Sequence[Turn]],
+    progress: Callable[[], Sequence[LoopStatus]],
     obstacles: Callable[[], Sequence[str]],
 ) -> Generator[None]:
     """Export this process's metrics while the block runs: on `port`, or else through its database's server."""

@@ -46,7 +46,7 @@ def run(settings: Settings, loop: str, *, wait_seconds: float, metrics_port: int
                 settings,
                 process,
                 metrics_port,
-                lambda: [one.pulse.turn() for one in running],
+                lambda: [one.heartbeat.status() for one in running],
                 lambda: [f"{one.name}: the last batch failed" for one in running if one.is_failing],
             ),
         ):

@@ -17,7 +17,7 @@ from pydantic import BaseModel, ConfigDict, Field, SecretStr
 from oceanway.installation.layout import LOGIN_PREFIX, SERVED, Database, Process
 from seapost.database import check_dsn
 from seapost.errors import InvalidSetting
-from seapost.runtime.loader import find_file, load_model
+from seapost.runtime.settings.loader import find_file, load_model
 
 DEFAULT_FILE: Final = Path("oceanway.toml")
 FILE_VARIABLE: Final = "OCEANWAY_CONFIG"

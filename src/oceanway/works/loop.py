@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from threading import Event, Thread
 from typing import Final
 
-from seapost.dispatcher import Pulse
+from seapost.dispatcher import LoopHeartbeat
 from seapost.errors import InvalidSetting, Retry
 from seapost.telemetry import Reading, metrics
 from seapost.telemetry.logging import get_logger
@@ -77,7 +77,7 @@ class WorkLoop:
         self.done = 0
         self.failures = 0
         self.is_failing = False
-        self.pulse = Pulse(name, time.monotonic)
+        self.heartbeat = LoopHeartbeat(name, time.monotonic)
 
     def run(self, stop: Event) -> None:
         """Work until `stop` is set."""
@@ -88,8 +88,8 @@ class WorkLoop:
         pace = self._pace
         idle, failing = pace.idle_seconds_min, pace.failure_seconds_min
         while not stop.is_set():
-            self.pulse.expect(STEP_SECONDS_MAX + (1 + JITTER) * max(idle, failing))
-            valid_seconds = self.pulse.turn().limit_seconds
+            self.heartbeat.expect(STEP_SECONDS_MAX + (1 + JITTER) * max(idle, failing))
+            valid_seconds = self.heartbeat.status().limit_seconds
             reading.healthy(f"loop.{self.name}", working=not self.is_failing, valid_seconds=valid_seconds)
             count = self._stepped()
             self.is_failing = count is None

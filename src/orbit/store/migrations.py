@@ -19,7 +19,7 @@ from seapost.database import (
     MigrationKey,
     MigrationReport,
     Resolution,
-    Shipment,
+    SchemaBundle,
     SqlTree,
     changes,
     check_schema_async,
@@ -150,9 +150,9 @@ def up(
 
 def status(dsn: str, *, tree: SqlTree | None = None) -> list[MigrationStatus]:
     """List the migrations in the files or the database, by version. Changes nothing."""
-    shipment = read_tree(tree or orbit_tree())
-    state = _read(dsn, shipment)
-    shipped = {one.key: one for one in shipment.migrations}
+    bundle = read_tree(tree or orbit_tree())
+    state = _read(dsn, bundle)
+    shipped = {one.key: one for one in bundle.migrations}
     found: list[MigrationStatus] = []
     for key in sorted(shipped.keys() | state.migrations.keys()):
         ours, applied = shipped.get(key), state.migrations.get(key)
@@ -173,20 +173,20 @@ def status(dsn: str, *, tree: SqlTree | None = None) -> list[MigrationStatus]:
 
 def verify(dsn: str, *, tree: SqlTree | None = None) -> list[str]:
     """What differs between the files and the database, one sentence each; empty when nothing does (OPS-02)."""
-    shipment = read_tree(tree or orbit_tree())
-    state = _read(dsn, shipment)
+    bundle = read_tree(tree or orbit_tree())
+    state = _read(dsn, bundle)
     faults = [
         f"migration {_label(one)} is {one.state}"
-        for one in status(dsn, tree=shipment.tree)
+        for one in status(dsn, tree=bundle.tree)
         if one.state is not MigrationState.APPLIED
     ]
     try:
-        refuse_gap(shipment, state)
+        refuse_gap(bundle, state)
     except MigrationChanged as error:
         faults.append(str(error))
     if state.roles == SINGLE_ROLE_CHECKSUM:
-        shipment = without_roles(shipment)
-    stale = changes(shipment.objects, recorded=state.recorded, existing=state.existing, schema=shipment.tree.schema)
+        bundle = without_roles(bundle)
+    stale = changes(bundle.objects, recorded=state.recorded, existing=state.existing, schema=bundle.tree.schema)
     if state.migrations:
         faults.extend(f"the {one.label} is missing or does not match this release" for one in stale)
     return faults
@@ -211,14 +211,14 @@ async def schema_faults(connection: psycopg.AsyncConnection[Any]) -> tuple[str, 
     Reads only views, so that the server's role can run it for every readiness check (OPS-05).
     """
     try:
-        await check_schema_async(connection, tree=_packaged_shipment())
+        await check_schema_async(connection, tree=_packaged_bundle())
     except (SchemaMissing, SchemaNewer, MigrationChanged) as error:
         return (str(error),)
     return ()
 
 
 @lru_cache(maxsize=1)
-def _packaged_shipment() -> Shipment:
+def _packaged_bundle() -> SchemaBundle:
     return read_tree(orbit_tree())
 
 
@@ -232,10 +232,10 @@ def _refuse_writers(dsn: str) -> None:
         )
 
 
-def _read(dsn: str, shipment: Shipment) -> SchemaState:
+def _read(dsn: str, bundle: SchemaBundle) -> SchemaState:
     with connect(part_dsn(dsn, "migrate", program="orbit"), autocommit=True) as connection:
         connection.execute("set default_transaction_read_only = on")
-        return read_as_owner(connection, shipment.tree, ())
+        return read_as_owner(connection, bundle.tree, ())
 
 
 def _status_if_reachable(dsn: str, tree: SqlTree) -> list[MigrationStatus]:

@@ -9,7 +9,7 @@ from .installer.ownership import SINGLE_ROLE_CHECKSUM, without_roles
 from .installer.plan import refuse_gap
 from .installer.resolve import Resolution, resolve
 from .installer.state import SchemaState, read_as_owner
-from .installer.tree import Shipment, read_tree
+from .installer.tree import SchemaBundle, read_tree
 from .parameters import is_read_only
 from .pool import (
     SECRET_PARAMETERS,
@@ -42,9 +42,9 @@ __all__ = [
     "Resolution",
     "RoleMode",
     "RoleTimeouts",
+    "SchemaBundle",
     "SchemaState",
     "SessionOptions",
-    "Shipment",
     "SqlTree",
     "SyncPool",
     "changes",

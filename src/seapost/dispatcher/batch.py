@@ -44,7 +44,7 @@ class Batch:
     suspects: bool = False
     epoch: int = 0
     traceparent: str | None = None  # of the claim span
-    believed_until: float = field(init=False)
+    expires_at: float = field(init=False)
     renew_at: float = field(init=False)
     lost: set[UUID] = field(init=False, default_factory=set[UUID])
     cancelled: Cancelled | None = field(init=False, default=None)
@@ -53,12 +53,12 @@ class Batch:
 
     def __post_init__(self) -> None:
         """Count from before the claim was sent, so that the estimate expires before the lease does."""
-        self.believed_until = self.sent_at + self.lease_seconds
+        self.expires_at = self.sent_at + self.lease_seconds
         self.renew_at = self.sent_at + self.renew_every_seconds
 
     def may_call(self, now: float) -> bool:
         """Whether enough of the lease is left to start a call."""
-        return now < self.believed_until - MARGIN * self.lease_seconds
+        return now < self.expires_at - MARGIN * self.lease_seconds
 
     def held(self) -> list[Claim]:
         """The claims whose leases are not known to be lost."""
@@ -70,7 +70,7 @@ class Batch:
         """Record the result of a renewal sent at `sent_at`; return how many leases it showed to be lost."""
         before = len(self.lost)
         self.lost.update(claim.fence.event_id for claim in self.claims if claim.fence.event_id not in event_ids)
-        self.believed_until = sent_at + self.lease_seconds
+        self.expires_at = sent_at + self.lease_seconds
         self.renew_at = sent_at + self.renew_every_seconds
         if len(self.lost) == len(self.claims):
             self.cancel(Cancelled.LEASE_LOST)

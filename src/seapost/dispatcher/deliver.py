@@ -63,7 +63,7 @@ class Deliverer:
         """Check the claims and make the call."""
         if self._context.stopping.requested.is_set() or not batch.may_call(self._context.clock()):
             # Release the batch. If another dispatcher already holds it, the fencing token rejects the release (F14).
-            return Delivered([(claim, policy.GIVEN_BACK) for claim in batch.claims])
+            return Delivered([(claim, policy.RELEASED) for claim in batch.claims])
         outcomes: list[tuple[Claim, Outcome]] = []
         callable_claims: list[Claim] = []
         for claim in batch.claims:
@@ -84,7 +84,7 @@ class Deliverer:
         if batch.cancelled is Cancelled.STOPPED:
             return Delivered(outcomes)
         lone_retry = len(callable_claims) == 1 and callable_claims[0].attempt_number > 1
-        return Delivered(outcomes, not all(map(policy.accuses_consumer, answers)), lone_retry, answers, seconds)
+        return Delivered(outcomes, not all(map(policy.is_consumer_failure, answers)), lone_retry, answers, seconds)
 
     def _refuse(self, claim: Claim) -> NonRetryable | None:
         """The outcome of a delivery that must not be sent, or None."""
@@ -134,7 +134,7 @@ class Deliverer:
             if batch.cancelled is Cancelled.STOPPED:
                 self._context.stopping.abandoned += len(claims)
             if batch.cancelled is not None:
-                return [policy.GIVEN_BACK] * len(claims)
+                return [policy.RELEASED] * len(claims)
             return self._unanswered(claims, ErrorCode.TIMEOUT, None)
         error = call.exception()
         if error is not None:

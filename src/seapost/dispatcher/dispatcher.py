@@ -20,7 +20,7 @@ from seapost.dispatcher.batch import Cancelled
 from seapost.dispatcher.context import Context, new_owner
 from seapost.dispatcher.destination import Destination, DestinationLoops
 from seapost.dispatcher.heartbeat import Heartbeat
-from seapost.dispatcher.pulse import SLACK_SECONDS, Turn
+from seapost.dispatcher.liveness import SLACK_SECONDS, LoopStatus
 from seapost.dispatcher.recover import Recoverer
 from seapost.dispatcher.renew import Leases, Renewer
 from seapost.dispatcher.session import Pool, backoff_seconds, is_transient
@@ -121,10 +121,10 @@ class Dispatcher:
         """After `run`: whether every started call finished and its outcomes were stored."""
         return not (self._stopping.abandoned or self._was_forced)
 
-    def progress(self) -> list[Turn]:
+    def progress(self) -> list[LoopStatus]:
         """The last heartbeat of each loop. An `overdue` heartbeat means that the loop is stuck."""
-        lanes = [lane.pulse for loops in self._loops.values() for lane in loops.lanes]
-        return [pulse.turn() for pulse in (*lanes, self._renewer.pulse, self._recoverer.pulse)]
+        lanes = [lane.heartbeat for loops in self._loops.values() for lane in loops.lanes]
+        return [heartbeat.status() for heartbeat in (*lanes, self._renewer.heartbeat, self._recoverer.heartbeat)]
 
     def obstacles(self) -> list[str]:
         """Return the database problems that make the dispatcher unready, if any. Call it in the event loop."""

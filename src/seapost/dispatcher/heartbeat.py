@@ -59,7 +59,7 @@ class Heartbeat:
         name = loops.settings.name
         obstacles = self._context.readiness.obstacles(self._context.clock())
         is_blocked = any(one.startswith((f"claim {name}:", f"settle {name}/")) for one in obstacles)
-        if is_blocked or any(lane.pulse.turn().overdue for lane in loops.lanes):
+        if is_blocked or any(lane.heartbeat.status().overdue for lane in loops.lanes):
             return "stuck"
         if loops.breaker.state is not BreakerState.CLOSED:
             return "breaker_open"

@@ -17,7 +17,7 @@ from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.breaker import Breaker, BreakerState
 from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.context import Context
-from seapost.dispatcher.pulse import Pulse
+from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.rate import TokenBucket
 from seapost.dispatcher.receipt_check import CheckedDelivery
 from seapost.dispatcher.session import backoff_seconds
@@ -63,18 +63,18 @@ class Intake:
         self._linger_until = -math.inf
         self._was_partial = False
 
-    async def next_batch(self, pulse: Pulse) -> Batch | None:
+    async def next_batch(self, heartbeat: LoopHeartbeat) -> Batch | None:
         """The next claimed batch; None when the dispatcher stops. Call `finished` when it is settled."""
-        pulse.rest()
+        heartbeat.rest()
         async with self._turn:
             while not self._context.stopping.requested.is_set():
-                pulse.expect(self._context.settings.database_seconds_max + PAUSE_SECONDS_MAX)
+                heartbeat.expect(self._context.settings.database_seconds_max + PAUSE_SECONDS_MAX)
                 batch = await self._try()
                 if batch is not None:
                     self._working += 1
                     await self._wake.claimed(lanes_left=self._working < self._settings.lanes)
                     return batch
-            pulse.rest()
+            heartbeat.rest()
             await self._wake.withdraw()
             return None
 

@@ -15,7 +15,7 @@ from seapost.dispatcher.breaker import Breaker, BreakerState
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.deliver import CANCEL_SECONDS_MAX, Delivered, Deliverer
 from seapost.dispatcher.intake import Intake
-from seapost.dispatcher.pulse import Pulse
+from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.session import backoff_seconds
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.dispatcher.settle import Settled, Settler
@@ -42,19 +42,19 @@ class Lane:
         breaker: Breaker,
         wake: Wake,
     ) -> None:
-        self.pulse = Pulse(f"{settings.name}/{number}", context.clock)
+        self.heartbeat = LoopHeartbeat(f"{settings.name}/{number}", context.clock)
         self._context = context
         self._settings = settings
         self._intake = intake
         self._deliverer = deliverer
-        self._settler = Settler(context, settings, self.pulse)
+        self._settler = Settler(context, settings, self.heartbeat)
         self._breaker = breaker
         self._wake = wake
 
     async def run(self) -> None:
         """Work until the dispatcher stops."""
         failures = 0
-        while (batch := await self._intake.next_batch(self.pulse)) is not None:
+        while (batch := await self._intake.next_batch(self.heartbeat)) is not None:
             try:
                 await self.run_once(batch)
                 failures = 0
@@ -71,7 +71,7 @@ class Lane:
         if self._breaker.held:  # the hold began while this batch was being claimed
             self._breaker.abandoned(batch.epoch)
             return await spans.settle(batch, self._settler.run_once(batch, [(one, NOT_SENT) for one in batch.claims]))
-        self.pulse.expect(self._settings.call_seconds_max + CANCEL_SECONDS_MAX)
+        self.heartbeat.expect(self._settings.call_seconds_max + CANCEL_SECONDS_MAX)
         try:
             delivered = await spans.deliver(batch, self._deliverer.run_once(batch))
         except BaseException:

@@ -28,7 +28,7 @@ from seapost.model.outcome import (
 DOUBLINGS_MAX: Final = 62
 WISH_JITTER: Final = 0.1
 
-GIVEN_BACK: Final = Retryable(ErrorCode.WORKER_STOPPED)
+RELEASED: Final = Retryable(ErrorCode.WORKER_STOPPED)
 """The outcome of a delivery that the dispatcher releases without a result. It counts no failure."""
 
 _CONSUMER_CODES: Final = frozenset({ErrorCode.CAPACITY_PROTECTED, ErrorCode.ACK_INVALID, ErrorCode.DEFERRED})
@@ -37,7 +37,7 @@ _REFERENCE: Final = re.compile(r"[A-Za-z0-9_-]{1,64}")
 
 
 @dataclass(frozen=True, slots=True)
-class Postpone:
+class RetryDecision:
     """Try again after `delay_seconds`; `counted` and `lost` as in `delivery_retry_v1`."""
 
     delay_seconds: float
@@ -48,7 +48,7 @@ class Postpone:
 
 
 @dataclass(frozen=True, slots=True)
-class Isolate:
+class QuarantineDecision:
     """Put the delivery into quarantine with this reason."""
 
     code: ErrorCode
@@ -60,7 +60,7 @@ def exhausted(settings: DestinationSettings, claim: Claim) -> bool:
     return settings.max_attempts is not None and claim.failure_count >= settings.max_attempts
 
 
-def accuses_consumer(outcome: Outcome) -> bool:
+def is_consumer_failure(outcome: Outcome) -> bool:
     """Whether the consumer or the network failed, not the event. A call with only such outcomes has failed (F29).
 
     A handler's own retry concerns its event alone, so many of them are not an outage.
@@ -77,7 +77,7 @@ def decide(
     rng: random.Random,
     *,
     stalled: bool = False,
-) -> Postpone | Isolate:
+) -> RetryDecision | QuarantineDecision:
     """The next step of a delivery that was not acknowledged.
 
     Args:
@@ -86,30 +86,30 @@ def decide(
     reference = _reference(outcome.reference)
     if isinstance(outcome, NonRetryable):
         if outcome.code in NON_RETRYABLE_CODES or outcome.code is ErrorCode.POLICY_MAX_ATTEMPTS:
-            return Isolate(outcome.code, reference)
+            return QuarantineDecision(outcome.code, reference)
         # This code does not allow quarantine, so the answer itself is invalid (REF-07).
         outcome = Retryable(ErrorCode.ACK_INVALID)
     code = outcome.code if outcome.code in RETRYABLE_CODES else ErrorCode.DEPENDENCY_UNAVAILABLE
     if code is ErrorCode.WORKER_STOPPED:
         # A graceful stop counts no failure. A suspect stays one, or it would return to a full batch (F20).
-        return Postpone(0.0, code, reference, counted=False, lost=claim.lost_count > 0)
+        return RetryDecision(0.0, code, reference, counted=False, lost=claim.lost_count > 0)
     if code is ErrorCode.DEFERRED:
         wish = outcome.retry_after_seconds
         delay = delay_seconds(settings, claim.attempt_number - 1, wish, rng) if stalled or wish else 0.0
-        return Postpone(delay, code, reference, counted=False, lost=claim.lost_count > 0)
+        return RetryDecision(delay, code, reference, counted=False, lost=claim.lost_count > 0)
     counted = code not in UNCOUNTED_CODES
     lost = not outcome.answered
     if not outcome.reached and claim.lost_count > 0:
         # A suspect may have crashed the consumer. Until that is back, it stays a suspect and uses no attempt (F20).
         counted, lost = False, True
     # As in the database, an attempt without an answer counts only if the delivery was claimed alone.
-    counts_now = counted and (not lost or claim.company == 1)
+    counts_now = counted and (not lost or claim.batch_size == 1)
     if settings.max_attempts is not None and counts_now and claim.failure_count + 1 >= settings.max_attempts:
-        return Isolate(ErrorCode.POLICY_MAX_ATTEMPTS, reference)
+        return QuarantineDecision(ErrorCode.POLICY_MAX_ATTEMPTS, reference)
     # Uncounted retries back off too, so that a missing revision is not polled every second.
     failures = max(claim.failure_count, claim.lost_count) if counted else claim.attempt_number - 1
     delay = delay_seconds(settings, failures, outcome.retry_after_seconds, rng)
-    return Postpone(delay, code, reference, counted, lost)
+    return RetryDecision(delay, code, reference, counted, lost)
 
 
 def delay_seconds(

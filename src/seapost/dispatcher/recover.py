@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Final
 
 from seapost.dispatcher.context import Context
-from seapost.dispatcher.pulse import Pulse
+from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.session import backoff_seconds
 from seapost.store import delivery
 from seapost.telemetry.catalog import LogEvent
@@ -28,7 +28,7 @@ class Recoverer:
     def __init__(self, context: Context, on_recovered: Callable[[str], None]) -> None:
         self._context = context
         self._on_recovered = on_recovered
-        self.pulse = Pulse("recover", context.clock)
+        self.heartbeat = LoopHeartbeat("recover", context.clock)
 
     async def run(self) -> None:
         """Recover until cancelled."""
@@ -44,13 +44,13 @@ class Recoverer:
                 failures += 1
                 _LOG.warning(LogEvent.RECOVER_FAILED, exc_info=error)
                 pause = max(every_seconds, backoff_seconds(failures, self._context.rng))
-            self.pulse.expect(pause)
+            self.heartbeat.expect(pause)
             await asyncio.sleep(pause)
 
     async def run_once(self) -> dict[str, int]:
         """Recover one batch; return the number of deliveries per destination."""
         settings = self._context.settings
-        self.pulse.expect(settings.database_seconds_max)
+        self.heartbeat.expect(settings.database_seconds_max)
         with self._context.watching("recover"):
             async with self._context.session() as connection:
                 recovered = await delivery.recover(

@@ -14,7 +14,7 @@ from typing import Final
 
 from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.context import Context
-from seapost.dispatcher.pulse import Pulse
+from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.store import delivery
 from seapost.telemetry.catalog import LogEvent
@@ -66,13 +66,13 @@ class Renewer:
         self._context = context
         self._leases = leases
         self._tick_seconds = min(max(renew_every_seconds / TICKS_PER_RENEWAL, TICK_SECONDS_MIN), TICK_SECONDS_MAX)
-        self.pulse = Pulse("renew", context.clock)
+        self.heartbeat = LoopHeartbeat("renew", context.clock)
 
     async def run(self) -> None:
         """Renew until cancelled."""
         while True:
             await self.run_once()
-            self.pulse.expect(self._tick_seconds)
+            self.heartbeat.expect(self._tick_seconds)
             await asyncio.sleep(self._tick_seconds)
 
     async def run_once(self) -> Renewal:
@@ -80,7 +80,7 @@ class Renewer:
         renewed = lost = 0
         for batch, settings in self._leases.batches():
             if self._context.clock() >= batch.renew_at and batch in self._leases:
-                self.pulse.expect(self._context.settings.database_seconds_max)
+                self.heartbeat.expect(self._context.settings.database_seconds_max)
                 turn = await self._renew(batch, settings)
                 renewed += turn.renewed
                 lost += turn.lost

@@ -21,8 +21,8 @@ from seapost.contracts.verification import LocalVerifier, VerifiedReceipt, verif
 from seapost.dispatcher import policy
 from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.context import Context
-from seapost.dispatcher.policy import Isolate, Postpone
-from seapost.dispatcher.pulse import Pulse
+from seapost.dispatcher.liveness import LoopHeartbeat
+from seapost.dispatcher.policy import QuarantineDecision, RetryDecision
 from seapost.dispatcher.session import Connection
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.dispatcher.write import Writer, Written
@@ -30,7 +30,7 @@ from seapost.model.delivery import Claim, Refusal
 from seapost.model.errors import ContractError
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.store import delivery
-from seapost.store.delivery import Isolation, Postponement, Settlement
+from seapost.store.delivery import QuarantineRequest, RetryRequest, Settlement
 from seapost.telemetry import tracing
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
@@ -48,8 +48,8 @@ class Plan:
     """The writes for a batch; `stalled` means that its call finished no delivery."""
 
     settlements: dict[ReceiptKey, list[Settlement]] = field(default_factory=dict[ReceiptKey, list[Settlement]])
-    postponements: list[Postponement] = field(default_factory=list[Postponement])
-    isolations: list[Isolation] = field(default_factory=list[Isolation])
+    retries: list[RetryRequest] = field(default_factory=list[RetryRequest])
+    quarantines: list[QuarantineRequest] = field(default_factory=list[QuarantineRequest])
     stalled: bool = False
 
 
@@ -58,8 +58,8 @@ class Settled:
     """Numbers of deliveries. `invalid` ones were retried; `stale` and `abandoned` ones were not written."""
 
     acknowledged: int = 0
-    postponed: int = 0
-    isolated: int = 0
+    retried: int = 0
+    quarantined: int = 0
     invalid: int = 0
     stale: int = 0
     abandoned: int = 0
@@ -68,10 +68,10 @@ class Settled:
 class Settler:
     """Settles the batches of one lane."""
 
-    def __init__(self, context: Context, settings: DestinationSettings, pulse: Pulse) -> None:
+    def __init__(self, context: Context, settings: DestinationSettings, heartbeat: LoopHeartbeat) -> None:
         self._context = context
         self._settings = settings
-        self._writer = Writer(context, settings, pulse)
+        self._writer = Writer(context, settings, heartbeat)
         self._local = LocalVerifier(context.receipts)
 
     async def run_once(self, batch: Batch, outcomes: Sequence[tuple[Claim, Outcome]]) -> Settled:
@@ -82,9 +82,9 @@ class Settler:
         plan = await self._plan(held)
         settled = Settled()
         # An acknowledgement wakes the next revision of its key only if that one is back in the queue (KEY-06).
-        if gaps := [item for item in plan.postponements if item.code == ErrorCode.REVISION_GAP]:
-            plan.postponements = [item for item in plan.postponements if item.code != ErrorCode.REVISION_GAP]
-            await self._postpone(batch, gaps, claims, settled)
+        if gaps := [item for item in plan.retries if item.code == ErrorCode.REVISION_GAP]:
+            plan.retries = [item for item in plan.retries if item.code != ErrorCode.REVISION_GAP]
+            await self._write_retries(batch, gaps, claims, settled)
         for key, settlements in plan.settlements.items():
             acknowledged = await self._writer.write(batch, settlements, partial(self._acknowledge, key))
             settled.acknowledged += len(acknowledged.done)
@@ -94,31 +94,31 @@ class Settler:
                 self._count("acknowledged", ((claim, None) for claim, _ in held))
             else:
                 self._count("acknowledged", ((claims[item.fence.event_id], None) for item in acknowledged.done))
-            self._postpone_invalid(plan, claims, acknowledged.invalid)
+            self._plan_invalid(plan, claims, acknowledged.invalid)
             _add(settled, acknowledged)
-        await self._postpone(batch, plan.postponements, claims, settled)
-        plan.isolations.sort(key=lambda item: item.fence.event_id.int)
-        isolated = await self._writer.write(batch, plan.isolations, self._quarantine)
-        settled.isolated = len(isolated.done)
-        self._context.tallies[self._settings.name].failed += settled.isolated
-        self._count("non_retryable", ((claims[item.fence.event_id], item.code) for item in isolated.done))
-        for item in isolated.done:
+        await self._write_retries(batch, plan.retries, claims, settled)
+        plan.quarantines.sort(key=lambda item: item.fence.event_id.int)
+        quarantined = await self._writer.write(batch, plan.quarantines, self._quarantine)
+        settled.quarantined = len(quarantined.done)
+        self._context.tallies[self._settings.name].failed += settled.quarantined
+        self._count("non_retryable", ((claims[item.fence.event_id], item.code) for item in quarantined.done))
+        for item in quarantined.done:
             self._log_quarantine(claims[item.fence.event_id], item)
-        _add(settled, isolated)
+        _add(settled, quarantined)
         return settled
 
-    async def _postpone(
-        self, batch: Batch, postponements: list[Postponement], claims: dict[UUID, Claim], settled: Settled
+    async def _write_retries(
+        self, batch: Batch, retries: list[RetryRequest], claims: dict[UUID, Claim], settled: Settled
     ) -> None:
-        postponements.sort(key=lambda item: item.fence.event_id.int)
-        postponed = await self._writer.write(batch, postponements, self._retry)
-        settled.postponed += len(postponed.done)
-        self._context.tallies[self._settings.name].add_retried(postponed.done)
-        self._count("retryable", ((claims[item.fence.event_id], item.code) for item in postponed.done))
-        _add(settled, postponed)
+        retries.sort(key=lambda item: item.fence.event_id.int)
+        retried = await self._writer.write(batch, retries, self._retry)
+        settled.retried += len(retried.done)
+        self._context.tallies[self._settings.name].add_retried(retried.done)
+        self._count("retryable", ((claims[item.fence.event_id], item.code) for item in retried.done))
+        _add(settled, retried)
 
     async def _plan(self, outcomes: Sequence[tuple[Claim, Outcome]]) -> Plan:
-        plan = Plan(stalled=all(policy.accuses_consumer(outcome) for _, outcome in outcomes))
+        plan = Plan(stalled=all(policy.is_consumer_failure(outcome) for _, outcome in outcomes))
         for position, (claim, outcome) in enumerate(outcomes, start=1):
             match outcome:
                 case Acknowledged() if local := self._local.verify(claim, outcome):
@@ -149,15 +149,15 @@ class Settler:
             return verify_acknowledgement(self._context.receipts, claim, outcome)
         except Exception as error:  # noqa: BLE001 - whatever a peer sends, the loop goes on
             rule = error.rule if isinstance(error, ContractError) else "undecodable"
-            return self._accuse(LogEvent.ACK_INVALID, claim, rule, error)
+            return self._refuse_receipt(LogEvent.ACK_INVALID, claim, rule, error)
 
-    def _postpone_invalid(self, plan: Plan, claims: dict[UUID, Claim], refusals: list[Refusal]) -> None:
+    def _plan_invalid(self, plan: Plan, claims: dict[UUID, Claim], refusals: list[Refusal]) -> None:
         """Retry the deliveries whose receipts the database rejected (AMB-52)."""
         for refusal in refusals:
             claim = claims[refusal.event_id]
-            self._decide(plan, claim, self._accuse(LogEvent.SETTLE_INVALID, claim, "frozen_facts", None))
+            self._decide(plan, claim, self._refuse_receipt(LogEvent.SETTLE_INVALID, claim, "frozen_facts", None))
 
-    def _accuse(self, event: LogEvent, claim: Claim, rule: str, error: Exception | None) -> Retryable:
+    def _refuse_receipt(self, event: LogEvent, claim: Claim, rule: str, error: Exception | None) -> Retryable:
         """Log and count an invalid acknowledgement, and return its retry."""
         reference = new_reference()
         _LOG.error(
@@ -177,12 +177,10 @@ class Settler:
     def _decide(self, plan: Plan, claim: Claim, outcome: Retryable | NonRetryable) -> None:
         decision = policy.decide(self._settings, claim, outcome, self._context.rng, stalled=plan.stalled)
         match decision:
-            case Postpone(delay_seconds, code, reference, counted, lost):
-                plan.postponements.append(
-                    Postponement(claim.fence, delay_seconds, code.value, reference, counted, lost)
-                )
-            case Isolate(code, reference):
-                plan.isolations.append(Isolation(claim.fence, code.value, reference))
+            case RetryDecision(delay_seconds, code, reference, counted, lost):
+                plan.retries.append(RetryRequest(claim.fence, delay_seconds, code.value, reference, counted, lost))
+            case QuarantineDecision(code, reference):
+                plan.quarantines.append(QuarantineRequest(claim.fence, code.value, reference))
             case _:
                 assert_never(decision)
 
@@ -199,11 +197,11 @@ class Settler:
             settlements=settlements,
         )
 
-    async def _retry(self, connection: Connection, postponements: Sequence[Postponement]) -> list[Refusal]:
-        return await delivery.retry(connection, destination=self._settings.name, postponements=postponements)
+    async def _retry(self, connection: Connection, retries: Sequence[RetryRequest]) -> list[Refusal]:
+        return await delivery.retry(connection, destination=self._settings.name, retries=retries)
 
-    async def _quarantine(self, connection: Connection, isolations: Sequence[Isolation]) -> list[Refusal]:
-        return await delivery.quarantine(connection, destination=self._settings.name, isolations=isolations)
+    async def _quarantine(self, connection: Connection, quarantines: Sequence[QuarantineRequest]) -> list[Refusal]:
+        return await delivery.quarantine(connection, destination=self._settings.name, quarantines=quarantines)
 
     def _count(self, outcome: str, finishes: Iterable[tuple[Claim, str | None]]) -> None:
         """Count finishes by event type, version and code (MET-02, MET-03)."""
@@ -214,7 +212,7 @@ class Settler:
                 self._settings.name, member.event_type, member.schema_version, outcome, code, number
             )
 
-    def _log_quarantine(self, claim: Claim, isolation: Isolation) -> None:
+    def _log_quarantine(self, claim: Claim, request: QuarantineRequest) -> None:
         """Log the quarantine, without any of the payload (RTY-05)."""
         _LOG.error(
             LogEvent.DELIVERY_QUARANTINED,
@@ -223,8 +221,8 @@ class Settler:
             schema_version=claim.member.schema_version,
             event_id=claim.fence.event_id,
             attempt_id=claim.fence.attempt_id,
-            code=isolation.code,
-            reference=isolation.reference,
+            code=request.code,
+            reference=request.reference,
         )
 
 
@@ -232,6 +230,6 @@ def _by_event(pair: tuple[Claim, Outcome]) -> int:
     return pair[0].fence.event_id.int
 
 
-def _add(settled: Settled, written: Written[Settlement] | Written[Postponement] | Written[Isolation]) -> None:
+def _add(settled: Settled, written: Written[Settlement] | Written[RetryRequest] | Written[QuarantineRequest]) -> None:
     settled.stale += written.stale
     settled.abandoned += written.abandoned

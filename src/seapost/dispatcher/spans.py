@@ -64,8 +64,8 @@ async def settle(batch: Batch, settling: Awaitable[Settled]) -> Settled:
     with _span(Operation.SETTLE, batch.claims, batch.traceparent) as span:
         settled = await settling
         span.set_attribute("seapost.deliveries.acknowledged", settled.acknowledged)
-        span.set_attribute("seapost.deliveries.retried", settled.postponed)
-        span.set_attribute("seapost.deliveries.quarantined", settled.isolated)
+        span.set_attribute("seapost.deliveries.retried", settled.retried)
+        span.set_attribute("seapost.deliveries.quarantined", settled.quarantined)
         if settled.abandoned:
             tracing.fail(span, "settle_failed")
         elif settled.stale:

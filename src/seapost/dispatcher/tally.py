@@ -7,7 +7,7 @@ from typing import Final
 from uuid import UUID
 
 from seapost.model.outcome import ErrorCode
-from seapost.store.delivery import Postponement, Settlement
+from seapost.store.delivery import RetryRequest, Settlement
 
 SAMPLE_MAX: Final = 100
 NOT_FAILURES: Final = frozenset({ErrorCode.DEFERRED.value, ErrorCode.WORKER_STOPPED.value})
@@ -31,7 +31,7 @@ class Tally:
             del self.sample[1::2]
             self._stride *= 2
 
-    def add_retried(self, done: Sequence[Postponement]) -> None:
+    def add_retried(self, done: Sequence[RetryRequest]) -> None:
         """Count the retries that follow a failure. A deferral does if it has an error reference."""
         if failed := [one for one in done if one.reference or one.code not in NOT_FAILURES]:
             self.failed += len(failed)

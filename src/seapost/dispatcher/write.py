@@ -16,12 +16,12 @@ import psycopg
 
 from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.context import Context
-from seapost.dispatcher.pulse import Pulse
+from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.session import BACKOFF_MAX_SECONDS, Connection, backoff_seconds, is_transient
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.model.delivery import Refusal
 from seapost.model.errors import InvalidArgument
-from seapost.store.delivery import Isolation, Postponement, Settlement
+from seapost.store.delivery import QuarantineRequest, RetryRequest, Settlement
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
@@ -29,7 +29,7 @@ STALE: Final = "stale"
 
 _LOG: Final = get_logger("seapost.dispatcher")
 
-ItemT = TypeVar("ItemT", Settlement, Postponement, Isolation)
+ItemT = TypeVar("ItemT", Settlement, RetryRequest, QuarantineRequest)
 Call = Callable[[Connection, Sequence[ItemT]], Awaitable[list[Refusal]]]
 
 
@@ -60,11 +60,11 @@ class Written(Generic[ItemT]):
 class Writer:
     """Writes for one lane of a destination."""
 
-    def __init__(self, context: Context, settings: DestinationSettings, pulse: Pulse) -> None:
+    def __init__(self, context: Context, settings: DestinationSettings, heartbeat: LoopHeartbeat) -> None:
         self._context = context
         self._settings = settings
-        self._pulse = pulse
-        self._operation = f"settle {pulse.turn().name}"
+        self._heartbeat = heartbeat
+        self._operation = f"settle {heartbeat.status().name}"
 
     async def write(self, batch: Batch, items: Sequence[ItemT], call: Call[ItemT]) -> Written[ItemT]:
         """Call until it commits, fails permanently, or the lease is estimated to have expired."""
@@ -97,7 +97,7 @@ class Writer:
     async def _persist(self, batch: Batch, items: Sequence[ItemT], call: Call[ItemT]) -> list[Refusal]:
         failures = 0
         while True:
-            self._pulse.expect(self._context.settings.database_seconds_max + BACKOFF_MAX_SECONDS)
+            self._heartbeat.expect(self._context.settings.database_seconds_max + BACKOFF_MAX_SECONDS)
             try:
                 with self._context.watching(self._operation):
                     async with self._context.session() as connection:
@@ -105,7 +105,7 @@ class Writer:
             except Exception as error:
                 failures += 1
                 pause = backoff_seconds(failures, self._context.rng)
-                until = min(batch.believed_until, self._context.stopping.deadline)
+                until = min(batch.expires_at, self._context.stopping.deadline)
                 if not is_transient(error) or self._context.clock() + pause >= until:
                     raise
             await asyncio.sleep(pause)

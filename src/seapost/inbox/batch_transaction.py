@@ -14,7 +14,7 @@ from typing_extensions import override
 from seapost.inbox.examine import Accepted
 from seapost.inbox.failures import HandlerFailed, LockWaitHidden
 from seapost.inbox.guard import Guard
-from seapost.inbox.received import Received
+from seapost.inbox.metadata import Received
 from seapost.inbox.transaction import HandlerTransaction, new_receipt
 from seapost.telemetry import tracing
 

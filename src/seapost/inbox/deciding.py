@@ -37,7 +37,7 @@ from uuid import UUID
 from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.events import Event
 from seapost.contracts.receipts import Receipt
-from seapost.inbox.decided import DecidedReceipts
+from seapost.inbox.deciding_receipts import DecidedReceipts
 from seapost.inbox.handler import ARGUMENTS_MAX, Handler, count_arguments, is_async
 from seapost.inbox.inbox import HANDLER_TIMEOUT_SECONDS, EventT, Function, Inbox, ResultT, TakesSecond
 from seapost.model.errors import InvalidSetting, Reject, Retry
@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 
     from seapost.contracts.content_addressed import Quad
     from seapost.contracts.receipt_registry import ReceiptRegistry
-    from seapost.inbox.received import Received
+    from seapost.inbox.metadata import Received
     from seapost.model.delivery_set import ProjectionTarget
 
 TRANSACTION_EVENTS_MAX: Final = 128

@@ -19,8 +19,8 @@ from typing_extensions import override
 
 from seapost.contracts.identifiers import write_timestamp
 from seapost.database.statement_monitor import Scope
-from seapost.inbox.decided import Decided
 from seapost.inbox.deciding import NOT_STARTED, Arrived, Deciding, DecidingInbox, LazyArrived, Prepare, Round
+from seapost.inbox.deciding_receipts import Decided
 from seapost.inbox.examine import Accepted
 from seapost.inbox.guard import Guard
 from seapost.inbox.transaction import HandlerTransaction, Open
@@ -77,7 +77,7 @@ class DecidingTransaction(HandlerTransaction):
             elif result is not NOT_STARTED:
                 self.results[position] = cast("Exception", result)
         self._step(None)
-        if self.isolate is not None:
+        if self.unshared_position is not None:
             await guard.restore(at_commit=self._round is None)
         if self._round is not None:
             self._round.close(results)

@@ -19,16 +19,16 @@ from typing import Final
 from uuid import UUID
 
 from seapost.database.pool import AsyncPool
-from seapost.inbox.answers import DEFERRED, Answers
-from seapost.inbox.backlog import Call, Pending
 from seapost.inbox.examine import Accepted
 from seapost.inbox.failures import HandlerTimedOut
 from seapost.inbox.handler import EffectLimits, Handler
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import require_committed
-from seapost.inbox.pacing import EVENTS_MAX
+from seapost.inbox.scheduling.answers import DEFERRED, Answers
+from seapost.inbox.scheduling.backlog import Call, Pending
+from seapost.inbox.scheduling.pacing import EVENTS_MAX
+from seapost.inbox.scheduling.workers import CLOSE_SECONDS, Ended, Workers, error_of
 from seapost.inbox.transaction import new_receipt, span
-from seapost.inbox.workers import CLOSE_SECONDS, Ended, Workers, error_of
 from seapost.model.errors import Reject, Retry
 from seapost.model.outcome import Outcome
 from seapost.store import handler_transaction as store

@@ -32,8 +32,8 @@ from seapost.contracts.events import Event
 from seapost.inbox.directory import MemberDirectory
 from seapost.inbox.handler import Handler
 from seapost.inbox.inbox import Inbox
+from seapost.inbox.metadata import Received
 from seapost.inbox.receipts import ReceiptSubject
-from seapost.inbox.received import Received
 from seapost.model.delivery_set import Member
 from seapost.model.errors import ContractError
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable

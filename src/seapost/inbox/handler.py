@@ -11,7 +11,7 @@ from typing import Any, Final, Protocol, cast
 
 from seapost.contracts.envelope import open_envelope
 from seapost.contracts.events import Event
-from seapost.inbox.received import Received
+from seapost.inbox.metadata import Received
 from seapost.model.errors import InvalidSetting
 
 ARGUMENTS_MIN: Final = 2

@@ -33,8 +33,8 @@ from seapost.inbox.handler import (
     is_async,
     require_finished,
 )
-from seapost.inbox.pacing import EVENTS_MAX
 from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptWriter
+from seapost.inbox.scheduling.pacing import EVENTS_MAX
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import InvalidSetting
 

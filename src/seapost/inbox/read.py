@@ -15,7 +15,7 @@ from pydantic import Field
 from seapost.contracts.contract import Contract
 from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.fields import Digest, EventId, EventType, Identifier, Label, Name, Version
-from seapost.inbox.decided import DecidedReceipts
+from seapost.inbox.deciding_receipts import DecidedReceipts
 from seapost.inbox.receipts import ReceiptSubject, ReceiptWriter
 from seapost.inbox.receive import Receiving
 from seapost.store import inbox as store

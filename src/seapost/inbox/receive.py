@@ -10,17 +10,17 @@ import asyncio
 from typing import Self
 
 from seapost.database.pool import AsyncPool, SyncPool
-from seapost.inbox.answers import DEFERRED, Answers
-from seapost.inbox.backlog import Call
 from seapost.inbox.directory import MemberDirectory
 from seapost.inbox.drivers import Transactions
 from seapost.inbox.effects import Effects
 from seapost.inbox.examine import Accepted, Examiner
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.launcher import Launcher
 from seapost.inbox.sampling import inbox_sampler
-from seapost.inbox.scheduler import Scheduler
-from seapost.inbox.workers import Workers
+from seapost.inbox.scheduling.answers import DEFERRED, Answers
+from seapost.inbox.scheduling.backlog import Call
+from seapost.inbox.scheduling.launcher import Launcher
+from seapost.inbox.scheduling.scheduler import Scheduler
+from seapost.inbox.scheduling.workers import Workers
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome
 from seapost.store.handler_transaction import is_read_only

@@ -32,7 +32,7 @@ from seapost.inbox.failures import (
 from seapost.inbox.guard import LOCK_TIMEOUT_MILLISECONDS, DatabaseTraits, Guard
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import Link
-from seapost.inbox.pacing import CHANGED_PARAMETER, SLOW_SECONDS
+from seapost.inbox.scheduling.pacing import CHANGED_PARAMETER, SLOW_SECONDS
 from seapost.model.outcome import Acknowledged
 from seapost.store.handler_transaction import mark_idle
 from seapost.store.inbox import KnownReceipt, NewReceipt
@@ -58,7 +58,7 @@ class HandlerTransaction:
         known: receipts of the events that were applied before.
         results: by position: None or the answer for an applied event, else why it has no receipt.
         durations: seconds that each handler took, by position.
-        isolate: position of a handler that needs a transaction of its own, and `isolate_reason` why.
+        unshared_position: position of a handler that needs a transaction of its own, and `unshared_reason` why.
         callback_error: what a commit callback raised.
         is_marked_idle: it tells `seapost status` that idle handlers exhaust the pool.
     """
@@ -78,8 +78,8 @@ class HandlerTransaction:
         self.committed_at: datetime | None = None
         self.results: dict[int, Acknowledged | BaseException | None] = {}
         self.durations: dict[int, float] = {}
-        self.isolate: int | None = None
-        self.isolate_reason = CHANGED_PARAMETER
+        self.unshared_position: int | None = None
+        self.unshared_reason = CHANGED_PARAMETER
         self.callback_error: BaseException | None = None
         self.is_marked_idle = False
         self._inbox = inbox
@@ -110,8 +110,8 @@ class HandlerTransaction:
                     is_shared = len(self.items) > 1 and not self.is_batch
                     guard = Guard(self.link.connection, self._monitor, self._traits, is_shared=is_shared)
                     await self._apply(guard)
-                    if guard.found_change and self.isolate is None:
-                        self.isolate = 0
+                    if guard.found_change and self.unshared_position is None:
+                        self.unshared_position = 0
                 self._step(None)
                 is_finished = True
         except BaseException as error:
@@ -170,7 +170,7 @@ class HandlerTransaction:
 
     async def _finish(self, guard: Guard, receipts: Sequence[NewReceipt]) -> None:
         self._step(None)
-        if self.isolate is not None:
+        if self.unshared_position is not None:
             await guard.restore(at_commit=True)
         await guard.finish(self._inbox.key, receipts)
 
@@ -189,7 +189,7 @@ class HandlerTransaction:
                 raise DatabaseReadOnly("the inbox's database is read-only") from error
             raise
         if receipts and not self.known:
-            self.isolate, self.isolate_reason = 0, "its adapter does not expose the connection"
+            self.unshared_position, self.unshared_reason = 0, "its adapter does not expose the connection"
             await self._handle(0)
             if await _resolved(self._opened.committed_at()) != self.committed_at:
                 raise TransactionLost
@@ -224,9 +224,9 @@ class HandlerTransaction:
             if monitor.scope is _DATA:
                 self._writers += self._traits.has_subtransactions
             elif monitor.scope is not _UNUSED:
-                self.isolate, self.isolate_reason = position, reason or f"it uses {monitor.cause}"
+                self.unshared_position, self.unshared_reason = position, reason or f"it uses {monitor.cause}"
             self._is_full = (
-                self.isolate is not None
+                self.unshared_position is not None
                 or seconds >= SLOW_SECONDS
                 or ended >= self._stop_at
                 or self._writers >= WRITERS_MAX

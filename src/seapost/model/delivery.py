@@ -36,7 +36,7 @@ class Claim:
         attempt_number: 1 for the first claim of this delivery, counted at claim (AMB-24).
         failure_count: finished attempts that count towards `policy_max_attempts`.
         lost_count: consecutive attempts that ended without a result for this delivery.
-        company: deliveries claimed in the same call, this one included.
+        company: `batch_size`, under the name of its column.
         event_digest: sha256 of `envelope`, 32 bytes, as stored.
         envelope: canonical event envelope, the exact stored bytes.
         lane: its fair lane; 0 if the destination has only one.
@@ -53,6 +53,11 @@ class Claim:
     envelope: bytes
     available_at: datetime
     lane: int = 0
+
+    @property
+    def batch_size(self) -> int:
+        """Deliveries claimed in the same call, this one included."""
+        return self.company
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 from seapost.contracts.envelope import Envelope, open_envelope, whole
 from seapost.contracts.envelope_text import EnvelopeText
 from seapost.inbox.deciding import Arrived, Deciding, LazyArrived
+from seapost.inbox.metadata import Received
 from seapost.inbox.receipts import ReceiptSubject
-from seapost.inbox.received import Received
 from seapost.model.errors import ContractError
 from seapost.store.projections import AggregateKey
 

@@ -14,7 +14,7 @@ from seapost.inbox.receipts import ReceiptSubject
 from seapost.model.errors import ContractError
 
 if TYPE_CHECKING:
-    from seapost.inbox.decided import DecidedReceipts
+    from seapost.inbox.deciding_receipts import DecidedReceipts
 
 _EVENT_ID: Final = "00000000-0000-7000-8000-00000000feed"
 _DIGEST: Final = "feed" * 16

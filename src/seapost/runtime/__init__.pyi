@@ -1,10 +1,12 @@
-from .audit import audit_findings
 from .consuming import Consumer
 from .databases import connect, database_url
 from .deploy import apply_routes, apply_routes_async, migrate
 from .logs import configure_logging
 from .maintenance import MaintenanceReport, maintain
-from .operating.results import (
+from .operator.audit import audit_findings
+from .operator.client import Operator
+from .operator.redelivery import Redelivery, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
+from .operator.results import (
     ActivityPoint,
     AuditRecord,
     DeliveryDetails,
@@ -28,8 +30,6 @@ from .operating.results import (
     Status,
     WorkerRecord,
 )
-from .operator import Operator
-from .redelivery import Redelivery, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
 from .serving import Receiver
 from .settings import Settings, load_settings
 from .transports import Endpoint, register_transport

@@ -11,22 +11,22 @@ from dataclasses import replace
 from typing import Final, Self
 
 from seapost.database.sqlstates import is_unavailable
-from seapost.dispatcher.pulse import Pulse
+from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving
 from seapost.inbox.versions import by_place
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
+from seapost.runtime.assembly import opened_inboxes, wait_for_database
 from seapost.runtime.draining import Drain
 from seapost.runtime.event_loop import Loop, run_worker
-from seapost.runtime.loading import classify
 from seapost.runtime.monitor import monitoring
 from seapost.runtime.settings import AddressSettings, Settings, resolve_settings
 from seapost.runtime.signals import stop_orders
 from seapost.runtime.sockets import base_url
 from seapost.runtime.transports import Endpoint, factories_of, read_receipt
+from seapost.runtime.user_code import classify
 from seapost.runtime.web_process import refuse_green_thread
-from seapost.runtime.workers import opened_inboxes, wait_for_database
 from seapost.server.probe import Probe
 from seapost.telemetry import logging, metrics
 from seapost.telemetry.catalog import LogEvent
@@ -152,15 +152,15 @@ class Consumer:
 
     async def _watch(self) -> None:
         """Keep the health checks current until cancelled."""
-        monitor, pulse, problems = self._resolved().monitor, Pulse("consumer", time.monotonic), list[str]()
+        monitor, heartbeat, problems = self._resolved().monitor, LoopHeartbeat("consumer", time.monotonic), list[str]()
         with ExitStack() as stack:
             address, reading = None, stack.enter_context(metrics.PROCESS.reading())
             if monitor.port is not None:
-                health = monitoring(monitor.host, monitor.port, lambda: [pulse.turn()], lambda: problems)
+                health = monitoring(monitor.host, monitor.port, lambda: [heartbeat.status()], lambda: problems)
                 address = base_url(monitor.host, stack.enter_context(health))
             _log.info(LogEvent.SERVER_STARTED, address=address, consumers=[inbox.name for inbox in self._inboxes])
             while True:
-                pulse.expect(BLOCKED_SECONDS)
+                heartbeat.expect(BLOCKED_SECONDS)
                 reading.healthy("consumer", working=not self.problems(), valid_seconds=BLOCKED_SECONDS)
                 await asyncio.sleep(HEALTH_SECONDS)
                 if address is not None:

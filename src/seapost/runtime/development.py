@@ -26,9 +26,9 @@ from seapost.model.outcome import NonRetryable, Outcome, Retryable
 from seapost.runtime.cli.output import Output, write_stderr
 from seapost.runtime.databases import database_name, dsn_of
 from seapost.runtime.deploy import apply_routes, migrate
-from seapost.runtime.loading import discover
 from seapost.runtime.settings import DEV_DIRECTORY, AddressSettings, DestinationEntry, Settings, load_settings
 from seapost.runtime.signals import interruptible
+from seapost.runtime.user_code import discover
 from seapost.runtime.worker import Worker
 from seapost.telemetry import logging
 

@@ -14,21 +14,21 @@ from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.settings import pool_size
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving
-from seapost.runtime.cli.exit_codes import ABANDONED, ExitCode
-from seapost.runtime.databases import direct_dsn_of
-from seapost.runtime.draining import Drain
-from seapost.runtime.loading import Loaded
-from seapost.runtime.monitor import monitoring, outbox_sampler
-from seapost.runtime.settings import DatabaseSettings, DestinationEntry, Settings
-from seapost.runtime.signals import StopOrders, stop_orders
-from seapost.runtime.sockets import base_url
-from seapost.runtime.web_process import shared_monitoring
-from seapost.runtime.workers import (
+from seapost.runtime.assembly import (
     chosen_destinations,
     opened_destinations,
     opened_inboxes,
     wait_for_database,
 )
+from seapost.runtime.cli.exit_codes import ABANDONED, ExitCode
+from seapost.runtime.databases import direct_dsn_of
+from seapost.runtime.draining import Drain
+from seapost.runtime.monitor import monitoring, outbox_sampler
+from seapost.runtime.settings import DatabaseSettings, DestinationEntry, Settings
+from seapost.runtime.signals import StopOrders, stop_orders
+from seapost.runtime.sockets import base_url
+from seapost.runtime.user_code import Loaded
+from seapost.runtime.web_process import shared_monitoring
 from seapost.server.probe import READY_SECONDS_MAX, Probe
 from seapost.telemetry import logging, metrics
 from seapost.telemetry.catalog import LogEvent

@@ -18,7 +18,7 @@ from socketserver import ThreadingMixIn
 from typing import Any, Final
 from wsgiref.simple_server import WSGIRequestHandler, WSGIServer
 
-from seapost.dispatcher.pulse import Turn
+from seapost.dispatcher.liveness import LoopStatus
 from seapost.runtime.outbox_metrics import outbox_sampler
 from seapost.runtime.sockets import listen
 from seapost.telemetry import metrics
@@ -55,7 +55,7 @@ class _Handler(WSGIRequestHandler):
 def monitoring(
     host: str,
     port: int,
-    progress: Callable[[], Sequence[Turn]],
+    progress: Callable[[], Sequence[LoopStatus]],
     obstacles: Callable[[], Sequence[str]] = tuple,
     exposition: Callable[[], bytes] = metrics.exposition,
 ) -> Generator[int]:
@@ -98,7 +98,7 @@ def monitoring(
         server.server_close()
 
 
-def liveness(turns: Sequence[Turn]) -> tuple[bool, bytes]:
+def liveness(turns: Sequence[LoopStatus]) -> tuple[bool, bytes]:
     """Whether every loop turns, and the same as a document."""
     hanging = [turn.name for turn in turns if turn.overdue]
     document = {

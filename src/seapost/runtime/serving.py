@@ -13,13 +13,13 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from seapost.inbox.inbox import Inbox
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.assembly import opened_inboxes, read_file, wait_for_database
 from seapost.runtime.draining import Drain
 from seapost.runtime.event_loop import Loop, run_worker
 from seapost.runtime.http import HttpServer, listen, url_of
-from seapost.runtime.loading import classify
 from seapost.runtime.settings import ReceiverSettings, Settings, resolve_settings
 from seapost.runtime.signals import StopOrders, stop_orders
-from seapost.runtime.workers import opened_inboxes, read_file, wait_for_database
+from seapost.runtime.user_code import classify
 from seapost.server import receiver
 from seapost.server.problems import problem
 from seapost.telemetry import logging, metrics

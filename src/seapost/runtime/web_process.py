@@ -9,7 +9,7 @@ from collections.abc import Callable, Generator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from typing import Final
 
-from seapost.dispatcher.pulse import Turn
+from seapost.dispatcher.liveness import LoopStatus
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.monitor import monitoring
 from seapost.runtime.sockets import base_url
@@ -33,7 +33,7 @@ def refuse_green_thread(name: str) -> None:
 
 @contextmanager
 def shared_monitoring(
-    host: str, port: int, progress: Callable[[], Sequence[Turn]], obstacles: Callable[[], Sequence[str]]
+    host: str, port: int, progress: Callable[[], Sequence[LoopStatus]], obstacles: Callable[[], Sequence[str]]
 ) -> Generator[None]:
     """Like `monitoring`, for processes that have the same settings: one listens, and the others wait for the port."""
     stopped = threading.Event()

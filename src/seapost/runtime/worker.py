@@ -14,8 +14,8 @@ from seapost.model.errors import InvalidSetting
 from seapost.outbox.application import Application
 from seapost.runtime import dispatching
 from seapost.runtime.event_loop import Loop, run_worker
-from seapost.runtime.loading import classify
 from seapost.runtime.settings import Settings, resolve_settings
+from seapost.runtime.user_code import classify
 from seapost.runtime.web_process import refuse_green_thread
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger

@@ -45,7 +45,7 @@ class Settlement(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Postponement:
+class RetryRequest:
     """A retry to write: its delay, its reason, and which counters it increments (see `delivery_retry_v1`)."""
 
     fence: Fence
@@ -57,7 +57,7 @@ class Postponement:
 
 
 @dataclass(frozen=True, slots=True)
-class Isolation:
+class QuarantineRequest:
     """A quarantine to write, with its normalized reason."""
 
     fence: Fence
@@ -159,33 +159,35 @@ async def acknowledge(
     )
 
 
-async def retry(connection: Connection, *, destination: str, postponements: Sequence[Postponement]) -> list[Refusal]:
+async def retry(connection: Connection, *, destination: str, retries: Sequence[RetryRequest]) -> list[Refusal]:
     """Finish attempts as retryable and make their deliveries due again (DLV-04, DLV-13)."""
     return await _refusals(
         connection,
         "select * from seapost.delivery_retry_v1(%b, %b, %b, %b, %b, %b, %b, %b, %b)",
         (
             destination,
-            *_fences([item.fence for item in postponements]),
-            IntervalArray(timedelta(seconds=item.delay_seconds) for item in postponements),
-            TextArray(item.code for item in postponements),
-            TextArray(item.reference for item in postponements),
-            BooleanArray(item.counted for item in postponements),
-            BooleanArray(item.lost for item in postponements),
+            *_fences([item.fence for item in retries]),
+            IntervalArray(timedelta(seconds=item.delay_seconds) for item in retries),
+            TextArray(item.code for item in retries),
+            TextArray(item.reference for item in retries),
+            BooleanArray(item.counted for item in retries),
+            BooleanArray(item.lost for item in retries),
         ),
     )
 
 
-async def quarantine(connection: Connection, *, destination: str, isolations: Sequence[Isolation]) -> list[Refusal]:
+async def quarantine(
+    connection: Connection, *, destination: str, quarantines: Sequence[QuarantineRequest]
+) -> list[Refusal]:
     """Finish attempts as non-retryable and put their deliveries into quarantine (DLV-05, DLV-13)."""
     return await _refusals(
         connection,
         "select * from seapost.delivery_quarantine_v1(%b, %b, %b, %b, %b, %b)",
         (
             destination,
-            *_fences([item.fence for item in isolations]),
-            TextArray(item.code for item in isolations),
-            TextArray(item.reference for item in isolations),
+            *_fences([item.fence for item in quarantines]),
+            TextArray(item.code for item in quarantines),
+            TextArray(item.reference for item in quarantines),
         ),
     )
 

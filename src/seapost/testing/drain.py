@@ -24,7 +24,7 @@ from seapost.database.pool import AsyncPool, open_pool, open_sync_pool
 from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.context import Context, new_owner
 from seapost.dispatcher.deliver import Deliverer
-from seapost.dispatcher.pulse import Pulse
+from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.renew import Leases
 from seapost.dispatcher.settings import DAY_SECONDS, DestinationSettings, DispatcherSettings
 from seapost.dispatcher.settle import Settled, Settler
@@ -208,7 +208,7 @@ class Line:
         self._batch_size = settings.batch_size
         self._claimer = Claimer(self.context, settings)
         self._deliverer = Deliverer(self.context, settings, InProcessTransport(self.receiver), Leases())
-        self._settler = Settler(self.context, settings, Pulse("testing", self.context.clock))
+        self._settler = Settler(self.context, settings, LoopHeartbeat("testing", self.context.clock))
 
     async def turn(self, drained: Drained, attempts_max: int) -> bool:
         """Process one batch; return False if nothing is due."""
@@ -241,5 +241,5 @@ class Line:
 
 def _add(drained: Drained, settled: Settled) -> None:
     drained.acknowledged += settled.acknowledged
-    drained.retried += settled.postponed
-    drained.quarantined += settled.isolated
+    drained.retried += settled.retried
+    drained.quarantined += settled.quarantined

@@ -16,7 +16,7 @@ from seapost.dispatcher import deliver
 from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.deliver import Deliverer
-from seapost.dispatcher.pulse import Pulse
+from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.renew import Leases
 from seapost.dispatcher.settle import Settled, Settler
 from seapost.inbox import examine
@@ -72,7 +72,7 @@ async def drain(context: Context, claimer: Claimer, receiving: Receiving) -> Set
     assert batch is not None
     assert len(batch.claims) == EVENTS
     delivered = await Deliverer(context, QUICK, InProcessTransport(receiving.receive), Leases()).run_once(batch)
-    return await Settler(context, QUICK, Pulse("lane", context.clock)).run_once(batch, delivered.outcomes)
+    return await Settler(context, QUICK, LoopHeartbeat("lane", context.clock)).run_once(batch, delivered.outcomes)
 
 
 async def test_a_delivery_costs_what_is_written_down(

@@ -13,7 +13,7 @@ from psycopg import Connection
 from seapost.dispatcher.batch import Batch, Cancelled
 from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.deliver import Deliverer
-from seapost.dispatcher.pulse import Pulse
+from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.renew import Leases, Renewer
 from seapost.dispatcher.settle import Settled, Settler
 from seapost.model.delivery import Claim
@@ -96,7 +96,7 @@ async def test_a_late_settle_changes_nothing(database: TestDatabase, lean_kernel
             "non_retryable": NonRetryable(ErrorCode.SCHEMA_INVALID),
         }
         metrics = Metrics()
-        settler = Settler(replace(context, metrics=metrics), QUICK, Pulse("lane", context.clock))
+        settler = Settler(replace(context, metrics=metrics), QUICK, LoopHeartbeat("lane", context.clock))
         settled = await settler.run_once(batch, [(batch.claims[0], outcomes[outcome])])
         assert settled == Settled(stale=1)
         counted = f'seapost_settles_stale_total{{destination="{BILLING}"}} 1.0'
@@ -118,7 +118,7 @@ async def test_an_expired_lease_that_nobody_recovered_is_still_ours(
         batch = await Claimer(context, QUICK).run_once(10)
         assert batch is not None
         lean_kernel.run("update seapost.delivery_lease set expires_at = seapost.clock_now() - interval '1 h'")
-        settler = Settler(context, QUICK, Pulse("lane", context.clock))
+        settler = Settler(context, QUICK, LoopHeartbeat("lane", context.clock))
         settled = await settler.run_once(batch, [(batch.claims[0], acknowledged(batch.claims[0]))])
         assert settled == Settled(acknowledged=1)
 
@@ -135,7 +135,7 @@ async def test_what_only_the_database_finds_invalid_is_postponed_alone(
         first, *others = batch.claims
         # As a worker would see it whose cache of members was wrong: it believes what the database must refuse.
         deceived = replace(first, member=replace(first.member, consumer_name="search_consumer"))
-        settler = Settler(context, QUICK, Pulse("lane", context.clock))
+        settler = Settler(context, QUICK, LoopHeartbeat("lane", context.clock))
         settled = await settler.run_once(batch, [(claim, acknowledged(claim)) for claim in (deceived, *others)])
         assert settled == Settled(acknowledged=2, invalid=1, postponed=1)
     assert lean_kernel.status(first.fence.event_id) == "pending"
@@ -157,7 +157,7 @@ async def test_a_worker_that_slept_through_its_lease_calls_nobody(database: Test
         delivered = await Deliverer(context, QUICK, transport, Leases()).run_once(batch)
         assert transport.calls == []
         assert delivered.succeeded is None
-        settled = await Settler(context, QUICK, Pulse("lane", clock)).run_once(batch, delivered.outcomes)
+        settled = await Settler(context, QUICK, LoopHeartbeat("lane", clock)).run_once(batch, delivered.outcomes)
         assert settled == Settled(postponed=1)
     assert lean_kernel.row("select failure_count, lost_count from seapost.delivery_ready") == (0, 0)
     assert lean_kernel.status(event_id) == "pending"
@@ -177,7 +177,7 @@ async def test_an_envelope_that_is_not_what_was_appended_is_not_delivered(
         batch = Batch(forged, batch.sent_at, batch.lease_seconds, batch.renew_every_seconds)
         delivered = await Deliverer(context, QUICK, transport, Leases()).run_once(batch)
         assert transport.calls == []
-        await Settler(context, QUICK, Pulse("lane", context.clock)).run_once(batch, delivered.outcomes)
+        await Settler(context, QUICK, LoopHeartbeat("lane", context.clock)).run_once(batch, delivered.outcomes)
     assert lean_kernel.row("select event_id, reason from seapost.delivery_quarantine") == (
         event_id,
         "envelope_invariant_broken",
@@ -203,8 +203,8 @@ async def test_a_renewal_names_what_is_lost(database: TestDatabase, lean_kernel:
         assert (renewal.renewed, renewal.lost) == (2, 1)
         assert batch.lost == {lost.fence.event_id}
         assert batch.cancelled is None
-        assert batch.believed_until == pytest.approx(clock() + QUICK.lease_seconds)
-        settler = Settler(context, QUICK, Pulse("lane", clock))
+        assert batch.expires_at == pytest.approx(clock() + QUICK.lease_seconds)
+        settler = Settler(context, QUICK, LoopHeartbeat("lane", clock))
         settled = await settler.run_once(batch, [(claim, acknowledged(claim)) for claim in batch.claims])
         assert settled == Settled(acknowledged=2)
 

@@ -11,8 +11,8 @@ from psycopg import Connection
 from seapost.contracts.events import Event
 from seapost.database.installer import GuardLevel
 from seapost.inbox.inbox import Inbox
+from seapost.inbox.metadata import Received
 from seapost.inbox.receive import Receiving
-from seapost.inbox.received import Received
 from seapost.transport.inprocess import InProcessTransport
 from tests.kit import builders
 from tests.kit.consumer import DEFINITION, EFFECT, NAME, ORDERED, Ordered, consumer

@@ -11,7 +11,7 @@ from seapost.dispatcher.breaker import Breaker
 from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.intake import Intake
-from seapost.dispatcher.pulse import Pulse
+from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.wake import Wake
 from seapost.model.delivery import Claim
 from seapost.model.outcome import Outcome
@@ -187,10 +187,10 @@ async def test_a_claim_that_filled_no_batch_lets_more_come(database: TestDatabas
         wake = _CountedWake(context, clock)
         breaker = Breaker(failures_max=5, open_seconds=1.0, batch_size=2, clock=clock, rng=context.rng)
         intake = Intake(context, settings, claimer=Claimer(context, settings), wake=wake, breaker=breaker)
-        pulse = Pulse("test", clock)
+        heartbeat = LoopHeartbeat("test", clock)
         for appended, claimed, passed in ((3, 2, 0.0), (0, 1, 0.0), (1, 1, 1.0), (1, 1, 0.0)):
             lean_kernel.append_new(PLACED, appended)
-            batch = await intake.next_batch(pulse)
+            batch = await intake.next_batch(heartbeat)
             assert batch is not None
             assert len(batch.claims) == claimed
             clock.advance(passed)

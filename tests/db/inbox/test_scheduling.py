@@ -91,7 +91,7 @@ async def test_hanging_events_leak_two_threads_each_and_no_connection(rig, monke
             assert await rig.deliver(claims) == ["timeout"] * 4
         assert set(rig.calls.values()) == {2}
         assert await rig.deliver([rig.claim()]) == ["applied"]
-        monkeypatch.setattr("seapost.inbox.workers.ABANDONED_SECONDS", 0)
+        monkeypatch.setattr("seapost.inbox.scheduling.workers.ABANDONED_SECONDS", 0)
         del rig.acts["hang"]
         assert await rig.deliver(claims[:1]) == ["applied"]
 

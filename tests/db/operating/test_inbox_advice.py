@@ -7,7 +7,7 @@ import json
 import pytest
 
 from seapost import Inbox
-from seapost.inbox import idleness
+from seapost.inbox.scheduling import idleness
 from seapost.telemetry import logging
 from tests.conformance.inbox_rig import rig_of
 from tests.kit.consumer import NAME, Ordered, claim, consumer, request_of

@@ -33,7 +33,7 @@ async def _every(method, *arguments, **options):
 
 async def test_search_finds_each_match_once(lean_kernel, operator, monkeypatch):
     """Pages neither skip nor repeat, even if time runs out, and text in a payload or key is not a correlation ID."""
-    monkeypatch.setattr("seapost.runtime.operating.search.SCAN_EVENTS", 4)
+    monkeypatch.setattr("seapost.runtime.operator.search.SCAN_EVENTS", 4)
     start = datetime.now(UTC).replace(microsecond=0) - timedelta(minutes=1)
     ids = [UUID(f"{(int(start.timestamp()) + n) * 1000:012x}70008{n:015x}") for n in range(12)]
     for n, event_id in enumerate(ids):
@@ -205,7 +205,7 @@ async def test_purged_history_stays_visible(database, lean_kernel, operator, tmp
 
 async def test_a_session_uses_one_connection_and_replaces_it(lean_kernel, operator, monkeypatch):
     """Concurrent reads share a connection, and reads continue after the server has closed it."""
-    monkeypatch.setattr("seapost.runtime.operating.connections.IDLE_SECONDS", 0)
+    monkeypatch.setattr("seapost.runtime.operator.connections.IDLE_SECONDS", 0)
     query = "select pid from pg_stat_activity where datname = current_database() and application_name like %s"
     await asyncio.gather(operator.status(), operator.projections(), operator.redelivery.jobs())
     first = lean_kernel.value(query, "%status%")

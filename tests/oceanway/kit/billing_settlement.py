@@ -38,9 +38,9 @@ from oceanway.contracts.events.execution import RunFinalizationClosed
 from seapost.contracts.envelope import read_envelope
 from seapost.database.pool import open_pool, open_sync_pool
 from seapost.inbox.deciding import Arrived, Deciding
+from seapost.inbox.metadata import Received
 from seapost.inbox.receipts import ReceiptSubject
 from seapost.inbox.receive import Receiving
-from seapost.inbox.received import Received
 from seapost.model.delivery import Claim, Fence
 from seapost.model.delivery_set import DefinitionQuad, Member
 from seapost.model.outcome import Acknowledged, Outcome

@@ -26,7 +26,7 @@ from oceanway.operations.projector import Handlers
 from oceanway.operations.projector_cases import CaseHandlers
 from seapost.contracts.envelope import Aggregate, Correlation, Tenant
 from seapost.inbox.deciding import Arrived, Deciding
-from seapost.inbox.received import Received
+from seapost.inbox.metadata import Received
 from tests.oceanway.kit.operations import MOMENT, Told
 
 if TYPE_CHECKING:

@@ -25,7 +25,7 @@ from oceanway.contracts.quints import Absent, SettlementInputQuint, SettlementIn
 from oceanway.contracts.receipts.catch_up import BillingSettlementCatchUpConsumerReceipt
 from oceanway.contracts.works.catch_up import BillingSettlementCatchUpWork
 from seapost.contracts.envelope import read_envelope
-from seapost.inbox.received import Received
+from seapost.inbox.metadata import Received
 from seapost.model.errors import ContractError, DigestMismatch
 from tests.oceanway.kit.billing_settlement_facts import NOW, STEP, Run, Told
 

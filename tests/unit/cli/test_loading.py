@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.loading import load, load_application, load_inboxes
+from seapost.runtime.user_code import load, load_application, load_inboxes
 
 MODULE = """\
 from seapost.inbox.inbox import Inbox

@@ -11,14 +11,14 @@ from urllib.request import Request, urlopen
 
 import pytest
 
-from seapost.dispatcher.pulse import Turn
+from seapost.dispatcher.liveness import LoopStatus
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.monitor import liveness, monitoring
 from seapost.telemetry import metrics
 
-TURNING = Turn("billing/1", 0.5, 15.0)
-RESTING = Turn("billing/2", 900.0, math.inf)
-HANGING = Turn("renew", 40.0, 16.0)
+TURNING = LoopStatus("billing/1", 0.5, 15.0)
+RESTING = LoopStatus("billing/2", 900.0, math.inf)
+HANGING = LoopStatus("renew", 40.0, 16.0)
 
 
 def _get(port: int, path: str, method: str = "GET") -> tuple[int, bytes]:
@@ -33,7 +33,7 @@ def _get(port: int, path: str, method: str = "GET") -> tuple[int, bytes]:
 
 @pytest.mark.req("MET-05")
 @pytest.mark.parametrize(("turns", "status"), [([TURNING, RESTING], 200), ([TURNING, HANGING], 503), ([], 200)])
-def test_alive_means_that_every_loop_turns(turns: Sequence[Turn], status: int) -> None:
+def test_alive_means_that_every_loop_turns(turns: Sequence[LoopStatus], status: int) -> None:
     """One overdue loop makes the process not alive, whatever the others do; the answer names it."""
     with monitoring("127.0.0.1", 0, lambda: turns) as port:
         found, body = _get(port, "/livez")

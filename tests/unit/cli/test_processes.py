@@ -6,7 +6,7 @@ import socket
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from seapost.dispatcher.pulse import Turn
+from seapost.dispatcher.liveness import LoopStatus
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.monitor import monitoring
 from seapost.runtime.processes import health
@@ -53,7 +53,7 @@ def test_health_covers_running_and_missing_children(monkeypatch):
     monkeypatch.setattr(health, "ANSWER_SECONDS_MAX", 60)
     metrics = Metrics()
     metrics.healthy("dispatcher", progressing=True)
-    turns = [Turn("claim", 99, 15), Turn("renew", 99, math.inf)]
+    turns = [LoopStatus("claim", 99, 15), LoopStatus("renew", 99, math.inf)]
     with monitoring("127.0.0.1", 0, lambda: turns, lambda: ["database"], metrics.exposition) as port:
         children = health.Health(lambda: [None, port])
         assert [turn.name for turn in children.progress() if turn.overdue] == ["process 1: claim"]

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from seapost.dispatcher import policy
-from seapost.dispatcher.policy import Isolate, Postpone
+from seapost.dispatcher.policy import QuarantineDecision, RetryDecision
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.model.delivery import Claim
 from seapost.model.outcome import (
@@ -38,7 +38,9 @@ def _claim(*, attempt_number: int = 1, failure_count: int = 0, lost_count: int =
     )
 
 
-def _decide(settings: DestinationSettings, claim: Claim, outcome: Retryable | NonRetryable) -> Postpone | Isolate:
+def _decide(
+    settings: DestinationSettings, claim: Claim, outcome: Retryable | NonRetryable
+) -> RetryDecision | QuarantineDecision:
     return policy.decide(settings, claim, outcome, random.Random(1))
 
 
@@ -83,7 +85,7 @@ def test_delays_spread_at_the_cap(failures: int, wish: float | None) -> None:
 def test_an_answered_failure_is_counted_and_not_lost() -> None:
     """A consumer's own refusal counts towards a maximum and makes no suspect."""
     decision = _decide(SETTINGS, _claim(company=10), Retryable(ErrorCode.CAPACITY_PROTECTED, "ref-1"))
-    assert isinstance(decision, Postpone)
+    assert isinstance(decision, RetryDecision)
     assert (decision.code, decision.reference) == (ErrorCode.CAPACITY_PROTECTED, "ref-1")
     assert (decision.counted, decision.lost) == (True, False)
 
@@ -91,7 +93,7 @@ def test_an_answered_failure_is_counted_and_not_lost() -> None:
 def test_an_unanswered_failure_is_lost() -> None:
     """A call that ended without an answer makes its deliveries suspects."""
     decision = _decide(SETTINGS, _claim(company=10), Retryable(ErrorCode.TIMEOUT, answered=False))
-    assert isinstance(decision, Postpone)
+    assert isinstance(decision, RetryDecision)
     assert decision.lost
 
 
@@ -101,10 +103,10 @@ def test_only_counted_codes_exhaust_a_maximum(code: ErrorCode) -> None:
     """The fifth counted failure of five is quarantined; waiting for what must come is not, however often."""
     decision = _decide(LIMITED, _claim(attempt_number=5_000, failure_count=4), Retryable(code))
     if code in UNCOUNTED_CODES:
-        assert isinstance(decision, Postpone)
+        assert isinstance(decision, RetryDecision)
         assert not decision.counted
     else:
-        assert decision == Isolate(ErrorCode.POLICY_MAX_ATTEMPTS, None)
+        assert decision == QuarantineDecision(ErrorCode.POLICY_MAX_ATTEMPTS, None)
 
 
 @pytest.mark.req("AMB-18")
@@ -112,7 +114,7 @@ def test_only_counted_codes_exhaust_a_maximum(code: ErrorCode) -> None:
 def test_without_a_maximum_nothing_is_quarantined_for_its_count(code: ErrorCode) -> None:
     """Unset, the maximum never decides."""
     claim = _claim(attempt_number=100_000, failure_count=100_000)
-    assert isinstance(_decide(SETTINGS, claim, Retryable(code)), Postpone)
+    assert isinstance(_decide(SETTINGS, claim, Retryable(code)), RetryDecision)
     assert not policy.exhausted(SETTINGS, claim)
 
 
@@ -120,8 +122,8 @@ def test_without_a_maximum_nothing_is_quarantined_for_its_count(code: ErrorCode)
 def test_a_lost_call_exhausts_only_what_was_alone() -> None:
     """Neighbours of a poison event are not quarantined for having been in its batch."""
     outcome = Retryable(ErrorCode.TIMEOUT, answered=False)
-    assert isinstance(_decide(LIMITED, _claim(failure_count=4, company=2), outcome), Postpone)
-    assert isinstance(_decide(LIMITED, _claim(failure_count=4, company=1), outcome), Isolate)
+    assert isinstance(_decide(LIMITED, _claim(failure_count=4, company=2), outcome), RetryDecision)
+    assert isinstance(_decide(LIMITED, _claim(failure_count=4, company=1), outcome), QuarantineDecision)
 
 
 @pytest.mark.req("F20")
@@ -135,36 +137,36 @@ def test_a_claim_that_is_exhausted_is_known_before_the_call() -> None:
 @pytest.mark.parametrize("code", sorted(NON_RETRYABLE_CODES))
 def test_a_non_retryable_outcome_is_isolated_at_once(code: ErrorCode) -> None:
     """What can never be processed is not retried blindly."""
-    assert _decide(SETTINGS, _claim(), NonRetryable(code, "ref_2")) == Isolate(code, "ref_2")
+    assert _decide(SETTINGS, _claim(), NonRetryable(code, "ref_2")) == QuarantineDecision(code, "ref_2")
 
 
 @pytest.mark.parametrize("code", sorted(RETRYABLE_CODES | {ErrorCode.LEASE_EXPIRED, ErrorCode.BOOTSTRAP_UNPARSABLE}))
 def test_a_code_that_cannot_condemn_an_event_does_not(code: ErrorCode) -> None:
     """A non-retryable answer with a code of another class is an invalid acknowledgement, not a quarantine."""
     decision = _decide(SETTINGS, _claim(), NonRetryable(code))
-    assert isinstance(decision, Postpone)
+    assert isinstance(decision, RetryDecision)
     assert decision.code is ErrorCode.ACK_INVALID
 
 
 def test_a_retryable_outcome_with_a_foreign_code_is_still_a_retry() -> None:
     """A transport that invents a code cannot make the settle call fail."""
     decision = _decide(SETTINGS, _claim(), Retryable(ErrorCode.SCHEMA_INVALID))
-    assert isinstance(decision, Postpone)
+    assert isinstance(decision, RetryDecision)
     assert decision.code is ErrorCode.DEPENDENCY_UNAVAILABLE
 
 
 @pytest.mark.req("F16")
 def test_what_is_given_back_costs_nothing() -> None:
     """A stopped worker postpones by nothing, counts nothing and suspects nobody."""
-    decision = _decide(LIMITED, _claim(failure_count=4), policy.GIVEN_BACK)
-    assert decision == Postpone(0.0, ErrorCode.WORKER_STOPPED, None, counted=False, lost=False)
+    decision = _decide(LIMITED, _claim(failure_count=4), policy.RELEASED)
+    assert decision == RetryDecision(0.0, ErrorCode.WORKER_STOPPED, None, counted=False, lost=False)
 
 
 @pytest.mark.req("F16", "F20")
 def test_a_suspect_that_is_given_back_stays_a_suspect() -> None:
     """A restart does not put an event that kills its consumer back among the others."""
-    decision = _decide(LIMITED, _claim(failure_count=4, lost_count=2), policy.GIVEN_BACK)
-    assert decision == Postpone(0.0, ErrorCode.WORKER_STOPPED, None, counted=False, lost=True)
+    decision = _decide(LIMITED, _claim(failure_count=4, lost_count=2), policy.RELEASED)
+    assert decision == RetryDecision(0.0, ErrorCode.WORKER_STOPPED, None, counted=False, lost=True)
 
 
 @pytest.mark.req("F20")
@@ -172,9 +174,9 @@ def test_a_suspect_whose_call_never_reached_the_consumer_stays_one_and_counts_no
     """While a consumer that was killed is away, neither the poison clears itself nor do its neighbours run out."""
     outcome = Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, reached=False)
     decision = _decide(LIMITED, _claim(failure_count=4, lost_count=2, company=1), outcome)
-    assert isinstance(decision, Postpone)
+    assert isinstance(decision, RetryDecision)
     assert (decision.counted, decision.lost) == (False, True)
-    assert isinstance(_decide(LIMITED, _claim(failure_count=4, company=1), outcome), Isolate)
+    assert isinstance(_decide(LIMITED, _claim(failure_count=4, company=1), outcome), QuarantineDecision)
 
 
 @pytest.mark.req("SEC-17")
@@ -203,4 +205,4 @@ def test_a_reference_that_is_no_opaque_id_is_dropped(reference: str) -> None:
 )
 def test_which_outcomes_accuse_the_consumer(outcome: Outcome, *, accuses: bool) -> None:
     """Only what speaks of the consumer or the way to it can open the breaker."""
-    assert policy.accuses_consumer(outcome) is accuses
+    assert policy.is_consumer_failure(outcome) is accuses

@@ -4,7 +4,7 @@ import math
 
 import pytest
 
-from seapost.inbox.pacing import Pace
+from seapost.inbox.scheduling.pacing import Pace
 
 
 def measured(seconds):

@@ -11,7 +11,7 @@ from seapost.contracts.verification import verify_acknowledgement
 from seapost.dispatcher import DestinationSettings, policy
 from seapost.model.errors import ContractError, InvalidSetting, InvalidToken
 from seapost.runtime import register_transport, transports
-from seapost.runtime.workers import opened_destinations
+from seapost.runtime.assembly import opened_destinations
 from seapost.testing import FakeConsumer
 from seapost.transport import published
 from seapost.transport.nats.address import Address
@@ -73,9 +73,9 @@ async def test_outage_uses_up_no_attempt():
     """Even with `max_attempts = 1` the delivery is retried, and the circuit breaker sees the failure."""
     outcome = Connection(Address.of("billing", URL, NatsSettings())).unpublished(None)
     decision = policy.decide(DestinationSettings(name="billing", max_attempts=1), claim(), outcome, random.Random(1))
-    assert isinstance(decision, policy.Postpone)
+    assert isinstance(decision, policy.RetryDecision)
     assert decision.reference.startswith("broker_unavailable-")
-    assert policy.accuses_consumer(outcome)
+    assert policy.is_consumer_failure(outcome)
 
 
 @pytest.mark.req("BRK-06")

@@ -14,7 +14,7 @@ from seapost.contracts.typescript_export import export_typescript
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import JsonOption
 from seapost.runtime.cli.output import Output, Table
-from seapost.runtime.loading import load_application
+from seapost.runtime.user_code import load_application
 
 AppOption = Annotated[
     str | None,

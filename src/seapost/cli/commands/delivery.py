@@ -12,7 +12,7 @@ from pydantic.alias_generators import to_camel
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DestinationArgument, DsnOption, EventArgument, JsonOption
 from seapost.runtime.cli.output import Fields, Output, Table
-from seapost.runtime.operator import Operator
+from seapost.runtime.operator.client import Operator
 from seapost.runtime.settings import load_settings
 
 app = typer.Typer(help="Inspect a delivery and its attempts.", no_args_is_help=True)

@@ -12,7 +12,7 @@ from uuid import UUID
 import typer
 
 from seapost.cli.blocked_keys import blocked_document, blocked_table
-from seapost.cli.commands import redeliver
+from seapost.cli.commands import start_redelivery
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import (
     ActorOption,
@@ -143,7 +143,7 @@ def blocked(
     return ExitCode.DONE
 
 
-for _command in (redeliver.replay, redeliver.reconcile, redeliver.retire):
+for _command in (start_redelivery.replay, start_redelivery.reconcile, start_redelivery.retire):
     _ = app.command()(_command)
 
 

@@ -11,9 +11,9 @@ from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, JsonOption, LogLevelOption, LoopOption
 from seapost.runtime.cli.output import Output
 from seapost.runtime.event_loop import Loop
-from seapost.runtime.loading import load
 from seapost.runtime.processes.job import Job
 from seapost.runtime.settings import load_settings
+from seapost.runtime.user_code import load
 
 
 def dispatch(

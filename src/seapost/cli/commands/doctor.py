@@ -11,12 +11,12 @@ import typer
 
 from seapost.database.doctor import Examination, Finding, FindingKind, examine
 from seapost.dispatcher.settings import DestinationSettings
-from seapost.runtime.audit import audit_findings
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.findings import AuditOption, examination_blocks
 from seapost.runtime.cli.options import ConfigOption, ConsumerOption, DsnOption, JsonOption
 from seapost.runtime.cli.output import Output
 from seapost.runtime.databases import examining
+from seapost.runtime.operator.audit import audit_findings
 from seapost.runtime.settings import Settings, load_settings
 
 

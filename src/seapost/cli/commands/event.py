@@ -11,9 +11,8 @@ import typer
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, EventArgument, JsonOption
 from seapost.runtime.cli.output import Fields, Output, Table
-from seapost.runtime.masking import MASK as MASK  # noqa: PLC0414 - a released name
 from seapost.runtime.masking import masked
-from seapost.runtime.operator import Operator
+from seapost.runtime.operator.client import Operator
 from seapost.runtime.settings import load_settings
 from seapost.store.status import EventRecord
 

@@ -16,7 +16,7 @@ from uuid import UUID
 import typer
 from pydantic.alias_generators import to_camel
 
-from seapost.cli.commands.redeliver import redeliver
+from seapost.cli.commands.start_redelivery import redeliver
 from seapost.model.errors import InvalidSetting
 from seapost.model.outcome import RECEIPT_EXPIRED
 from seapost.runtime.cli.exit_codes import ExitCode
@@ -30,9 +30,9 @@ from seapost.runtime.cli.options import (
     LimitOption,
 )
 from seapost.runtime.cli.output import Fields, Output, Table
-from seapost.runtime.operating.arguments import parse_quarantine_cursor
-from seapost.runtime.operating.results import Page
-from seapost.runtime.operator import Operator
+from seapost.runtime.operator.arguments import parse_quarantine_cursor
+from seapost.runtime.operator.client import Operator
+from seapost.runtime.operator.results import Page
 from seapost.runtime.settings import load_settings
 from seapost.store.status import QuarantineRecord
 

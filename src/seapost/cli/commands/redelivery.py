@@ -1,4 +1,4 @@
-"""`seapost redelivery`: manages redelivery jobs and their authorizations. `redeliver.py` starts the jobs."""
+"""`seapost redelivery`: manages redelivery jobs and their authorizations. `start_redelivery.py` starts them."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption, LimitOption
 from seapost.runtime.cli.output import Fields, Output, Table
 from seapost.runtime.identity import actor_name
-from seapost.runtime.redelivery import Redelivery
+from seapost.runtime.operator.redelivery import Redelivery
 from seapost.runtime.settings import load_settings
 
 app = typer.Typer(help="Manage redeliver, replay, reconcile and retire jobs.", no_args_is_help=True)

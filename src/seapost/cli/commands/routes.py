@@ -28,8 +28,8 @@ from seapost.runtime.cli.options import (
 )
 from seapost.runtime.cli.output import Fields, Output, Table
 from seapost.runtime.databases import acting, looking
-from seapost.runtime.loading import load_application
 from seapost.runtime.settings import DatabaseSettings, Settings, load_settings
+from seapost.runtime.user_code import load_application
 from seapost.store import delivery_set as store
 from seapost.telemetry.metrics import release
 

@@ -15,9 +15,9 @@ from seapost.model.health import Diagnosis, WorkerRecord
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, JsonOption
 from seapost.runtime.cli.output import Block, Fields, Output, Table, rendered
-from seapost.runtime.operating.overview import BLOCKED_KEYS_MAX, DEFECTS_MAX
-from seapost.runtime.operating.results import Status
-from seapost.runtime.operator import Operator
+from seapost.runtime.operator.client import Operator
+from seapost.runtime.operator.overview import BLOCKED_KEYS_MAX, DEFECTS_MAX
+from seapost.runtime.operator.results import Status
 from seapost.runtime.settings import load_settings
 from seapost.store.status import COUNT_CEILING
 

@@ -23,7 +23,7 @@ from seapost.database.doctor.snapshot import Objects, Snapshot, read_snapshot, w
 from seapost.database.doctor.views import view_findings
 from seapost.database.installer.ownership import RoleMode
 from seapost.database.installer.plan import GuardLevel
-from seapost.database.installer.tree import Shipment, SqlTree, packaged_tree, read_tree
+from seapost.database.installer.tree import SchemaBundle, SqlTree, packaged_tree, read_tree
 from seapost.model.errors import SchemaMissing
 
 if TYPE_CHECKING:
@@ -61,27 +61,27 @@ async def examine(
         SchemaMissing: the schema is not installed.
         SchemaNewer, MigrationChanged: the migration history does not match this release.
     """
-    shipment = read_tree(tree or packaged_tree())
-    schema = shipment.tree.schema
+    bundle = read_tree(tree or packaged_tree())
+    schema = bundle.tree.schema
     wanted = manifest or packaged_manifest(tree)
     findings: list[Finding] = []
     async with connection.transaction(force_rollback=True):
-        await _refuse_missing(connection, shipment)
+        await _refuse_missing(connection, bundle)
         await write_plainly(connection)
-        findings += await history_findings(connection, shipment)
-        recorded = await _guard_level(connection, shipment.tree, findings)
-        snapshot = await read_snapshot(connection, shipment)
+        findings += await history_findings(connection, bundle)
+        recorded = await _guard_level(connection, bundle.tree, findings)
+        snapshot = await read_snapshot(connection, bundle)
         owner = str(snapshot.objects[f"schema {schema}"][""]["owner"])
-        mode, about_mode = await role_mode(connection, shipment.tree, owner)
+        mode, about_mode = await role_mode(connection, bundle.tree, owner)
         if mode is RoleMode.SINGLE:
-            wanted, snapshot = for_single_role(wanted, snapshot, shipment, owner)
+            wanted, snapshot = for_single_role(wanted, snapshot, bundle, owner)
         level, expected, differences = _closest(wanted, snapshot, [recorded] if recorded else list(GuardLevel))
         findings += differences
         findings += partition_findings(snapshot.partitions)
-        findings += [one async for one in view_findings(connection, shipment.tree, shipment.objects)]
+        findings += [one async for one in view_findings(connection, bundle.tree, bundle.objects)]
         findings += about_mode
         if mode is RoleMode.SEPARATE:
-            findings += await login_findings(connection, shipment)
+            findings += await login_findings(connection, bundle)
         findings += await server_findings(connection, batch=batch, dispatchers=dispatchers, behind_pooler=behind_pooler)
         findings += await activity_findings(connection, snapshot_seconds=snapshot_seconds)
         findings += default_partition_findings(snapshot.partitions)
@@ -90,8 +90,8 @@ async def examine(
     return Examination(str(level), sum(map(len, expected.values())), findings, str(mode))
 
 
-async def _refuse_missing(connection: AsyncConnection, shipment: Shipment) -> None:
-    row = await (await connection.execute(_SCHEMA_EXISTS, (shipment.tree.schema,))).fetchone()
+async def _refuse_missing(connection: AsyncConnection, bundle: SchemaBundle) -> None:
+    row = await (await connection.execute(_SCHEMA_EXISTS, (bundle.tree.schema,))).fetchone()
     if row is None or not row[0]:
         raise SchemaMissing
 

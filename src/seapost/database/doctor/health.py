@@ -14,7 +14,7 @@ from seapost.database.installer.check import read_history_async
 from seapost.database.installer.migrations import Phase
 from seapost.database.installer.plan import refuse_changed, refuse_newer
 from seapost.database.installer.server import SERVER_VERSION_MIN
-from seapost.database.installer.tree import Shipment
+from seapost.database.installer.tree import SchemaBundle
 
 if TYPE_CHECKING:
     from psycopg import AsyncConnection
@@ -55,7 +55,7 @@ _WRONG: Final[Mapping[str, tuple[frozenset[str], FindingKind, str]]] = {
 }
 
 
-async def history_findings(connection: AsyncConnection, shipment: Shipment) -> list[Finding]:
+async def history_findings(connection: AsyncConnection, bundle: SchemaBundle) -> list[Finding]:
     """Report migrations that are missing, incomplete or deferred.
 
     Raises:
@@ -63,16 +63,16 @@ async def history_findings(connection: AsyncConnection, shipment: Shipment) -> l
     """
     try:
         async with connection.transaction():
-            state = await read_history_async(connection, shipment.tree)
+            state = await read_history_async(connection, bundle.tree)
     except (psycopg.errors.UndefinedTable, psycopg.errors.UndefinedColumn):
         return []  # the view is missing or altered, which is reported as drift
     except psycopg.errors.InsufficientPrivilege:
         return [Finding(FindingKind.UNSEEN, "migrations", "this role cannot read the migration history")]
-    refuse_newer(shipment, state)
-    refuse_changed(shipment, state)
+    refuse_newer(bundle, state)
+    refuse_changed(bundle, state)
     found: list[Finding] = []
-    advice = "; run `seapost migrate`" if shipment.tree.schema == "seapost" else ""
-    for one in shipment.migrations:
+    advice = "; run `seapost migrate`" if bundle.tree.schema == "seapost" else ""
+    for one in bundle.migrations:
         applied = state.migrations.get(one.key)
         if applied is not None and applied.dirty:
             found.append(drift(f"migration {one.label}", "state", "finished", "half done"))
@@ -121,9 +121,9 @@ def _lock_table(settings: Mapping[str, str], needed: int) -> Iterator[Finding]:
         yield Finding(FindingKind.WARNING, "setting max_locks_per_transaction", text)
 
 
-async def login_findings(connection: AsyncConnection, shipment: Shipment) -> list[Finding]:
+async def login_findings(connection: AsyncConnection, bundle: SchemaBundle) -> list[Finding]:
     """Report login roles that own objects in the schema or have more privileges than they need."""
-    parameters = parameters_of(shipment)
+    parameters = parameters_of(bundle)
     found: list[Finding] = []
     for name, count in await (await connection.execute(access.LOGIN_OWNERS, parameters)).fetchall():
         text = f"role {name} can log in and owns {count} objects in the schema"
@@ -132,9 +132,9 @@ async def login_findings(connection: AsyncConnection, shipment: Shipment) -> lis
         if is_superuser:
             text = f"role {name}, a member of {', '.join(roles)}, is a superuser: it can bypass grants and triggers"
             found.append(Finding(FindingKind.WARNING, f"role {name}", text))
-        elif shipment.tree.owner in roles and len(roles) > 1:
-            works = ", ".join(one for one in roles if one != shipment.tree.owner)
-            text = f"role {name} is a member of {works} and can SET ROLE to {shipment.tree.owner}"
+        elif bundle.tree.owner in roles and len(roles) > 1:
+            works = ", ".join(one for one in roles if one != bundle.tree.owner)
+            text = f"role {name} is a member of {works} and can SET ROLE to {bundle.tree.owner}"
             found.append(Finding(FindingKind.WARNING, f"role {name}", text))
     return found
 

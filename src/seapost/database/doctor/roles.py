@@ -11,7 +11,7 @@ from seapost.database.doctor.finding import Finding, FindingKind
 from seapost.database.doctor.manifest import Manifest
 from seapost.database.doctor.snapshot import Objects, Properties, Snapshot
 from seapost.database.installer.ownership import SINGLE_ROLE_CHECKSUM, RoleMode
-from seapost.database.installer.tree import Shipment, SqlTree
+from seapost.database.installer.tree import SchemaBundle, SqlTree
 
 
 async def role_mode(connection: AsyncConnection, tree: SqlTree, owner: str) -> tuple[RoleMode, list[Finding]]:
@@ -32,16 +32,16 @@ async def role_mode(connection: AsyncConnection, tree: SqlTree, owner: str) -> t
 
 
 def for_single_role(
-    manifest: Manifest, snapshot: Snapshot, shipment: Shipment, owner: str
+    manifest: Manifest, snapshot: Snapshot, bundle: SchemaBundle, owner: str
 ) -> tuple[Manifest, Snapshot]:
     """Expect `owner` everywhere and no grants. The server's roles, which other databases may use, are left out."""
-    grants = {f"privileges of {role}" for role in shipment.roles.names}
+    grants = {f"privileges of {role}" for role in bundle.roles.names}
 
     def adapted(properties: Properties) -> Properties:
         return {key: owner if key == "owner" else value for key, value in properties.items() if key not in grants}
 
     def local(objects: Objects) -> Objects:
-        ignored = ("role ", f"default privileges of {shipment.tree.owner} ")
+        ignored = ("role ", f"default privileges of {bundle.tree.owner} ")
         return {name: parts for name, parts in objects.items() if not name.startswith(ignored)}
 
     expected = {

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, LiteralString, TypeAlias
 
 from seapost.database.doctor import access, catalog
-from seapost.database.installer.tree import Shipment
+from seapost.database.installer.tree import SchemaBundle
 
 if TYPE_CHECKING:
     from psycopg import AsyncConnection
@@ -65,10 +65,10 @@ class Snapshot:
     partitions: dict[str, tuple[Partition, ...]]
 
 
-def parameters_of(shipment: Shipment) -> dict[str, object]:
+def parameters_of(bundle: SchemaBundle) -> dict[str, object]:
     """The parameters of every catalog query."""
-    tree = shipment.tree
-    return {"schema": tree.schema, "owner": tree.owner, "roles": sorted(shipment.roles.names)}
+    tree = bundle.tree
+    return {"schema": tree.schema, "owner": tree.owner, "roles": sorted(bundle.roles.names)}
 
 
 async def write_plainly(connection: AsyncConnection) -> None:
@@ -76,9 +76,9 @@ async def write_plainly(connection: AsyncConnection) -> None:
     await connection.execute(_PLAIN_TEXT)
 
 
-async def read_snapshot(connection: AsyncConnection, shipment: Shipment) -> Snapshot:
+async def read_snapshot(connection: AsyncConnection, bundle: SchemaBundle) -> Snapshot:
     """Read the catalogs in the caller's transaction, after `write_plainly`."""
-    parameters = parameters_of(shipment)
+    parameters = parameters_of(bundle)
     objects: Objects = {}
     for query in _QUERIES:
         for name, part, properties in await (await connection.execute(query, parameters)).fetchall():

@@ -12,7 +12,7 @@ from seapost.database.installer.migrations import MigrationKey, Phase
 from seapost.database.installer.objects import ObjectKind
 from seapost.database.installer.plan import refuse_changed, refuse_gap, refuse_newer
 from seapost.database.installer.state import AppliedMigration, SchemaState
-from seapost.database.installer.tree import Shipment, SqlTree, packaged_tree, read_tree
+from seapost.database.installer.tree import SchemaBundle, SqlTree, packaged_tree, read_tree
 from seapost.model.errors import SchemaMissing
 
 _VIEW_EXISTS: Final = """
@@ -32,17 +32,17 @@ def _versions(tree: SqlTree) -> sql.Composed:
 
 
 @lru_cache(maxsize=1)
-def _packaged_shipment() -> Shipment:
+def _packaged_bundle() -> SchemaBundle:
     return read_tree(packaged_tree())
 
 
-def _shipment(tree: SqlTree | Shipment | None) -> Shipment:
-    if isinstance(tree, Shipment):
+def _bundle(tree: SqlTree | SchemaBundle | None) -> SchemaBundle:
+    if isinstance(tree, SchemaBundle):
         return tree
-    return _packaged_shipment() if tree is None else read_tree(tree)
+    return _packaged_bundle() if tree is None else read_tree(tree)
 
 
-def check_schema(connection: Connection, *, tree: SqlTree | Shipment | None = None) -> None:
+def check_schema(connection: Connection, *, tree: SqlTree | SchemaBundle | None = None) -> None:
     """Check that the database schema matches this release. Any Seapost role can call this (F62).
 
     `tree` defaults to Seapost's own SQL. For repeated checks, pass the result of `read_tree`.
@@ -52,26 +52,26 @@ def check_schema(connection: Connection, *, tree: SqlTree | Shipment | None = No
         SchemaNewer: a newer release has migrated the database.
         MigrationChanged: the migration history differs from this release's.
     """
-    shipment = _shipment(tree)
-    schema = shipment.tree.schema
+    bundle = _bundle(tree)
+    schema = bundle.tree.schema
     row = connection.execute(_VIEW_EXISTS, (schema,)).fetchone()
     if row is None or not row[0]:
         raise SchemaMissing
-    versions = connection.execute(_versions(shipment.tree)).fetchall()
+    versions = connection.execute(_versions(bundle.tree)).fetchall()
     functions = connection.execute(_FUNCTIONS, (schema,)).fetchall()
-    _judge(shipment, versions, (str(one[0]) for one in functions))
+    _judge(bundle, versions, (str(one[0]) for one in functions))
 
 
-async def check_schema_async(connection: AsyncConnection, *, tree: SqlTree | Shipment | None = None) -> None:
+async def check_schema_async(connection: AsyncConnection, *, tree: SqlTree | SchemaBundle | None = None) -> None:
     """The asynchronous form of `check_schema`."""
-    shipment = _shipment(tree)
-    schema = shipment.tree.schema
+    bundle = _bundle(tree)
+    schema = bundle.tree.schema
     row = await (await connection.execute(_VIEW_EXISTS, (schema,))).fetchone()
     if row is None or not row[0]:
         raise SchemaMissing
-    versions = await (await connection.execute(_versions(shipment.tree))).fetchall()
+    versions = await (await connection.execute(_versions(bundle.tree))).fetchall()
     functions = await (await connection.execute(_FUNCTIONS, (schema,))).fetchall()
-    _judge(shipment, versions, (str(one[0]) for one in functions))
+    _judge(bundle, versions, (str(one[0]) for one in functions))
 
 
 async def read_history_async(connection: AsyncConnection, tree: SqlTree) -> SchemaState:
@@ -87,17 +87,19 @@ def _history(rows: Iterable[tuple[int, str, str, str, str, bool]]) -> SchemaStat
     return SchemaState(missing_roles=frozenset(), migrations=migrations)
 
 
-def _judge(shipment: Shipment, rows: Iterable[tuple[int, str, str, str, str, bool]], functions: Iterable[str]) -> None:
+def _judge(
+    bundle: SchemaBundle, rows: Iterable[tuple[int, str, str, str, str, bool]], functions: Iterable[str]
+) -> None:
     state = _history(rows)
-    refuse_newer(shipment, state)
-    refuse_changed(shipment, state)
-    refuse_gap(shipment, state)
-    for migration in shipment.migrations:
+    refuse_newer(bundle, state)
+    refuse_changed(bundle, state)
+    refuse_gap(bundle, state)
+    for migration in bundle.migrations:
         if migration.phase is Phase.PRE:
             applied = state.migrations.get(migration.key)
             if applied is None or applied.dirty:
                 raise SchemaMissing(detail=f"migration {migration.label} is missing")
-    shipped = {one.key.name for one in shipment.objects if one.key.kind is ObjectKind.FUNCTION}
+    shipped = {one.key.name for one in bundle.objects if one.key.kind is ObjectKind.FUNCTION}
     missing = sorted(shipped.difference(functions))
     if missing:
         raise SchemaMissing(detail=f"function {missing[0]} is missing")

@@ -28,7 +28,7 @@ from seapost.database.installer.report import MigrationReport
 from seapost.database.installer.server import check_server, ensure_roles, take_ownership
 from seapost.database.installer.state import SchemaState, execute_text, read_as_owner, read_state
 from seapost.database.installer.statements import split
-from seapost.database.installer.tree import Shipment, SqlTree, packaged_tree, read_tree
+from seapost.database.installer.tree import SchemaBundle, SqlTree, packaged_tree, read_tree
 from seapost.database.pool import part_dsn, refuse_pooler
 from seapost.database.sessions import SessionOptions, connect
 from seapost.model.errors import InvalidSetting, MigrationBlocked, SeapostError, UnsupportedDatabase
@@ -88,19 +88,19 @@ def migrate(
             f"The lock timeout must be above 0 and at most {LOCK_TIMEOUT_SECONDS_MAX} seconds, not "
             f"{lock_timeout_seconds}."
         )
-    shipment = read_tree(tree or packaged_tree())
+    bundle = read_tree(tree or packaged_tree())
     with connect_directly(dsn) as connection:
         check_server(connection)
         if dry_run:
             connection.execute("set default_transaction_read_only = on")
-        with installer_lock(connection, shipment.tree.schema, wait_seconds=wait_seconds) as waited:
-            state = _read_state(connection, shipment)
-            ownership = plan_ownership(connection, shipment, state, mode)
-            plan = make_plan(shipment, state, post=post, guards=level, on_dirty=dirty_choice, ownership=ownership)
+        with installer_lock(connection, bundle.tree.schema, wait_seconds=wait_seconds) as waited:
+            state = _read_state(connection, bundle)
+            ownership = plan_ownership(connection, bundle, state, mode)
+            plan = make_plan(bundle, state, post=post, guards=level, on_dirty=dirty_choice, ownership=ownership)
             after = state
             if not dry_run and not plan.is_empty:
                 _Installation(dsn, connection, plan, lock_timeout_seconds).run(state)
-                after = read_as_owner(connection, shipment.tree, shipment.roles.names)
+                after = read_as_owner(connection, bundle.tree, bundle.roles.names)
     return MigrationReport(
         plan=plan,
         dry_run=dry_run,
@@ -111,10 +111,10 @@ def migrate(
     )
 
 
-def _read_state(connection: Connection, shipment: Shipment) -> SchemaState:
-    tree = shipment.tree
+def _read_state(connection: Connection, bundle: SchemaBundle) -> SchemaState:
+    tree = bundle.tree
     try:
-        return read_as_owner(connection, tree, shipment.roles.names)
+        return read_as_owner(connection, tree, bundle.roles.names)
     except psycopg.errors.InsufficientPrivilege as error:
         raise UnsupportedDatabase(
             f"The owner of the schema {tree.schema} is {remembered.installed_owner(connection, tree)}. "
@@ -145,14 +145,14 @@ class _Installation:
         self._dsn = dsn
         self._connection = connection
         self._plan = plan
-        self._shipment = plan.shipment
-        self._tree = plan.shipment.tree
+        self._bundle = plan.bundle
+        self._tree = plan.bundle.tree
         self._lock_timeout_seconds = lock_timeout_seconds
 
     def run(self, state: SchemaState) -> None:
         """Apply the plan; every transaction either commits whole or leaves the state before it."""
         if not self._plan.is_single_role and (self._plan.roles or state.missing_roles):
-            ensure_roles(self._connection, self._shipment.roles, state.missing_roles)
+            ensure_roles(self._connection, self._bundle.roles, state.missing_roles)
         segments = _segments(self._plan.before, apart=self._tree.stepwise)
         for position, segment in enumerate(segments):
             if segment and not segment[0].transactional:
@@ -207,7 +207,7 @@ class _Installation:
         # Grants come in the last transaction. If this run stops before it, the next must still apply them.
         remembered.forget_objects(self._connection, self._tree, (one.key for one in self._plan.objects.privileges))
         if self._plan.roles or self._plan.is_single_role:
-            remembered.record_roles(self._connection, self._tree, self._shipment.roles.checksum)
+            remembered.record_roles(self._connection, self._tree, self._bundle.roles.checksum)
         for migration in self._plan.marked_done:
             remembered.record_migration(self._connection, self._tree, migration, finished=True)
         for one in self._plan.first_functions:
@@ -263,7 +263,7 @@ class _Installation:
         """Replace what the files changed; compared anew, because migrations may have dropped objects."""
         state = read_state(self._connection, self._tree, ())
         todo = changes(
-            self._shipment.objects,
+            self._bundle.objects,
             recorded=state.recorded,
             existing=state.existing,
             schema=self._tree.schema,
@@ -276,7 +276,7 @@ class _Installation:
         for one in privileges:
             execute_text(self._connection, one.text, one.label)
         remembered.record_objects(self._connection, self._tree, (*todo, *privileges))
-        gone = set(state.recorded) - self._shipment.object_keys - state.existing
+        gone = set(state.recorded) - self._bundle.object_keys - state.existing
         remembered.forget_objects(self._connection, self._tree, gone)
         if self._plan.guards is not None:
             self._set_guards(self._plan.guards)

@@ -11,7 +11,7 @@ from psycopg import Connection
 from seapost.database.installer.migrations import checksum_of
 from seapost.database.installer.objects import ObjectKey, ObjectKind, SqlObject
 from seapost.database.installer.state import SchemaState
-from seapost.database.installer.tree import Roles, Shipment
+from seapost.database.installer.tree import Roles, SchemaBundle
 from seapost.model.errors import InvalidSetting
 
 SINGLE_ROLE_CHECKSUM: Final = checksum_of("single-role mode")
@@ -115,13 +115,13 @@ class _Facts(NamedTuple):
 
 
 def plan_ownership(
-    connection: Connection, shipment: Shipment, state: SchemaState, wanted: RoleMode | None
+    connection: Connection, bundle: SchemaBundle, state: SchemaState, wanted: RoleMode | None
 ) -> Ownership:
     """Choose the mode and owner. Without `wanted`, an installed schema keeps its mode if the user can maintain it."""
-    tree = shipment.tree
+    tree = bundle.tree
     if wanted is RoleMode.SINGLE and not tree.allows_single_role:
         raise InvalidSetting(f"roles: the schema {tree.schema} requires separate roles.")
-    names = {"schema": tree.schema, "owner": tree.owner, "roles": sorted(shipment.roles.names)}
+    names = {"schema": tree.schema, "owner": tree.owner, "roles": sorted(bundle.roles.names)}
     facts = _Facts(*connection.execute(_FACTS, names).fetchall()[0])
     current = RoleMode.SINGLE if state.roles == SINGLE_ROLE_CHECKSUM else RoleMode.SEPARATE
     must_be_single = facts.may_own_schema and not (facts.may_become_owner_role or facts.roles_in_use)
@@ -132,7 +132,7 @@ def plan_ownership(
         return Ownership(mode, owner)
     names["owner"] = owner
     repairs = [str(row[0]) for query in (_TRANSFERS, _PROJECTION_GRANTS) for row in connection.execute(query, names)]
-    if mode is RoleMode.SINGLE and (roles := sorted(shipment.roles.names - state.missing_roles)):
+    if mode is RoleMode.SINGLE and (roles := sorted(bundle.roles.names - state.missing_roles)):
         repairs += _revokes(tree.schema, ", ".join(roles))
     return Ownership(mode, owner, needs_repair=True, repairs=tuple(repairs))
 
@@ -143,7 +143,7 @@ def _single_owner(facts: _Facts, owner_role: str) -> str:
     return facts.database_owner if facts.schema_owner_is_superuser else facts.schema_owner
 
 
-def without_roles(shipment: Shipment) -> Shipment:
+def without_roles(shipment: SchemaBundle) -> SchemaBundle:
     """The files for single-role mode, which creates no roles and grants nothing."""
     text = "".join(f"{statement};\n" for statement in _revokes(shipment.tree.schema, "public"))
     private = SqlObject(ObjectKey(ObjectKind.PRIVILEGE, "single_role"), "privileges", text, checksum_of(text))

@@ -14,7 +14,7 @@ from seapost.database.installer.objects import ObjectChanges, ObjectKind, SqlObj
 from seapost.database.installer.ownership import Ownership, RoleMode, without_roles
 from seapost.database.installer.state import SchemaState, bootstrap_checksum, bootstrap_text
 from seapost.database.installer.statements import Statement, analyse
-from seapost.database.installer.tree import Shipment
+from seapost.database.installer.tree import SchemaBundle
 from seapost.model.errors import MigrationChanged, MigrationDirty, SchemaNewer
 
 HEADLINE_MAX: Final = 90
@@ -58,7 +58,7 @@ class Plan:
         ownership: the role mode, the owner and repairs; None means the tree's owner role and no repairs.
     """
 
-    shipment: Shipment
+    shipment: SchemaBundle
     number: int
     roles: bool
     bootstrap: bool
@@ -72,9 +72,14 @@ class Plan:
     ownership: Ownership | None = None
 
     @property
+    def bundle(self) -> SchemaBundle:
+        """The SQL that the run installs; `shipment` is the released name of the field."""
+        return self.shipment
+
+    @property
     def owner(self) -> str:
         """The role that owns the schema afterwards."""
-        return self.ownership.owner if self.ownership else self.shipment.tree.owner
+        return self.ownership.owner if self.ownership else self.bundle.tree.owner
 
     @property
     def is_single_role(self) -> bool:
@@ -101,7 +106,7 @@ class Plan:
 
     def steps(self) -> Iterator[PlanStep]:
         """The steps in order. Locks on tables that the plan itself creates are omitted."""
-        tree = self.shipment.tree
+        tree = self.bundle.tree
         created: set[str] = set()
         yield from self._preparation(created)
         for migration in self.marked_done:
@@ -128,9 +133,9 @@ class Plan:
             yield _migration_step(migration, created)
 
     def _preparation(self, created: set[str]) -> Iterator[PlanStep]:
-        tree = self.shipment.tree
+        tree = self.bundle.tree
         if self.roles:
-            yield _step("roles (once for the whole server)", self.shipment.roles.text, created)
+            yield _step("roles (once for the whole server)", self.bundle.roles.text, created)
         if self.repairs:
             yield _step(f"ownership by {self.owner}", "".join(f"{one};\n" for one in self.repairs), created)
         if self.bootstrap:
@@ -152,7 +157,7 @@ class Plan:
 
 
 def make_plan(
-    shipment: Shipment,
+    bundle: SchemaBundle,
     state: SchemaState,
     *,
     post: bool,
@@ -167,27 +172,27 @@ def make_plan(
         MigrationChanged: history in the database is not the history of this release.
         MigrationDirty: a migration stopped half-way and may not simply run again.
     """
-    refuse_newer(shipment, state)
-    refuse_changed(shipment, state)
-    refuse_gap(shipment, state)
+    refuse_newer(bundle, state)
+    refuse_changed(bundle, state)
+    refuse_gap(bundle, state)
     if ownership and ownership.mode is RoleMode.SINGLE:
-        shipment = without_roles(shipment)
+        bundle = without_roles(bundle)
     if ownership and ownership.needs_repair:  # run every file that grants or revokes again
         kept = {key: checksum for key, checksum in state.recorded.items() if key.kind is not ObjectKind.PRIVILEGE}
         state = replace(state, roles=None, bootstrap=None, recorded=kept)
-    dirty = _dirty(shipment, state, on_dirty)
+    dirty = _dirty(bundle, state, on_dirty)
     done = dirty if on_dirty is OnDirty.DONE else ()
     pending = [
-        one for one in shipment.migrations if one not in done and (one.key not in state.migrations or one in dirty)
+        one for one in bundle.migrations if one not in done and (one.key not in state.migrations or one in dirty)
     ]
     wanted = [one for one in pending if one.phase is Phase.PRE or post or state.is_fresh]
     before = tuple(one for one in wanted if one.phase is Phase.PRE or state.is_fresh)
-    objects = changes(shipment.objects, recorded=state.recorded, existing=state.existing, schema=shipment.tree.schema)
+    objects = changes(bundle.objects, recorded=state.recorded, existing=state.existing, schema=bundle.tree.schema)
     return Plan(
-        shipment=shipment,
+        shipment=bundle,
         number=state.number,
-        roles=bool(shipment.roles.text) and (bool(state.missing_roles) or state.roles != shipment.roles.checksum),
-        bootstrap=state.bootstrap != bootstrap_checksum(shipment.tree),
+        roles=bool(bundle.roles.text) and (bool(state.missing_roles) or state.roles != bundle.roles.checksum),
+        bootstrap=state.bootstrap != bootstrap_checksum(bundle.tree),
         first_functions=tuple(one for one in objects.functions if one.comes_first and one.key not in state.existing),
         before=before,
         objects=objects,
@@ -199,19 +204,19 @@ def make_plan(
     )
 
 
-def refuse_newer(shipment: Shipment, state: SchemaState) -> None:
+def refuse_newer(bundle: SchemaBundle, state: SchemaState) -> None:
     """Raise SchemaNewer when the database knows a migration beyond this release."""
-    newer = [one for key, one in sorted(state.migrations.items()) if key.number > shipment.number]
+    newer = [one for key, one in sorted(state.migrations.items()) if key.number > bundle.number]
     if newer:
         raise SchemaNewer(
             f"The database schema is at {newer[-1].label} of release {newer[-1].release}; this release knows "
-            f"migrations up to {shipment.number:04d}. Use the newer release."
+            f"migrations up to {bundle.number:04d}. Use the newer release."
         )
 
 
-def refuse_changed(shipment: Shipment, state: SchemaState) -> None:
+def refuse_changed(bundle: SchemaBundle, state: SchemaState) -> None:
     """Raise MigrationChanged when what was applied is not what this release ships."""
-    shipped = {one.key: one for one in shipment.migrations}
+    shipped = {one.key: one for one in bundle.migrations}
     for key, applied in sorted(state.migrations.items()):
         ours = shipped.get(key)
         if applied.dirty:
@@ -227,7 +232,7 @@ def refuse_changed(shipment: Shipment, state: SchemaState) -> None:
             )
 
 
-def refuse_gap(shipment: Shipment, state: SchemaState) -> None:
+def refuse_gap(shipment: SchemaBundle, state: SchemaState) -> None:
     """Raise MigrationChanged when a stepwise history, shipped or applied, is not one unbroken row of steps (MIG-21)."""
     if not shipment.tree.stepwise:
         return
@@ -241,9 +246,9 @@ def refuse_gap(shipment: Shipment, state: SchemaState) -> None:
         )
 
 
-def _dirty(shipment: Shipment, state: SchemaState, on_dirty: OnDirty) -> tuple[Migration, ...]:
+def _dirty(bundle: SchemaBundle, state: SchemaState, on_dirty: OnDirty) -> tuple[Migration, ...]:
     """The migrations that stopped half-way and go on now."""
-    shipped = {one.key: one for one in shipment.migrations}
+    shipped = {one.key: one for one in bundle.migrations}
     found: list[Migration] = []
     for key, applied in sorted(state.migrations.items()):
         if not applied.dirty:

@@ -50,7 +50,7 @@ class Roles:
 
 
 @dataclass(frozen=True, slots=True)
-class Shipment:
+class SchemaBundle:
     """Everything a tree holds, read once."""
 
     tree: SqlTree
@@ -74,9 +74,9 @@ def packaged_tree() -> SqlTree:
     return SqlTree(files("seapost").joinpath("sql"), allows_single_role=True)
 
 
-def read_tree(tree: SqlTree) -> Shipment:
+def read_tree(tree: SqlTree) -> SchemaBundle:
     """Read every file of `tree`; a missing folder is an empty one."""
-    return Shipment(
+    return SchemaBundle(
         tree=tree,
         roles=_read_roles(tree),
         migrations=discover_migrations(tree.root),

@@ -16,10 +16,10 @@ from multiprocessing.connection import Connection
 from seapost.runtime import dispatching
 from seapost.runtime.cli.failures import Failure, debugging, failure_of
 from seapost.runtime.event_loop import exit_after, run_worker
-from seapost.runtime.loading import load
 from seapost.runtime.logs import configure_logging
 from seapost.runtime.processes.job import LOOPBACK, Job, Started, Stopped, share
 from seapost.runtime.signals import STOP_SIGNALS, StopOrders
+from seapost.runtime.user_code import load
 
 
 class _Parent:

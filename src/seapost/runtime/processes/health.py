@@ -12,7 +12,7 @@ from functools import partial
 from http.client import HTTPConnection, HTTPException
 from typing import Final
 
-from seapost.dispatcher.pulse import Turn
+from seapost.dispatcher.liveness import LoopStatus
 from seapost.runtime.processes.job import LOOPBACK
 from seapost.telemetry.catalog import HEALTHY
 
@@ -31,15 +31,15 @@ class Health:
     def __init__(self, ports: Callable[[], Sequence[int | None]]) -> None:
         self._ports = ports
 
-    def progress(self) -> list[Turn]:
+    def progress(self) -> list[LoopStatus]:
         """The loops of all children. A child that has exited is not hanging: the supervisor replaces it."""
-        turns: list[Turn] = []
+        turns: list[LoopStatus] = []
         for index, answer in enumerate(self._ask("/livez")):
             if isinstance(answer, TimeoutError):
-                turns.append(Turn(f"process {index}", ANSWER_SECONDS_MAX, 0.0))
+                turns.append(LoopStatus(f"process {index}", ANSWER_SECONDS_MAX, 0.0))
             elif isinstance(answer, str):
                 turns += [
-                    Turn(f"process {index}: {one['name']}", one["ageSeconds"], one["limitSeconds"] or math.inf)
+                    LoopStatus(f"process {index}: {one['name']}", one["ageSeconds"], one["limitSeconds"] or math.inf)
                     for one in json.loads(answer)["loops"]
                 ]
         return turns

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from seapost.inbox.pacing import ISOLATED_EVENTS_AFTER_ROLLBACK
+from seapost.inbox.scheduling.pacing import ISOLATED_EVENTS_AFTER_ROLLBACK
 from tests.fault.matrix.fault import Fault
 from tests.fault.matrix.stage import DISPATCHERS
 from tests.kit.bad_handlers import HANG, MISTAKES

@@ -12,13 +12,13 @@ from dataclasses import dataclass, field
 from time import monotonic
 from typing import Final
 
-from seapost.inbox.answers import Answers
-from seapost.inbox.backlog import Call, Pending
 from seapost.inbox.deciding_transaction import DecidingTransaction
 from seapost.inbox.failures import HandlerFailed, HandlerTimedOut, StateChanged, is_lock_conflict
-from seapost.inbox.pacing import CHANGED_PARAMETER, ISOLATED_EVENTS_AFTER_ROLLBACK, STALLED, BatchPace, Pace
+from seapost.inbox.scheduling.answers import Answers
+from seapost.inbox.scheduling.backlog import Call, Pending
+from seapost.inbox.scheduling.pacing import CHANGED_PARAMETER, STALLED, UNSHARED_EVENTS_AFTER_ROLLBACK, BatchPace, Pace
+from seapost.inbox.scheduling.workers import Ended
 from seapost.inbox.transaction import HandlerTransaction
-from seapost.inbox.workers import Ended
 from seapost.telemetry import metrics
 
 STALL_SECONDS: Final = 2.0
@@ -90,8 +90,8 @@ class Running:
             durations[self.events[position].pace].append(seconds)
         for pace, found in durations.items():
             pace.measured(sum(found), len(found), was_serial=self.was_serial and not self.overlapped)
-        if self.transaction.isolate is not None:
-            self.events[self.transaction.isolate].pace.isolate(self.transaction.isolate_reason)
+        if self.transaction.unshared_position is not None:
+            self.events[self.transaction.unshared_position].pace.stop_sharing(self.transaction.unshared_reason)
 
     def explain(self) -> None:
         """Say why a handler of this transaction has stopped sharing transactions."""
@@ -117,7 +117,9 @@ class Running:
             if not event.is_answered and (known := transaction.known.get(event.item.event_id)) is not None:
                 event.answer(answers.known(event.item, known))
         if transaction.callback_error is not None:
-            answers.callback_failed(self.events[transaction.isolate or 0].item.delivery, transaction.callback_error)
+            answers.callback_failed(
+                self.events[transaction.unshared_position or 0].item.delivery, transaction.callback_error
+            )
         overhead_seconds = monotonic() - self.started_at - sum(transaction.durations.values())
         for pace in {event.pace for event in self.events}:
             pace.committed(overhead_seconds)
@@ -150,8 +152,8 @@ class Running:
             return
         for pace in {event.pace for event in suspects}:
             if isinstance(cause, StateChanged | HandlerTimedOut):
-                pace.isolate(
-                    CHANGED_PARAMETER if isinstance(cause, StateChanged) else STALLED, ISOLATED_EVENTS_AFTER_ROLLBACK
+                pace.stop_sharing(
+                    CHANGED_PARAMETER if isinstance(cause, StateChanged) else STALLED, UNSHARED_EVENTS_AFTER_ROLLBACK
                 )
             else:
                 pace.rolled_back(len(events))

@@ -19,9 +19,9 @@ from seapost.database.pool import RoleTimeouts, redact_dsn
 from seapost.database.urls import FALLBACK_VARIABLE, fallback_dsn
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.layers import MANY, Given, Layer, Place, SettingField, fields_of
-from seapost.runtime.loader import find_file, read_layers, validate_section
-from seapost.runtime.maintenance_settings import MaintenanceSettings
+from seapost.runtime.settings.layers import MANY, Given, Layer, Place, SettingField, fields_of
+from seapost.runtime.settings.loader import find_file, read_layers, validate_section
+from seapost.runtime.settings.maintenance import MaintenanceSettings
 from seapost.transport.nats.settings import NatsSettings
 
 DEFAULT_FILE: Final = Path("seapost.toml")

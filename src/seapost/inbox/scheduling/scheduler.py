@@ -24,19 +24,19 @@ from typing import Final
 from psycopg_pool import PoolClosed, PoolTimeout
 
 from seapost.database.sqlstates import DatabaseReadOnly
-from seapost.inbox.answers import DEFERRED, Answers
-from seapost.inbox.backlog import Backlog, Call, Pending
 from seapost.inbox.deciding import DecidingInbox
 from seapost.inbox.deciding_transaction import arrived
 from seapost.inbox.effects import Effects
 from seapost.inbox.examine import Accepted
 from seapost.inbox.failures import UNREACHABLE, HandlerTimedOut, NotOpened, is_lock_conflict, is_serialization_failure
-from seapost.inbox.idleness import Idleness
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.launcher import Launcher
-from seapost.inbox.pacing import SLOW_SECONDS
-from seapost.inbox.running import Running
-from seapost.inbox.workers import CLOSE_SECONDS, Ended, error_of
+from seapost.inbox.scheduling.answers import DEFERRED, Answers
+from seapost.inbox.scheduling.backlog import Backlog, Call, Pending
+from seapost.inbox.scheduling.idleness import Idleness
+from seapost.inbox.scheduling.launcher import Launcher
+from seapost.inbox.scheduling.pacing import SLOW_SECONDS
+from seapost.inbox.scheduling.running import Running
+from seapost.inbox.scheduling.workers import CLOSE_SECONDS, Ended, error_of
 from seapost.model.errors import SeapostError
 
 WATCH_SECONDS: Final = 0.05
@@ -340,8 +340,8 @@ class Scheduler:
         if running.transaction.results:
             running.measure()
             self._settle(running, None)
-            running.events = [running.events[running.transaction.isolate or 0]]
-            running.transaction.durations, running.transaction.isolate = {}, 0
+            running.events = [running.events[running.transaction.unshared_position or 0]]
+            running.transaction.durations, running.transaction.unshared_position = {}, 0
 
     def _abort(self, running: Running, *, is_shutdown: bool = False) -> None:
         if not running.transaction.is_aborted:

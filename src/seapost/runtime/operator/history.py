@@ -20,8 +20,8 @@ from seapost.contracts.receipts import (
 from seapost.model.errors import ContractError, UnknownEvent
 from seapost.model.inspection import ReceiptCheck
 from seapost.runtime.databases import Session
-from seapost.runtime.operating.connections import UNREADABLE, Readers, why_unreadable
-from seapost.runtime.operating.results import DeliveryDetails, EventHistory
+from seapost.runtime.operator.connections import UNREADABLE, Readers, why_unreadable
+from seapost.runtime.operator.results import DeliveryDetails, EventHistory
 from seapost.store import inspection, status
 from seapost.store.inspection import StoredReceipt
 from seapost.store.status import DeliveryRecord, EventRecord

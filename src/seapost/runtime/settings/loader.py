@@ -16,7 +16,7 @@ from pydantic import BaseModel, TypeAdapter, ValidationError
 from pydantic_settings import BaseSettings, InitSettingsSource, SettingsConfigDict, TomlConfigSettingsSource
 
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.layers import MANY, Given, Layer, Place, SettingField, Shape, fields_of
+from seapost.runtime.settings.layers import MANY, Given, Layer, Place, SettingField, Shape, fields_of
 
 __all__ = ["find_file", "load_model"]
 

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from seapost.inbox.examine import Accepted
 from seapost.inbox.handler import Handler
-from seapost.inbox.pacing import EVENTS_MAX, Pace
+from seapost.inbox.scheduling.pacing import EVENTS_MAX, Pace
 from seapost.model.outcome import Outcome
 
 DEADLINE_MARGIN: Final = 1.25

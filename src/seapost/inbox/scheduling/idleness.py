@@ -8,7 +8,7 @@ from time import monotonic
 from typing import Final
 
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.running import Running
+from seapost.inbox.scheduling.running import Running
 from seapost.model.health import HANDLERS_IDLE
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger

@@ -8,8 +8,8 @@ from typing import Final
 
 from seapost.database.doctor.activity import SNAPSHOT_SECONDS
 from seapost.runtime.databases import Session
-from seapost.runtime.operating.diagnosis import Evidence, diagnose
-from seapost.runtime.operating.results import Status
+from seapost.runtime.operator.diagnosis import Evidence, diagnose
+from seapost.runtime.operator.results import Status
 from seapost.store import health, inspection, quarantine, status
 from seapost.store.destination import blocked_keys
 from seapost.store.status import DestinationRecord

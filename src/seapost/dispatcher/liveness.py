@@ -14,7 +14,7 @@ SLACK_SECONDS: Final = 15.0
 
 
 @dataclass(frozen=True, slots=True)
-class Turn:
+class LoopStatus:
     """The age of a loop's last heartbeat, and the limit for that age."""
 
     name: str
@@ -27,7 +27,7 @@ class Turn:
         return self.age_seconds > self.limit_seconds
 
 
-class Pulse:
+class LoopHeartbeat:
     """The heartbeat of one loop."""
 
     def __init__(self, name: str, clock: Callable[[], float]) -> None:
@@ -46,6 +46,6 @@ class Pulse:
         self._at = self._clock()
         self._limit = math.inf
 
-    def turn(self) -> Turn:
+    def status(self) -> LoopStatus:
         """The current state, for the probe."""
-        return Turn(self._name, self._clock() - self._at, self._limit)
+        return LoopStatus(self._name, self._clock() - self._at, self._limit)

@@ -10,8 +10,8 @@ from uuid import UUID
 from seapost.model.errors import InvalidSetting, SchemaMissing
 from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
 from seapost.runtime.databases import Session, acting, examining
-from seapost.runtime.operating.arguments import check_texts
-from seapost.runtime.operating.connections import Readers
+from seapost.runtime.operator.arguments import check_texts
+from seapost.runtime.operator.connections import Readers
 from seapost.runtime.settings import Settings
 from seapost.store import reconcile
 from seapost.upkeep import redelivery as jobs

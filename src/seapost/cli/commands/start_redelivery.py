@@ -19,7 +19,7 @@ from seapost.model.redelivery import JobKind, RedeliveryOptions, RedeliveryPrevi
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, DestinationArgument, DsnOption, JsonOption
 from seapost.runtime.cli.output import Output, Table, rendered
-from seapost.runtime.redelivery import Redelivery
+from seapost.runtime.operator.redelivery import Redelivery
 
 
 def _time(text: str) -> datetime:

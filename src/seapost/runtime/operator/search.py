@@ -9,8 +9,8 @@ from uuid import UUID
 
 from seapost.model.errors import InvalidSetting
 from seapost.model.inspection import EventFilter, EventPage
-from seapost.runtime.operating.arguments import BAD_CURSOR, check_limit, check_texts, check_uuid
-from seapost.runtime.operating.connections import Readers
+from seapost.runtime.operator.arguments import BAD_CURSOR, check_limit, check_texts, check_uuid
+from seapost.runtime.operator.connections import Readers
 from seapost.store import inspection
 
 SEARCH_SECONDS: Final = 0.15

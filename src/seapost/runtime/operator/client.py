@@ -24,8 +24,8 @@ from seapost.model.inspection import (
 )
 from seapost.runtime.databases import acting
 from seapost.runtime.identity import actor_name
-from seapost.runtime.operating.activity import MINUTES_MAX, read_activity
-from seapost.runtime.operating.arguments import (
+from seapost.runtime.operator.activity import MINUTES_MAX, read_activity
+from seapost.runtime.operator.arguments import (
     BAD_CURSOR,
     check_limit,
     check_texts,
@@ -36,10 +36,11 @@ from seapost.runtime.operating.arguments import (
     parse_quarantine_cursor,
     quarantine_cursor,
 )
-from seapost.runtime.operating.connections import UNREADABLE, Readers, why_unreadable
-from seapost.runtime.operating.history import read_history
-from seapost.runtime.operating.overview import read_status
-from seapost.runtime.operating.results import (
+from seapost.runtime.operator.connections import UNREADABLE, Readers, why_unreadable
+from seapost.runtime.operator.history import read_history
+from seapost.runtime.operator.overview import read_status
+from seapost.runtime.operator.redelivery import Redelivery
+from seapost.runtime.operator.results import (
     DeliveryDetails,
     EventDetails,
     EventHistory,
@@ -48,8 +49,7 @@ from seapost.runtime.operating.results import (
     Status,
     page_of,
 )
-from seapost.runtime.operating.search import SEARCH_SECONDS, search_events
-from seapost.runtime.redelivery import Redelivery
+from seapost.runtime.operator.search import SEARCH_SECONDS, search_events
 from seapost.runtime.settings import Settings, resolve_settings
 from seapost.store import destination as controls
 from seapost.store import inspection, quarantine, retention, status

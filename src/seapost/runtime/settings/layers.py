@@ -7,7 +7,6 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from importlib import import_module
 from typing import Any, Final, cast, get_type_hints
 
 from pydantic import BaseModel
@@ -126,10 +125,3 @@ def _shown(value: object) -> str | None:
 
 def _shouted(part: str) -> str:
     return re.sub(r"[^A-Z0-9]", "_", part.upper())
-
-
-def __getattr__(name: str) -> object:
-    """Released names that moved to `loader`, which imports this module."""
-    if name in {"environment_layer", "file_layer", "merged"}:
-        return getattr(import_module("seapost.runtime.loader"), name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -17,9 +17,15 @@ from seapost.inbox.guard import DatabaseTraits
 from seapost.inbox.handler import Handler
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import open_transaction, open_transaction_async
-from seapost.inbox.pacing import DECIDING_TRANSACTION_SECONDS, EVENTS_MAX, TRANSACTION_SECONDS, BatchPace, Pace
+from seapost.inbox.scheduling.pacing import (
+    DECIDING_TRANSACTION_SECONDS,
+    EVENTS_MAX,
+    TRANSACTION_SECONDS,
+    BatchPace,
+    Pace,
+)
+from seapost.inbox.scheduling.workers import Ended, Workers, error_of
 from seapost.inbox.transaction import HandlerTransaction, Open
-from seapost.inbox.workers import Ended, Workers, error_of
 
 
 class Launcher:

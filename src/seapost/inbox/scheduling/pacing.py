@@ -29,8 +29,8 @@ EVENTS_MAX: Final = 256
 SLOW_SECONDS: Final = 0.05
 SERIAL_SECONDS: Final = 5.0
 SERIAL_CALL_SECONDS_MAX: Final = 0.005
-ISOLATED_EVENTS: Final = 32
-ISOLATED_EVENTS_AFTER_ROLLBACK: Final = 500
+UNSHARED_EVENTS: Final = 32
+UNSHARED_EVENTS_AFTER_ROLLBACK: Final = 500
 WIDTH_MIN: Final = 2
 CALLS_PER_BUDGET: Final = 200
 """One transaction of calls this quick keeps a processor busy; slower calls get proportionally more transactions."""
@@ -54,20 +54,20 @@ class Pace:
         self.budget_seconds = self._budget_seconds_min = budget_seconds
         self._events_max = self._events = events_max
         self.reason: str | None = None
-        self._isolated = 0
+        self._unshared_events = 0
         self._serial_until = -math.inf
 
     @property
     def size(self) -> int:
         """Events for the next transaction."""
-        if self.seconds is None or self.seconds >= SLOW_SECONDS or self._isolated > 0:
+        if self.seconds is None or self.seconds >= SLOW_SECONDS or self._unshared_events > 0:
             return 1
         return min(self._events, int(self.budget_seconds / max(self.seconds, 1e-6)))
 
     @property
     def is_serial(self) -> bool:
         """Whether shared transactions take turns because they need the same locks."""
-        return monotonic() < self._serial_until and self._isolated == 0
+        return monotonic() < self._serial_until and self._unshared_events == 0
 
     @property
     def width(self) -> float:
@@ -82,9 +82,9 @@ class Pace:
         """A transaction spent `seconds` in `calls` calls of the handler."""
         mean, weight = seconds / calls, calls / (calls + 3)
         self.seconds = mean if self.seconds is None else self.seconds + weight * (mean - self.seconds)
-        self._isolated = max(0, self._isolated - calls)
+        self._unshared_events = max(0, self._unshared_events - calls)
         if was_serial and min(mean, self.seconds) > SERIAL_CALL_SECONDS_MAX:
-            self.isolate(LOCK_CONFLICTS, ISOLATED_EVENTS_AFTER_ROLLBACK)
+            self.stop_sharing(LOCK_CONFLICTS, UNSHARED_EVENTS_AFTER_ROLLBACK)
 
     def committed(self, overhead_seconds: float) -> None:
         """A transaction committed, having spent so long outside its handlers."""
@@ -100,12 +100,12 @@ class Pace:
         """A shared transaction lost a lock conflict."""
         self._serial_until = monotonic() + SERIAL_SECONDS
         if was_serial:  # the other party is not this inbox
-            self.isolate(LOCK_CONFLICTS, ISOLATED_EVENTS_AFTER_ROLLBACK)
+            self.stop_sharing(LOCK_CONFLICTS, UNSHARED_EVENTS_AFTER_ROLLBACK)
 
-    def isolate(self, reason: str, events: int = ISOLATED_EVENTS) -> None:
+    def stop_sharing(self, reason: str, events: int = UNSHARED_EVENTS) -> None:
         """Give each of the next events a transaction of its own."""
         self.reason = reason
-        self._isolated = max(self._isolated, events)
+        self._unshared_events = max(self._unshared_events, events)
 
 
 class BatchPace(Pace):

@@ -1,0 +1,1 @@
+"""The operator client, `Operator`, and the queries behind it."""
