@@ -54,7 +54,7 @@ class HandlerTransaction:
         position: of the event whose handler is running.
         since: when the present step began.
         is_waiting: it has no connection yet.
-        is_aborted: set by the scheduler; no further step starts.
+        is_aborted: `abort` was called; no further step starts.
         known: receipts of the events that were applied before.
         results: by position: None or the answer for an applied event, else why it has no receipt.
         durations: seconds that each handler took, by position.
@@ -91,6 +91,16 @@ class HandlerTransaction:
         self._is_traced = tracing.is_recording()
         self._monitor = StatementMonitor()
         self._opened: Any = None
+
+    def abort(self) -> None:
+        """Start no further step. The caller interrupts the one in progress."""
+        self.is_aborted = True
+
+    def keep_callback_position(self) -> int:
+        """Forget all handlers except the one that has a commit callback, and return its former position."""
+        position = self.unshared_position or 0
+        self.durations, self.unshared_position = {}, 0
+        return position
 
     async def run(self, open_transaction: Open) -> None:
         """Run to the commit.

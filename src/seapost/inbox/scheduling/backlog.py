@@ -44,6 +44,19 @@ class Call:
         """Time to the deadline, if there is one."""
         return None if self.deadline == math.inf else self.deadline - monotonic()
 
+    def expect(self, events: int) -> None:
+        """Begin to wait for the scheduler to answer so many events."""
+        self.unanswered, self.is_closed = events, False
+        self.answered.clear()
+
+    def record(self, position: int, outcome: Outcome) -> None:
+        """Set or replace the outcome of an event that the scheduler does not have to answer."""
+        self.outcomes[position] = outcome
+
+    def close(self) -> None:
+        """Stop waiting for the scheduler."""
+        self.is_closed = True
+
     def has_time_for(self, seconds: float | None) -> bool:
         """Whether to start a handler that usually takes so long. In the first half of a call any handler starts."""
         return self.deadline - monotonic() >= min((seconds or 0.0) * DEADLINE_MARGIN, self.timeout_seconds / 2)

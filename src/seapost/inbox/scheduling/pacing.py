@@ -86,6 +86,11 @@ class Pace:
         if was_serial and min(mean, self.seconds) > SERIAL_CALL_SECONDS_MAX:
             self.stop_sharing(LOCK_CONFLICTS, UNSHARED_EVENTS_AFTER_ROLLBACK)
 
+    def still_running(self, seconds: float) -> None:
+        """A call has run for so long. If it is the first and is slow, other events need not wait for its end."""
+        if self.seconds is None and seconds >= SLOW_SECONDS:
+            self.seconds = seconds
+
     def committed(self, overhead_seconds: float) -> None:
         """A transaction committed, having spent so long outside its handlers."""
         wanted = min(max(BUDGET_PER_OVERHEAD * overhead_seconds, self._budget_seconds_min), BUDGET_SECONDS_MAX)

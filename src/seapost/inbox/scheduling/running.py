@@ -79,6 +79,14 @@ class Running:
         """Whether the step has taken longer than a whole call may."""
         return self.step_seconds > self.call.timeout_seconds
 
+    def overlap(self, other: Running) -> None:
+        """Record that both transactions ran at the same time."""
+        self.overlapped = other.overlapped = True
+
+    def keep_callback_event(self) -> None:
+        """After the commit, drop all events except the one whose commit callback is still running."""
+        self.events = [self.events[self.transaction.keep_callback_position()]]
+
     def measure(self) -> None:
         """Tell each handler's pace what the transaction observed."""
         if isinstance(pace := self.events[0].pace, BatchPace):

@@ -34,7 +34,7 @@ from seapost.inbox.scheduling.answers import DEFERRED, Answers
 from seapost.inbox.scheduling.backlog import Backlog, Call, Pending
 from seapost.inbox.scheduling.idleness import Idleness
 from seapost.inbox.scheduling.launcher import Launcher
-from seapost.inbox.scheduling.pacing import SLOW_SECONDS
+from seapost.inbox.scheduling.pacing import EVENTS_MAX
 from seapost.inbox.scheduling.running import Running
 from seapost.inbox.scheduling.workers import CLOSE_SECONDS, Ended, error_of
 from seapost.model.errors import SeapostError
@@ -103,8 +103,7 @@ class Scheduler:
         events = self._admit(call, items, await self._still_running(call, items))
         if not events:
             return
-        call.unanswered, call.is_closed = len(events), False
-        call.answered.clear()
+        call.expect(len(events))
         unprepared = [event for event in events if event.item.handler.prepare is not None]
         self._backlog.add(call, (event for event in events if event.item.handler.prepare is None))
         preparing = asyncio.create_task(self._effects.prepare(call, unprepared, self._prepared)) if unprepared else None
@@ -121,7 +120,7 @@ class Scheduler:
                     self._abort(running, is_shutdown=call.is_stopping())
             raise
         finally:
-            call.is_closed = True
+            call.close()
             self._backlog.remove(call)
             if call.unanswered:
                 self._withdraw(call, events)
@@ -168,22 +167,21 @@ class Scheduler:
         for position, item in items.items():
             event_id, handler = item.delivery.event_id, item.handler
             if event_id.int in still_running and still_running[event_id.int].is_shared_batch:
-                call.outcomes[position] = DEFERRED
+                call.record(position, DEFERRED)
                 continue
             pace = self._paces[handler.event]
             group = id(pace) if handler.batch_max else handler.is_async  # keeps the events of a batch together
-            event = Pending(item, call, position, pace, (group, event_id.int))
+            order, partition = (group, event_id.int), None
             try:
                 if event_id.int in still_running or refuses(event_id):
                     raise HandlerTimedOut
                 if isinstance(inbox, DecidingInbox):
-                    event.order, event.partition = inbox.order(arrived(item)), inbox.partition(arrived(item))
+                    order, partition = inbox.order(arrived(item)), inbox.partition(arrived(item))
             except Exception as error:  # noqa: BLE001 - `order` is application code
-                call.outcomes[position] = self._answers.failed(item.delivery, error)
+                call.record(position, self._answers.failed(item.delivery, error))
                 continue
-            if event_id.int in self._suspects:
-                event.size_max = 1
-            events.append(event)
+            size_max = 1 if event_id.int in self._suspects else EVENTS_MAX
+            events.append(Pending(item, call, position, pace, order, partition, size_max))
         return events
 
     def _prepared(self, event: Pending) -> None:
@@ -202,7 +200,8 @@ class Scheduler:
             self._open_failures += 1
             outcome = self._answers.unavailable(PoolTimeout("no connection before the deadline of the call"))
             self._withdraw(call, events)
-            call.outcomes.update((event.position, outcome) for event in events)
+            for event in events:
+                call.record(event.position, outcome)
         for running in self._running:
             if running.call is call and not running.transaction.is_waiting and not running.is_shared_batch:
                 current = running.current
@@ -239,8 +238,9 @@ class Scheduler:
                 is_marked_idle=self._idleness.exhausts_pool,
             )
             running = Running(events, transaction, ended, self._answers, first.pace.is_serial)
+            if self._running:
+                running.overlap(self._running[0])
             self._running.append(running)
-            running.overlapped = self._running[0].overlapped = len(self._running) > 1
             ended.add_done_callback(partial(self._ended, running))
         if self._running and self._timer is None:
             self._timer = asyncio.get_running_loop().call_later(WATCH_SECONDS, self._watch)
@@ -313,8 +313,8 @@ class Scheduler:
         for running in watched:
             transaction, current = running.transaction, running.current
             in_handler = transaction.position is not None
-            if in_handler and current and current.pace.seconds is None and running.step_seconds >= SLOW_SECONDS:
-                current.pace.seconds = running.step_seconds
+            if in_handler and current:
+                current.pace.still_running(running.step_seconds)
             if running.is_stalled and transaction.link is not None and transaction.link.is_committed:
                 self._release_from_callback(running)
             is_holding_others = len(running.events) > 1 and (
@@ -340,14 +340,13 @@ class Scheduler:
         if running.transaction.results:
             running.measure()
             self._settle(running, None)
-            running.events = [running.events[running.transaction.unshared_position or 0]]
-            running.transaction.durations, running.transaction.unshared_position = {}, 0
+            running.keep_callback_event()
 
     def _abort(self, running: Running, *, is_shutdown: bool = False) -> None:
         if not running.transaction.is_aborted:
             if is_shutdown and not running.transaction.is_waiting:
                 self.abandoned += len(running.events)
-            running.transaction.is_aborted = True
+            running.transaction.abort()
             task = asyncio.create_task(self._roll_back(running, was_waiting=running.transaction.is_waiting))
             self._aborting.add(task)
             task.add_done_callback(self._aborting.discard)
