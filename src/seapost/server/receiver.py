@@ -112,11 +112,11 @@ class _Receiver:
         return await self._guarded(request, self._read, RECEIPT_BODY_BYTES_MAX)
 
     async def live(self) -> dict[str, str]:
-        """The process answers; says nothing about databases, so that their outage restarts nobody."""
+        """Succeeds while the process runs. Ignores databases, so that their outage causes no restart."""
         return {"status": "ok"}
 
     async def ready(self) -> Response:
-        """Every inbox can do work."""
+        """Succeeds if every inbox is ready."""
         if (error := await self._probe.failure()) is not None:
             reference = new_reference()
             _log.warning(LogEvent.REQUEST_FAILED, path="/readyz", reference=reference, exc_info=error)
@@ -124,7 +124,7 @@ class _Receiver:
         return Response('{"status":"ok"}', media_type="application/json")
 
     async def metrics(self) -> Response:
-        """What the process counted."""
+        """The metrics of this process, in the Prometheus text format."""
         await asyncio.gather(*(versions.start_sampling() for versions in self._receivings.values()))
         return Response(metrics.exposition(), headers={"content-type": metrics.CONTENT_TYPE})
 

@@ -143,7 +143,7 @@ def new_reference(label: str = "") -> str:
 
 
 def describe_error(error: BaseException) -> list[dict[str, Any]]:
-    """An exception and its causes by type, SQLSTATE and place in the code; never by message."""
+    """An exception and its causes by type, SQLSTATE and source location; never by message."""
     return _describe(error, 0, messages=False, database_messages=False)
 
 
@@ -189,7 +189,7 @@ def _members(error: BaseException) -> tuple[BaseException, ...]:
 
 
 def _frames(trace: TracebackType | None) -> list[str]:
-    """The innermost places of a traceback as `module:function:line`, outermost first."""
+    """The innermost frames of a traceback as `module:function:line`, outermost first."""
     places = [
         f"{frame.f_globals.get('__name__', '?')}:{frame.f_code.co_qualname}:{line}"
         if hasattr(frame.f_code, "co_qualname")
