@@ -63,7 +63,7 @@ class AsyncEventConsumer(BaseConsumer):
             base_url, token, subscription_id, handler, capacity=capacity, wait=wait, on_error=on_error, ca=ca
         )
         self._events: asyncio.Queue[ReceivedEvent] = asyncio.Queue()
-        self._places = asyncio.Event()
+        self._free_slots = asyncio.Event()
         self._nudge = asyncio.Event()
         self._ended = asyncio.Event()
         self._socket: AsyncSocket | None = None
@@ -80,10 +80,10 @@ class AsyncEventConsumer(BaseConsumer):
         try:
             await self._watch(serving)
             await self._end(serving)
-            await self._let_handlers_end()
+            await self._wait_for_handlers()
         except OrbitSdkError:
             self._core.wind_down()
-            await self._let_handlers_end()
+            await self._wait_for_handlers()
             raise
         finally:
             self._close()
@@ -113,7 +113,7 @@ class AsyncEventConsumer(BaseConsumer):
     def _forget(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
         self._reports.discard(task)
-        self._places.set()
+        self._free_slots.set()
         self._nudge.set()
 
     def _call_on_error(self, event: ReceivedEvent | None, error: Exception) -> None:
@@ -152,7 +152,7 @@ class AsyncEventConsumer(BaseConsumer):
         with contextlib.suppress(asyncio.CancelledError):
             await serving
 
-    async def _let_handlers_end(self) -> None:
+    async def _wait_for_handlers(self) -> None:
         while self._is_finishing:
             self._nudge.clear()
             with contextlib.suppress(TimeoutError):
@@ -162,11 +162,11 @@ class AsyncEventConsumer(BaseConsumer):
         """Connect, serve the connection, and reconnect."""
         while not self._core.finished_draining:
             try:
-                await self._converse(await dial_async(self._access, OPEN_SECONDS))
+                await self._serve_connection(await dial_async(self._access, OPEN_SECONDS))
             except OrbitSdkError as error:
                 await asyncio.sleep(self._core.lost(error))
 
-    async def _converse(self, socket: AsyncSocket) -> None:
+    async def _serve_connection(self, socket: AsyncSocket) -> None:
         """Serve one connection until it ends, which is always an error."""
         puller = asyncio.create_task(self._keep_pulling(socket))
         self._socket = socket
@@ -179,7 +179,7 @@ class AsyncEventConsumer(BaseConsumer):
                     continue
                 for reply in replies:
                     await socket.send(reply)
-                self._places.set()
+                self._free_slots.set()
             raise ended_by(self._core.problem)
         except SocketClosed as error:
             raise closing(error, self._core.problem) from error
@@ -195,8 +195,8 @@ class AsyncEventConsumer(BaseConsumer):
         """Pull as soon as slots are free; slots that become free together are filled by one pull."""
         with contextlib.suppress(SocketClosed):
             while True:
-                await self._places.wait()
-                self._places.clear()
+                await self._free_slots.wait()
+                self._free_slots.clear()
                 for request in self._core.requests():
                     await socket.send(request)
                 if self._core.draining:
@@ -215,7 +215,7 @@ class AsyncEventConsumer(BaseConsumer):
                     raise
             else:
                 await self._acknowledge(event)
-            self._places.set()
+            self._free_slots.set()
             if self._core.draining:
                 self._nudge.set()
 
@@ -272,10 +272,10 @@ class EventConsumer(BaseConsumer):
         threading.Thread(target=self._report_connection_errors, name="orbit-on-error", daemon=True).start()
         try:
             self._serve()
-            self._let_handlers_end()
+            self._wait_for_handlers()
         except OrbitSdkError:
             self._core.wind_down()
-            self._let_handlers_end()
+            self._wait_for_handlers()
             raise
         finally:
             self._close()
@@ -311,7 +311,7 @@ class EventConsumer(BaseConsumer):
                     self._loop.complete("on_error", self._on_error(None, error))
             self._reports.discard(error)
 
-    def _let_handlers_end(self) -> None:
+    def _wait_for_handlers(self) -> None:
         while self._is_finishing:
             time.sleep(TICK_SECONDS)
 
@@ -319,14 +319,14 @@ class EventConsumer(BaseConsumer):
         """Connect, serve the connection, and reconnect."""
         while not self._core.finished_draining:
             try:
-                self._converse(dial(self._access, OPEN_SECONDS))
+                self._serve_connection(dial(self._access, OPEN_SECONDS))
             except OrbitSdkError as error:
                 with self._lock:
                     until = time.monotonic() + self._core.lost(error)
                 while (left := until - time.monotonic()) > 0 and not self._core.finished_draining:
                     time.sleep(min(left, TICK_SECONDS))
 
-    def _converse(self, socket: Socket) -> None:
+    def _serve_connection(self, socket: Socket) -> None:
         """Serve one connection until it ends or draining has finished."""
         self._socket = socket
         try:

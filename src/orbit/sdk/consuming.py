@@ -47,7 +47,7 @@ def log_failure(event: ReceivedEvent | None, error: Exception) -> None:
 
 
 @dataclass(slots=True)
-class _Place:
+class _Slot:
     """One running event: the object passed to its handler, and the newest proof."""
 
     event: ReceivedEvent
@@ -73,14 +73,14 @@ class Consumption:
         self._capacity = capacity
         self._wait = wait
         self._on_error = log_failure if on_error is None else on_error
-        self._running: dict[str, _Place] = {}
+        self._running: dict[str, _Slot] = {}
         self._unanswered: dict[str, Proof] = {}
         self._failed: list[Proof] = []
         self._allows_nack = False
         self._numbers = 0
         self._pull: str | None = None
         self._connected_at: float | None = None
-        self._last_sign = 0.0
+        self._last_activity_at = 0.0
         self._frame_at: float | None = None
         self._delivery_at: float | None = None
         self._last_pull_reason: str | None = None
@@ -99,7 +99,7 @@ class Consumption:
         self._allows_nack = subprotocol == NACK_PROTOCOL
         self.problem = None
         self._pull = None
-        self._last_sign = time.monotonic()
+        self._last_activity_at = time.monotonic()
         return frames.hello(self._next_id(), self._subscription_id, self._capacity, CLIENT_NAME)
 
     def lost(self, error: OrbitSdkError) -> float:
@@ -123,13 +123,13 @@ class Consumption:
     @property
     def silent(self) -> Unreachable | None:
         """An error if the connection is open but an expected frame is overdue (F60); otherwise None."""
-        owes_pull = self._pull is not None
-        if not owes_pull and not self._unanswered and self._connected_at is not None:
+        is_pull_outstanding = self._pull is not None
+        if not is_pull_outstanding and not self._unanswered and self._connected_at is not None:
             return None
-        patience = PATIENCE_SECONDS + (self._wait if owes_pull else 0.0)
-        if time.monotonic() - self._last_sign < patience:
+        timeout = PATIENCE_SECONDS + (self._wait if is_pull_outstanding else 0.0)
+        if time.monotonic() - self._last_activity_at < timeout:
             return None
-        return Unreachable(f"no frame was received on the open connection for {patience:g} s")
+        return Unreachable(f"no frame was received on the open connection for {timeout:g} s")
 
     # Frames
 
@@ -137,7 +137,7 @@ class Consumption:
         """Process one frame. Return the event to start a handler for, and frames to send. Raises BadFrame."""
         frame = frames.read(text)
         self._frame_at = time.time()
-        self._last_sign = time.monotonic()
+        self._last_activity_at = time.monotonic()
         if isinstance(frame, ReceivedEvent):
             return self._delivered(frame), []
         if isinstance(frame, AckAnswer):
@@ -167,7 +167,7 @@ class Consumption:
         if free < 1 or self._pull is not None or self.draining or self._connected_at is None:
             return None
         self._pull = self._next_id()
-        self._last_sign = time.monotonic()
+        self._last_activity_at = time.monotonic()
         return frames.pull(self._pull, free, self._wait)
 
     def _confirmed(self) -> list[str]:
@@ -180,14 +180,14 @@ class Consumption:
         self._delivery_at = self._frame_at
         if event.attempts > 1:
             self._redelivered += 1
-        place = self._running.get(event.event_id)
-        if place is not None:
-            place.newest = event
+        slot = self._running.get(event.event_id)
+        if slot is not None:
+            slot.newest = event
             return None
         if self.draining:
             self._failed.append(event.proof)
             return None
-        self._running[event.event_id] = _Place(event, event)
+        self._running[event.event_id] = _Slot(event, event)
         return event
 
     def _answered(self, answer: AckAnswer) -> None:
@@ -224,15 +224,15 @@ class Consumption:
 
     def failed(self, event: ReceivedEvent) -> None:
         """The handler raised or was not started: no ACK, and a NACK with the newest proof."""
-        if (place := self._running.pop(event.event_id, None)) is not None:
-            self._failed.append(place.newest.proof)
+        if (slot := self._running.pop(event.event_id, None)) is not None:
+            self._failed.append(slot.newest.proof)
 
     def log_slow_handlers(self) -> None:
         """Warn once of each handler that outlasts its lease: `capacity` hung handlers stop all consumption."""
-        for place in self._running.values():
-            if not place.is_logged and time.monotonic() - place.started_at > LEASE_SECONDS:
-                place.is_logged = True
-                _log.warning("the handler of %r is still running after %g s", place.event, LEASE_SECONDS)
+        for slot in self._running.values():
+            if not slot.is_logged and time.monotonic() - slot.started_at > LEASE_SECONDS:
+                slot.is_logged = True
+                _log.warning("the handler of %r is still running after %g s", slot.event, LEASE_SECONDS)
 
     def report(self, event: ReceivedEvent | None, error: Exception) -> None:
         """Call `on_error`, or log if there is none. Neither can stop the consumer."""
@@ -244,7 +244,7 @@ class Consumption:
     def _ack(self, proof: Proof) -> str:
         request_id = self._next_id()
         if not self._unanswered:
-            self._last_sign = time.monotonic()
+            self._last_activity_at = time.monotonic()
         self._unanswered[request_id] = proof
         return frames.ack(request_id, proof)
 

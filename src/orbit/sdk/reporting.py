@@ -53,7 +53,7 @@ class Reporter:
                 lease_seconds = 0.0
             pause = min(max(lease_seconds / 3, HEARTBEAT_SECONDS_MIN), HEARTBEAT_SECONDS_MAX)
 
-    async def can_give_back(self, claim: TaskClaim) -> bool:
+    async def can_release(self, claim: TaskClaim) -> bool:
         """Whether the task is known to have another attempt. Releasing its last one would fail it permanently."""
         try:
             async with asyncio.timeout(HEARTBEAT_SECONDS_MIN):

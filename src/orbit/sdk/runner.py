@@ -251,7 +251,7 @@ class TaskRunner:
 
     async def _attempt(self, reporter: Reporter, handler: TaskHandler, claim: TaskClaim) -> None:
         lease = asyncio.create_task(reporter.keep_lease(claim))
-        working = asyncio.create_task(self._run_or_give_back(reporter, handler, claim, lease))
+        working = asyncio.create_task(self._run_or_release(reporter, handler, claim, lease))
         try:
             result = await working
             if self._is_closed:  # the handler was cancelled, so its return does not show that the work is done
@@ -269,11 +269,11 @@ class TaskRunner:
             except Exception:  # noqa: BLE001 - the user's code
                 _log.exception("on_receipt failed")
 
-    async def _run_or_give_back(
+    async def _run_or_release(
         self, reporter: Reporter, handler: TaskHandler, claim: TaskClaim, lease: asyncio.Task[None]
     ) -> TaskResult:
         if self._deadline is not None:
-            if await reporter.can_give_back(claim):
+            if await reporter.can_release(claim):
                 return TaskResult(claim, outcome="failed", retryable=True, result={"error": "WorkerStopped"})
             _log.info("starting task %s despite the stop: this may be its last attempt", claim.task_id)
         return await self._result_of(handler, claim, lease)

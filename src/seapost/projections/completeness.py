@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 COMPLETE: Final = "complete_for_supported_scope"
 SEMANTIC_VERSION: Final = "1"
-_NOTHING_ASKED: Final = CheckResult(passed=True, digest=hashlib.sha256(b"").hexdigest())
+_NO_CHECK_RESULT: Final = CheckResult(passed=True, digest=hashlib.sha256(b"").hexdigest())
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,15 +118,15 @@ def compare(connection: Connection[Any], projection: Projection) -> Comparison:
     with _snapshot(connection):
         semantic = _semantic(connection, projection)
         found = store.query(connection, target=projection.target, semantic=semantic)
-    moment: dict[str, str] = found["completenessAsOf"] or {}
+    as_of: dict[str, str] = found["completenessAsOf"] or {}
     return Comparison(
         verification_state=found["verificationState"],
         snapshot_currency=found["snapshotCurrency"],
         completeness=found["projectionCompleteness"],
         integrity=found["integrity"],
         reason=found["verificationReason"],
-        snapshot_id=moment.get("snapshotId"),
-        evaluated_at=moment.get("evaluatedAt"),
+        snapshot_id=as_of.get("snapshotId"),
+        evaluated_at=as_of.get("evaluatedAt"),
     )
 
 
@@ -152,13 +152,13 @@ def _semantic(connection: Connection[Any], projection: Projection) -> dict[str, 
     name = "none" if check is None else f"{check.__module__}.{check.__qualname__}"
     try:
         with connection.transaction():
-            sense = _NOTHING_ASKED if check is None else check(connection)
+            checked = _NO_CHECK_RESULT if check is None else check(connection)
     except Exception:  # noqa: BLE001 - a check may raise anything; its result is then unknown
         return None
     return {
         "id": name,
         "version": SEMANTIC_VERSION,
         "digest": hashlib.sha256(f"{name}@{SEMANTIC_VERSION}".encode()).hexdigest(),
-        "state": "passed" if sense.passed else "failed",
-        "resultDigest": sense.digest,
+        "state": "passed" if checked.passed else "failed",
+        "resultDigest": checked.digest,
     }

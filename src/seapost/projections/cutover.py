@@ -120,7 +120,7 @@ class Cutover:
             psycopg.errors.LockNotAvailable: another transaction kept a lock; that step changed nothing.
         """
         _ = self._projection.inbox.close()
-        say = _say_nothing if tell is None else tell
+        report = _ignore_progress if tell is None else tell
         settings = self._settings
         with (
             self._pool(size_max=2, role=settings.operator_role) as operator,
@@ -130,14 +130,14 @@ class Cutover:
             phase = self._phase(operator)
             if phase in {Phase.DRAINING_SHADOW, Phase.CATCHING_UP}:
                 frozen = self._step(operator, lambda c: self._freeze(c, token))
-                say(f"frozen; {frozen.rest} events to catch up")
+                report(f"frozen; {frozen.rest} events to catch up")
                 self._catch_up(consumer, operator, token, frozen)
-                say("caught up; the active version is stopped")
+                report("caught up; the active version is stopped")
             if phase is not Phase.SWITCHED:
                 proof = self._prove()
-                say(f"proved: {proof.result}")
+                report(f"proved: {proof.result}")
                 _ = self._step(operator, lambda c: self._switch(c, token, proof))
-                say(f"switched to version {self._projection.target.version}")
+                report(f"switched to version {self._projection.target.version}")
             with operator.connection() as connection:
                 finish_if_followed(connection, self._projection.target.name, actor=self._actor)
 
@@ -215,13 +215,13 @@ class Cutover:
             actor=self._actor,
         )
 
-    def _step(self, pool: SyncPool, act: Callable[[Connection[Any]], ResultT]) -> ResultT:
+    def _step(self, pool: SyncPool, action: Callable[[Connection[Any]], ResultT]) -> ResultT:
         """Run one step in its own transaction, retrying a few times after a lock timeout or deadlock."""
         for attempt in range(ATTEMPTS_MAX):
             try:
                 with pool.connection() as connection, connection.transaction():
                     _ = connection.execute(_LOCK_TIMEOUT, (LOCK_TIMEOUT,))
-                    return act(connection)
+                    return action(connection)
             except (errors.LockNotAvailable, errors.DeadlockDetected):
                 if attempt == ATTEMPTS_MAX - 1:
                     raise
@@ -236,5 +236,5 @@ def finish_if_followed(connection: Connection[Any], name: str, *, actor: str) ->
         store.finish(connection, name=name, token=found.token, actor=actor)
 
 
-def _say_nothing(_: str) -> None:
+def _ignore_progress(_: str) -> None:
     """The default progress callback."""

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 IDLE_SECONDS: Final = 0.2
 OVERLAP_SECONDS: Final = 60.0
-WHOLE_SECONDS: Final = 60.0
+FULL_PASS_SECONDS: Final = 60.0
 BACKOFF_SECONDS_MAX: Final = 5.0
 _TIMESTAMP_SHIFT: Final = 80
 
@@ -50,7 +50,7 @@ class Feed:
         self._pool = pool
         self._token = token
         self._feeder = Feeder(projection, pool, token, on_poison=on_poison, is_bounded=is_bounded)
-        self._whole_at = 0.0
+        self._full_pass_at = 0.0
 
     def run(self, stop: Event) -> None:
         """Poll until `stop` is set.
@@ -75,9 +75,9 @@ class Feed:
     def once(self) -> int:
         """Run one pass and return the number of events applied."""
         now = time.monotonic()
-        after = _moments_ago(OVERLAP_SECONDS)
-        if now >= self._whole_at:
-            after, self._whole_at = FIRST, now + WHOLE_SECONDS
+        after = _lowest_id_since(OVERLAP_SECONDS)
+        if now >= self._full_pass_at:
+            after, self._full_pass_at = FIRST, now + FULL_PASS_SECONDS
         return self._pass(after)
 
     def catch_up(self) -> int:
@@ -99,7 +99,7 @@ class Feed:
         return applied
 
 
-def _moments_ago(seconds: float) -> UUID:
+def _lowest_id_since(seconds: float) -> UUID:
     """The lowest UUIDv7 with a timestamp `seconds` ago."""
     milliseconds = int((time.time() - seconds) * 1000)
     return UUID(int=max(0, milliseconds) << _TIMESTAMP_SHIFT)

@@ -41,7 +41,7 @@ TRANSIENT: Final = (psycopg.OperationalError, psycopg.errors.LockNotAvailable, p
 """Errors that no event caused: a lost server or session, a timeout, a deadlock, a serialization failure."""
 
 
-WHOLE: Final = Slot(0, 1)
+ALL_AGGREGATES: Final = Slot(0, 1)
 """All aggregates."""
 
 
@@ -93,7 +93,7 @@ class Feeder:
         pool: SyncPool,
         token: UUID,
         *,
-        slot: Slot = WHOLE,
+        slot: Slot = ALL_AGGREGATES,
         batch: int = BATCH_DEFAULT,
         on_poison: OnPoison = OnPoison.STOP,
         is_bounded: bool = False,

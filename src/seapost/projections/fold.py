@@ -93,11 +93,11 @@ class Fold:
                 connection, target=self._target, token=token, event_ids=[item.event_id for item in ordered], keys=keys
             )
             reached = dict(zip(keys, met, strict=True))
-            due, gaps, passed = _sorted_out(ordered, dict(reached))
+            due, gaps, passed = _partition(ordered, dict(reached))
             if passed:
                 self._require_receipts(connection, token, passed)
-            moment = inbox_store.committed_at(connection)
-            done, held = self._mutate(mutate, due, prepared, write_timestamp(moment))
+            timestamp = inbox_store.committed_at(connection)
+            done, held = self._mutate(mutate, due, prepared, write_timestamp(timestamp))
             self._refuse_appends(connection)
             if done:
                 _ = store.advance(connection, target=self._target, advances=_advances(done, reached))
@@ -190,7 +190,7 @@ class Fold:
         _ = inbox_store.record(connection, consumer=inbox.key, receipts=new)
 
 
-def _sorted_out(
+def _partition(
     ordered: Sequence[Folded], reached: dict[AggregateKey, int]
 ) -> tuple[list[Folded], list[Gap], list[Folded]]:
     """Partition the events into those that are due, those behind a gap, and those whose revision is already reached."""

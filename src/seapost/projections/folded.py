@@ -70,7 +70,7 @@ class Folded:
             event = handler.upcast(event)
         except Exception as error:  # the application's code; a rebuild reports the event instead of crashing
             raise ContractError(f"An upcaster raised {type(error).__name__}", rule="upcaster") from error
-        key, revision = _place(opened)
+        key, revision = _key_and_revision(opened)
         return cls(source.event_id, event, source.envelope, source.digest.hex(), handler, key=key, revision=revision)
 
     @classmethod
@@ -117,7 +117,7 @@ class Folded:
         )
 
 
-def _place(opened: EnvelopeText) -> tuple[AggregateKey, int]:
+def _key_and_revision(opened: EnvelopeText) -> tuple[AggregateKey, int]:
     """The aggregate and revision of a parsed envelope."""
     if opened.head is None or opened.tail is None:
         exact = whole(opened)

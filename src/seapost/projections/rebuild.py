@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from seapost.projections.projection import Projection
 
 WORKERS_MAX: Final = 16
-LOOK_SECONDS: Final = 0.5
+PROGRESS_SECONDS: Final = 0.5
 ATTEMPTS_MAX: Final = 6
 BACKOFF_SECONDS: Final = 0.2
 RATE_SLICE_SECONDS: Final = 0.25
@@ -231,17 +231,19 @@ class Rebuild:
             )
             for number in range(settings.workers)
         ]
-        first = self._known(pool)
-        whole = Feeder(self._projection, pool, token, batch=settings.batch, on_poison=settings.on_poison)
-        passes, ended, further = 0, _Pass(settings.batch, 0), _Pass(0, len(self._sources))
+        first = self._applied_before(pool)
+        unsharded = Feeder(self._projection, pool, token, batch=settings.batch, on_poison=settings.on_poison)
+        passes, ended, additional = 0, _Pass(settings.batch, 0), _Pass(0, len(self._sources))
         with ThreadPoolExecutor(settings.workers, "seapost-rebuild") as threads:
             while _is_behind(ended, settings.batch) and not self._stop.is_set():
-                if further.waiting:
-                    further = self._further_pass(whole, lambda: self._tell(progress, first, expected))
+                if additional.waiting:
+                    additional = self._additional_pass(
+                        unsharded, lambda: self._report_progress(progress, first, expected)
+                    )
                 running = [threads.submit(self._one_pass, feeder) for feeder in feeders]
-                hot = self._wait(running, lambda: self._tell(progress, first, expected))
-                ended = _Pass(hot.applied + further.applied, hot.waiting + further.waiting)
-                further = _Pass(0, further.waiting)
+                hot = self._wait(running, lambda: self._report_progress(progress, first, expected))
+                ended = _Pass(hot.applied + additional.applied, hot.waiting + additional.waiting)
+                additional = _Pass(0, additional.waiting)
                 passes += 1
         is_complete = not (ended.waiting or self._counts.skipped or self._stop.is_set())
         with pool.connection() as connection:
@@ -259,48 +261,48 @@ class Rebuild:
             self._counts.applied, ended.waiting, self._counts.skipped, passes, seconds, state, is_complete
         )
 
-    def _known(self, pool: SyncPool) -> int:
+    def _applied_before(self, pool: SyncPool) -> int:
         """How many events had been applied before this run."""
         with pool.connection() as connection:
             return store.applied(connection, target=self._projection.target)
 
-    def _further_pass(self, whole: Feeder, look: Callable[[], None]) -> _Pass:
+    def _additional_pass(self, unsharded: Feeder, on_progress: Callable[[], None]) -> _Pass:
         """Read the additional sources, repeating only while some of their events wait for an earlier revision."""
         applied = waiting = 0
         for source in self._sources:
             for events in source.batches(FIRST, self._settings.batch):
                 if self._stop.is_set():
                     break
-                step = self._again(lambda events=events: whole.take_missing(events))
+                step = self._with_retries(lambda events=events: unsharded.take_missing(events))
                 self._counts.add(step)
                 applied, waiting = applied + step.applied, waiting + step.waiting
-                look()
-                self._slow_down()
+                on_progress()
+                self._throttle()
         return _Pass(applied, waiting)
 
     def _one_pass(self, feeder: Feeder) -> _Pass:
         after, applied, waiting = FIRST, 0, 0
         while not self._stop.is_set():
-            step = self._again(lambda after=after: feeder.step(after))
+            step = self._with_retries(lambda after=after: feeder.step(after))
             if not step.read:
                 break
             self._counts.add(step)
             after, applied, waiting = step.cursor, applied + step.applied, waiting + step.waiting
-            self._slow_down()
+            self._throttle()
         return _Pass(applied, waiting)
 
-    def _again(self, act: Callable[[], Step]) -> Step:
+    def _with_retries(self, action: Callable[[], Step]) -> Step:
         """Retry a few times after a transient error."""
         for attempt in range(ATTEMPTS_MAX):
             try:
-                return act()
+                return action()
             except TRANSIENT:
                 if attempt == ATTEMPTS_MAX - 1:
                     raise
                 _ = self._stop.wait(BACKOFF_SECONDS * 2**attempt)
         raise AssertionError  # the last attempt returns or raises
 
-    def _slow_down(self) -> None:
+    def _throttle(self) -> None:
         """Sleep as needed to respect the rate limit."""
         if self._settings.rate is None:
             return
@@ -310,18 +312,18 @@ class Rebuild:
                 return
             _ = self._stop.wait(min(ahead, RATE_SLICE_SECONDS))
 
-    def _wait(self, running: Sequence[Future[_Pass]], look: Callable[[], None]) -> _Pass:
+    def _wait(self, running: Sequence[Future[_Pass]], on_progress: Callable[[], None]) -> _Pass:
         """Wait for all workers; the first error of one ends the others."""
         waiting = set(running)
         while waiting:
-            done, waiting = wait(waiting, LOOK_SECONDS)
+            done, waiting = wait(waiting, PROGRESS_SECONDS)
             if any(one.exception() is not None for one in done):
                 self._stop.set()
-            look()
+            on_progress()
         results = [one.result() for one in running]
         return _Pass(sum(one.applied for one in results), sum(one.waiting for one in results))
 
-    def _tell(self, progress: Callable[[Progress], None] | None, first: int, expected: int) -> None:
+    def _report_progress(self, progress: Callable[[Progress], None] | None, first: int, expected: int) -> None:
         if progress is not None:
             applied = self._counts.applied
             progress(Progress(first + applied, expected, applied / max(1e-9, time.monotonic() - self._started)))

@@ -23,7 +23,7 @@ REPEAT_SECONDS: Final = 60.0
 """A repeated warning is written once per period, with the number of repetitions left out."""
 
 
-class _Adopting(logging.Handler):
+class _LibraryHandler(logging.Handler):
     """Writes each record of a library as `library.warning` or `library.error`."""
 
     def __init__(self) -> None:
@@ -69,5 +69,5 @@ def adopt_library_logs() -> None:
     for name in LIBRARIES:
         logger = logging.getLogger(name)
         logger.propagate = False
-        if not any(isinstance(handler, _Adopting) for handler in logger.handlers):
-            logger.addHandler(_Adopting())
+        if not any(isinstance(handler, _LibraryHandler) for handler in logger.handlers):
+            logger.addHandler(_LibraryHandler())

@@ -83,7 +83,7 @@ class HttpLimits:
 DEFAULT_LIMITS: Final = HttpLimits()
 
 
-class _Unacceptable(Exception):
+class _InvalidResponse(Exception):
     """The 200 response is invalid. The message gives the reason without quoting the response."""
 
 
@@ -229,7 +229,7 @@ class HttpTransport:
         except _TIMEOUTS as error:
             meaning = Meaning(ErrorCode.TIMEOUT, answered=not progress.is_sent)
             outcome = _failed(request, LogEvent.TRANSPORT_FAILED, meaning, error)
-        except (_Unacceptable, ContractError) as error:
+        except (_InvalidResponse, ContractError) as error:
             outcome = _failed(request, LogEvent.TRANSPORT_RESPONSE_REFUSED, NO_RECEIPT, error)
         except Exception as error:  # noqa: BLE001 - no peer or library error may stop the dispatcher
             meaning = Meaning(ErrorCode.DEPENDENCY_UNAVAILABLE, answered=False)
@@ -324,7 +324,7 @@ def _failed(request: DeliveryRequest, event: LogEvent, meaning: Meaning, error: 
     """Log a call that got no valid response, and return an outcome that refers to the log record."""
     label = "unreachable" if meaning.answered else "disconnected"
     reference = new_reference(label if meaning.code is ErrorCode.DEPENDENCY_UNAVAILABLE else "")
-    reason = str(error) if isinstance(error, _Unacceptable | AddressRefused) else network_cause(error)
+    reason = str(error) if isinstance(error, _InvalidResponse | AddressRefused) else network_cause(error)
     _log.warning(
         event,
         destination=request.destination,
@@ -343,15 +343,15 @@ async def _read(response: httpx.Response, size_max: int) -> bytes:
     Raises the network error if the connection closes before the body is complete.
     """
     if response.headers.get("content-type", "").partition(";")[0].strip().lower() != MEDIA_TYPE:
-        raise _Unacceptable("the response is not application/json")
+        raise _InvalidResponse("the response is not application/json")
     if response.headers.get("content-encoding", "identity").strip().lower() != "identity":
-        raise _Unacceptable("the response must not be compressed")
+        raise _InvalidResponse("the response must not be compressed")
     announced = response.headers.get("content-length", "")
     if announced.isascii() and announced.isdigit() and int(announced[:20]) > size_max:
-        raise _Unacceptable("the response's Content-Length exceeds the size limit")
+        raise _InvalidResponse("the response's Content-Length exceeds the size limit")
     body = bytearray()
     async for part in response.aiter_raw():
         body += part
         if len(body) > size_max:
-            raise _Unacceptable("the response exceeds the size limit")
+            raise _InvalidResponse("the response exceeds the size limit")
     return bytes(body)

@@ -133,7 +133,7 @@ _ROW_RULES: Final = GenericAlias(tuple, tuple(field.rebuild_annotation() for fie
 _ROWS: Final = TypeAdapter(cast("type[list[_Row]]", GenericAlias(list, _ROW_RULES)))
 _row_of_document: Final = itemgetter(*(field.alias for field in _FIELDS.values()))
 _row_of_model: Final = attrgetter(*_FIELDS)
-_UNUSUAL: Final = (AttributeError, LookupError, TypeError, ValueError)
+_PARSE_ERRORS: Final = (AttributeError, LookupError, TypeError, ValueError)
 """What orjson and pydantic raise, and what reading a document of another shape does."""
 
 
@@ -234,7 +234,7 @@ def _read_canonical_request(body: bytes, body_bytes_max: int) -> tuple[WireReque
             return None
         request = _read_request(write_plain(value | {"deliveries": items[:1]}), body_bytes_max)[0]
         rows = _ROWS.validate_python(list(map(_row_of_document, items)), strict=True)
-    except (ContractError, *_UNUSUAL):
+    except (ContractError, *_PARSE_ERRORS):
         return None
     return None if any("\0" in row[-1] for row in rows) else (request, rows)
 
@@ -319,7 +319,7 @@ def _read_acknowledged(body: bytes, request: DeliveryRequest) -> list[Outcome] |
                 return None
             outcomes.append(Acknowledged(receipt.encode(), ack.encode()))
         return outcomes if encode_response(request, outcomes) == body else None
-    except _UNUSUAL:
+    except _PARSE_ERRORS:
         return None
 
 

@@ -74,7 +74,7 @@ def set_(
     seconds = (wait or WAIT_SECONDS) if action is Action.SLOW else 0
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
 
-    async def act() -> None:
+    async def write() -> None:
         async with acting(settings.database) as connection:
             await store.set_limit(
                 connection,
@@ -85,10 +85,10 @@ def set_(
                 actor=actor_name(actor),
             )
 
-    asyncio.run(act())
+    asyncio.run(write())
     document = {"destination": destination, "watermark": watermark, "action": action.value, "waitSeconds": seconds}
-    said = f"{destination}: no limit" if action is Action.OFF else f"{destination}: {action} above {watermark}"
-    Output(as_json=as_json).emit(document, said)
+    message = f"{destination}: no limit" if action is Action.OFF else f"{destination}: {action} above {watermark}"
+    Output(as_json=as_json).emit(document, message)
     return ExitCode.DONE
 
 
@@ -100,11 +100,11 @@ def show(dsn: DsnOption = None, config: ConfigOption = None, as_json: JsonOption
     """
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
 
-    async def look() -> list[LimitRecord]:
+    async def read() -> list[LimitRecord]:
         async with looking(settings.database) as connection:
             return await store.limits(connection)
 
-    found = asyncio.run(look())
+    found = asyncio.run(read())
     Output(as_json=as_json).emit(
         {"limits": [_document(one) for one in found]},
         Table(

@@ -90,7 +90,7 @@ def run(
         reading = Reading(source, connection)
         work = TakeOver(reading, actor=actor_name(actor), source_release=release, settings=settings, stop=stop)
         with output.progress(f"importing {source.table}", 0) as advance:
-            report = work.run(_Told(advance, output))
+            report = work.run(_ProgressDisplay(advance, output))
         document: dict[str, object] = {"source": source.name, **asdict(report)}
         if stop.is_set():
             output.emit(document, Fields(document))
@@ -168,7 +168,7 @@ def evidence(
     return ExitCode.DONE
 
 
-class _Told:
+class _ProgressDisplay:
     """Advances a progress bar during an import, and prints one notice when the import waits."""
 
     def __init__(self, bar: Bar, output: Output) -> None:

@@ -43,12 +43,12 @@ def doctor(
     database = settings.consumer if consumer else settings.database
     output = Output(as_json=as_json)
 
-    async def look() -> tuple[str, Examination, list[Finding]]:
+    async def run_checks() -> tuple[str, Examination, list[Finding]]:
         async with examining(database, section) as connection:
             with output.progress("comparing the catalogs"):
                 examination = await examine(
                     connection,
-                    batch=_settled_at_once(settings),
+                    batch=_deliveries_per_settle(settings),
                     dispatchers=dispatchers,
                     behind_pooler=database.behind_pooler,
                     data=audit,
@@ -59,14 +59,14 @@ def doctor(
             name = f"{info.dbname} at {info.host or 'a local socket'}:{info.port}"
             return name, examination, defects
 
-    name, examination, defects = asyncio.run(look())
+    name, examination, defects = asyncio.run(run_checks())
     examination = replace(examination, findings=[*examination.findings, *defects])
     document = {"database": name, "guardLevel": examination.guard_level, **examination.to_json()}
     output.emit(document, *examination_blocks(examination, guard_level=True))
     return exit_code(examination.findings)
 
 
-def _settled_at_once(settings: Settings) -> int:
+def _deliveries_per_settle(settings: Settings) -> int:
     """Deliveries that one dispatcher settles at a time: one batch of each destination."""
     batches = [one.worker.batch_size for one in settings.destinations.values()]
     return sum(batches) or DestinationSettings(name="any").batch_size

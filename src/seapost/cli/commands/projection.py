@@ -96,7 +96,7 @@ def register(
     found = load_projection(projection)
     with _connected(_database(consumer, dsn, config)) as connection:
         state = found.register(connection, actor=actor_name(actor))
-    _tell(Output(as_json=as_json), found, state=state)
+    _emit(Output(as_json=as_json), found, state=state)
     return ExitCode.DONE
 
 
@@ -140,11 +140,11 @@ def rebuild(
     )
     output = Output(as_json=as_json)
     with stopping() as stop, output.progress(f"building {found.target.name} {found.target.version}", 0) as advance:
-        told = _Told(advance)
+        display = _ProgressDisplay(advance)
         run = Rebuild(found, dsn_of(database), actor=actor_name(actor), sources=sources, settings=settings, stop=stop)
-        report = run.run(told)
+        report = run.run(display)
         interrupted = stop.is_set()
-    _tell(output, found, **asdict(report))
+    _emit(output, found, **asdict(report))
     if interrupted:
         return ExitCode.INTERRUPTED
     return ExitCode.DONE if report.is_complete else ExitCode.PARTIAL
@@ -175,7 +175,7 @@ def follow(
         with pool.connection() as connection:
             token = projection_feed.claim(connection, target=found.target, actor=actor_name(actor))
         Feed(found, pool, token, on_poison=on_poison).run(stop)
-    _tell(Output(as_json=as_json), found, state="no longer followed")
+    _emit(Output(as_json=as_json), found, state="no longer followed")
     return ExitCode.DONE
 
 
@@ -218,8 +218,8 @@ def status(
     with _connected(_database(consumer, dsn, config)) as connection:
         answer = completeness.compare(connection, found)
     Output(as_json=as_json).emit(asdict(answer), Fields(asdict(answer)))
-    is_good = (answer.snapshot_currency, answer.completeness) == ("verified_current", completeness.COMPLETE)
-    return ExitCode.DONE if is_good else ExitCode.CHECK_FAILED
+    is_verified = (answer.snapshot_currency, answer.completeness) == ("verified_current", completeness.COMPLETE)
+    return ExitCode.DONE if is_verified else ExitCode.CHECK_FAILED
 
 
 @app.command()
@@ -256,7 +256,7 @@ def cutover(
     )
     output = Output(as_json=as_json)
     _cutover(found, delivery_set, settings, actor, _database(consumer, dsn, config)).run(output.note)
-    _tell(output, found, state="active")
+    _emit(output, found, state="active")
     return ExitCode.DONE
 
 
@@ -290,7 +290,7 @@ def abandon(
     """Cancel a cutover that has not yet changed the active version."""
     found = load_projection(projection)
     _cutover(found, delivery_set, CutoverSettings(), actor, _database(consumer, dsn, config)).abandon()
-    _tell(Output(as_json=as_json), found, state="not switched")
+    _emit(Output(as_json=as_json), found, state="not switched")
     return ExitCode.DONE
 
 
@@ -317,7 +317,7 @@ def activated(
         if running is not None:
             projection_cutover.activated(connection, name=name, token=running.token, producer=producer)
             finish_if_followed(connection, name, actor=actor_name(actor))
-    _tell(Output(as_json=as_json), found, activated=producer)
+    _emit(Output(as_json=as_json), found, activated=producer)
     return ExitCode.DONE if running is not None else ExitCode.NOT_FOUND
 
 
@@ -340,11 +340,11 @@ def retire(
     found = load_projection(projection)
     with _connected(_database(consumer, dsn, config)) as connection:
         projection_cutover.retire(connection, target=found.target, confirmed=confirmed_by, actor=actor_name(actor))
-    _tell(Output(as_json=as_json), found, state="retired")
+    _emit(Output(as_json=as_json), found, state="retired")
     return ExitCode.DONE
 
 
-class _Told:
+class _ProgressDisplay:
     """Advances a progress bar during a rebuild."""
 
     def __init__(self, bar: Bar) -> None:
@@ -381,7 +381,7 @@ def _cutover(
     )
 
 
-def _tell(output: Output, projection: Projection, **values: object) -> None:
+def _emit(output: Output, projection: Projection, **values: object) -> None:
     document = {"projection": projection.target.name, "version": projection.target.version, **values}
     output.emit(document, Fields(document))
 

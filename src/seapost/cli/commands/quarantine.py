@@ -101,7 +101,7 @@ def list_(
             return listed, await operator.legacy_counts()
 
     found, legacy = asyncio.run(read())
-    page, following, aside = found.items, found.next, legacy.items()
+    page, following, legacy_rows = found.items, found.next, legacy.items()
     blocks: list[str | Fields | Table] = [
         Table(
             ("delivery", "reason", "quarantined", "acknowledged", "case"),
@@ -119,8 +119,10 @@ def list_(
     ]
     if following is not None:
         blocks.append(f"more: --before {following}")
-    blocks += [f"{number} rows of {name} are quarantined: seapost quarantine rows" for name, number in aside if number]
-    document = {"deliveries": [_document(one) for one in page], "next": following, "legacyRows": dict(aside)}
+    blocks += [
+        f"{number} rows of {name} are quarantined: seapost quarantine rows" for name, number in legacy_rows if number
+    ]
+    document = {"deliveries": [_document(one) for one in page], "next": following, "legacyRows": dict(legacy_rows)}
     Output(as_json=as_json).emit(document, *blocks)
     return ExitCode.DONE
 
@@ -214,10 +216,10 @@ def acknowledge(
         },
         Table(("delivery", "result"), results),
     )
-    return _judge([result for _, result in results])
+    return _exit_code([result for _, result in results])
 
 
-def _judge(results: Sequence[str]) -> ExitCode:
+def _exit_code(results: Sequence[str]) -> ExitCode:
     done = sum(result in {"acknowledged", "unchanged"} for result in results)
     if done == len(results):
         return ExitCode.DONE

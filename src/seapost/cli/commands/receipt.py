@@ -72,12 +72,12 @@ def verify(
     document: dict[str, object] = {"valid": True, **_document(kind, receipt)}
     if compare:
 
-        async def look() -> str:
+        async def compare_stored() -> str:
             async with looking(settings.consumer if consumer else settings.database, section) as connection:
                 return await (_in_inbox if consumer else _in_outbox)(connection, receipt)
 
-        document["comparison"] = asyncio.run(look())
-    output.emit(document, Fields(_spoken(document)))
+        document["comparison"] = asyncio.run(compare_stored())
+    output.emit(document, Fields(_labelled(document)))
     match document.get("comparison"):
         case "different":
             return ExitCode.CHECK_FAILED
@@ -159,7 +159,7 @@ def _document(kind: ReceiptType, receipt: Receipt) -> dict[str, object]:
     }
 
 
-def _spoken(document: Mapping[str, object]) -> dict[str, object]:
+def _labelled(document: Mapping[str, object]) -> dict[str, object]:
     names = {
         "valid": "valid",
         "receiptType": "receipt type",
@@ -173,4 +173,4 @@ def _spoken(document: Mapping[str, object]) -> dict[str, object]:
         "eventEnvelopeSha256": "envelope sha256",
         "comparison": "database",
     }
-    return {spoken: document[name] for name, spoken in names.items() if name in document}
+    return {label: document[name] for name, label in names.items() if name in document}

@@ -22,7 +22,6 @@ from seapost.runtime.settings import load_settings
 from seapost.store.status import COUNT_CEILING
 
 DEFECTS_SHOWN = DEFECTS_MAX
-Picture = Status
 
 
 def status(
@@ -53,9 +52,9 @@ def status(
         asyncio.run(_watch(output, operator, wanted, every))
         return ExitCode.DONE
     with output.progress("checking data consistency") if audit else output.quiet():
-        picture = asyncio.run(operator.status(*wanted, audit=audit))
-    output.emit(_document(picture), *_blocks(picture))
-    return ExitCode.CHECK_FAILED if picture.defects else ExitCode.DONE
+        report = asyncio.run(operator.status(*wanted, audit=audit))
+    output.emit(_document(report), *_blocks(report))
+    return ExitCode.CHECK_FAILED if report.defects else ExitCode.DONE
 
 
 async def _watch(output: Output, operator: Operator, wanted: Sequence[str], every: float) -> None:
@@ -63,24 +62,24 @@ async def _watch(output: Output, operator: Operator, wanted: Sequence[str], ever
     async with operator.session() as session:
         if output.as_json or not output.is_terminal:
             while True:
-                picture = await session.status(*wanted)
-                output.emit(_document(picture), *_blocks(picture), "")
+                report = await session.status(*wanted)
+                output.emit(_document(report), *_blocks(report), "")
                 await asyncio.sleep(every)
         with output.picture() as show:
             while True:
-                picture = await session.status(*wanted)
-                show("".join(rendered(block) for block in _blocks(picture)))
+                report = await session.status(*wanted)
+                show("".join(rendered(block) for block in _blocks(report)))
                 await asyncio.sleep(every)
 
 
-def _document(picture: Picture) -> dict[str, object]:
+def _document(report: Status) -> dict[str, object]:
     document: dict[str, object] = {
-        "database": picture.database,
-        "at": picture.at,
-        "deliverySetVersion": picture.delivery_set_version,
-        "guardLevel": picture.guard_level,
+        "database": report.database,
+        "at": report.at,
+        "deliverySetVersion": report.delivery_set_version,
+        "guardLevel": report.guard_level,
         "countCeiling": COUNT_CEILING,
-        "legacyRowsQuarantined": dict(picture.set_aside),
+        "legacyRowsQuarantined": dict(report.set_aside),
         "destinations": [
             {
                 "destination": one.destination,
@@ -100,16 +99,16 @@ def _document(picture: Picture) -> dict[str, object]:
                 "receiptsLostAt": one.receipts_lost_at,
                 "ordered": one.ordered,
                 "blocked": one.blocked,
-                "blockedKeys": [blocked_document(key) for key in picture.blocked_keys.get(one.destination, ())],
-                "diagnosis": _fields(picture.diagnoses[one.destination]),
-                "workers": [_fields(worker) for worker in picture.workers[one.destination]],
+                "blockedKeys": [blocked_document(key) for key in report.blocked_keys.get(one.destination, ())],
+                "diagnosis": _fields(report.diagnoses[one.destination]),
+                "workers": [_fields(worker) for worker in report.workers[one.destination]],
             }
-            for one in picture.destinations
+            for one in report.destinations
         ],
     }
-    if picture.defects is not None:
+    if report.defects is not None:
         document["defects"] = [
-            {"defect": one.defect, "eventId": one.event_id, "destination": one.destination} for one in picture.defects
+            {"defect": one.defect, "eventId": one.event_id, "destination": one.destination} for one in report.defects
         ]
     return document
 
@@ -118,23 +117,23 @@ def _fields(record: Diagnosis | WorkerRecord) -> dict[str, object]:
     return {to_camel(name): value for name, value in asdict(record).items()}
 
 
-def _diagnoses(picture: Status) -> list[Block]:
-    blocks: list[Block] = [""] if picture.diagnoses else []
-    for name, found in picture.diagnoses.items():
+def _diagnoses(report: Status) -> list[Block]:
+    blocks: list[Block] = [""] if report.diagnoses else []
+    for name, found in report.diagnoses.items():
         blocks.append(f"{name}: {found.message}")
         if found.event_id is not None:
             blocks.append(f"  see: seapost delivery show {found.event_id} {name}")
     return blocks
 
 
-def _blocks(picture: Picture) -> list[Block]:
+def _blocks(report: Status) -> list[Block]:
     blocks: list[Block] = [
         Fields(
             {
-                "database": picture.database,
-                "at": picture.at,
-                "delivery set": picture.delivery_set_version or "none is active",
-                "guards": picture.guard_level,
+                "database": report.database,
+                "at": report.at,
+                "delivery set": report.delivery_set_version or "none is active",
+                "guards": report.guard_level,
             }
         ),
         "",
@@ -164,40 +163,40 @@ def _blocks(picture: Picture) -> list[Block]:
                     _count(one.quarantined),
                     _count(one.quarantined_unacknowledged),
                 )
-                for one in picture.destinations
+                for one in report.destinations
             ],
         ),
     ]
-    blocks += _diagnoses(picture) + _held(picture)
-    if picture.set_aside:
+    blocks += _diagnoses(report) + _held(report)
+    if report.set_aside:
         blocks += [
             "",
-            Table(("legacy outbox", "rows quarantined"), [(name, _count(n)) for name, n in picture.set_aside]),
+            Table(("legacy outbox", "rows quarantined"), [(name, _count(n)) for name, n in report.set_aside]),
         ]
-    if picture.defects is not None:
+    if report.defects is not None:
         blocks.append("")
-        if picture.defects:
+        if report.defects:
             blocks.append(
                 Table(
                     ("defect", "event", "destination"),
-                    [(one.defect, one.event_id, one.destination) for one in picture.defects],
+                    [(one.defect, one.event_id, one.destination) for one in report.defects],
                 )
             )
-        more = f" (the first {DEFECTS_SHOWN})" if len(picture.defects) == DEFECTS_SHOWN else ""
-        blocks.append(f"audit: {len(picture.defects)} defects{more}")
+        more = f" (the first {DEFECTS_SHOWN})" if len(report.defects) == DEFECTS_SHOWN else ""
+        blocks.append(f"audit: {len(report.defects)} defects{more}")
     return blocks
 
 
-def _held(picture: Status) -> list[Block]:
+def _held(report: Status) -> list[Block]:
     """Why deliveries wait, for destinations that are paused, ordered or have delayed deliveries."""
     blocks: list[Block] = []
-    for one in picture.destinations:
+    for one in report.destinations:
         notes = [f"paused for {_duration((one.read_at - one.paused_at).total_seconds())}"] if one.paused_at else []
         notes += [f"{_count(one.scheduled)} scheduled for later"] if one.scheduled else []
         notes += [f"ordered, {_count(one.blocked)} waiting for their key"] if one.ordered else []
         if notes:
             blocks += ["", f"{one.destination}: {'; '.join(notes)}"]
-        if keys := picture.blocked_keys.get(one.destination):
+        if keys := report.blocked_keys.get(one.destination):
             blocks.append(blocked_table(keys))
             if len(keys) == BLOCKED_KEYS_MAX:
                 blocks.append(f"`seapost destination blocked {one.destination}` lists more")

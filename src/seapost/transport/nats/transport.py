@@ -48,13 +48,13 @@ class NatsTransport:
     async def deliver(self, claims: Sequence[Claim], *, timeout_seconds: float) -> Sequence[Outcome]:
         """Return one outcome per claim within `timeout_seconds`."""
         deadline = Deadline(timeout_seconds)
-        sent = [place for place, claim in enumerate(claims) if claim.member.receipt_type not in DISPATCHER_RECEIPTS]
+        sent = [index for index, claim in enumerate(claims) if claim.member.receipt_type not in DISPATCHER_RECEIPTS]
         unsent = NOT_SENT
         if len(sent) < len(claims):
             reason = 'the route expects no consumer receipt; publish_only=True needs nats_mode = "cloudevents"'
             unsent = Retryable(ErrorCode.ACK_INVALID, self._channels.connection.reference("route_mismatch", reason))
         outcomes: list[Outcome] = [unsent] * len(claims)
-        parcels = list(pack([claims[place] for place in sent], envelope_bytes_max=ENVELOPE_BYTES_MAX))
+        parcels = list(pack([claims[index] for index in sent], envelope_bytes_max=ENVELOPE_BYTES_MAX))
         results = await asyncio.gather(*(self._call(parcel.request, deadline) for parcel in parcels))
         for parcel, answers in zip(parcels, results, strict=True):
             for position, answer in zip(parcel.positions, answers, strict=True):
