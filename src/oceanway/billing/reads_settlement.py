@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from oceanway.billing import store_settlement as store
 from oceanway.billing.catch_up.consumer import build_receipt_inbox
-from oceanway.billing.catch_up.decide import QUINT
-from oceanway.billing.catch_up.works import PLACE, SUBJECT
+from oceanway.billing.catch_up.documents import PLACE, SUBJECT
+from oceanway.billing.catch_up.watermark import QUINT
 from oceanway.contracts.facts.transitions import (
     LateSettlementCommandResult,
     LateSettlementExposure,

@@ -16,7 +16,7 @@ from psycopg.types.json import Jsonb
 
 from oceanway.billing import admission
 from oceanway.billing import store_finalization as store
-from oceanway.billing.finalization.deciding import Closing, Finishing
+from oceanway.billing.finalization.evaluator import Closing, Finishing
 from oceanway.billing.finalization.worker import finalization_of
 from oceanway.billing.store_finalization import PriceKey
 from oceanway.contracts.errors import Incomplete, InvalidArgument, OwnerConflict, Stale

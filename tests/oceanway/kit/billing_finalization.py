@@ -16,7 +16,7 @@ from oceanway.billing import admission
 from oceanway.billing import store_finalization as store
 from oceanway.billing.consumers import build_inboxes
 from oceanway.billing.finalization.claimed import ClaimedWork
-from oceanway.billing.finalization.deciding import Decider, Ending
+from oceanway.billing.finalization.evaluator import Ending, Evaluator
 from oceanway.billing.finalization.gate import ROUTES, CommandChain, close_gate, open_gate
 from oceanway.billing.finalization.worker import FinalizationRunner, Pace, write_endings
 from oceanway.billing.resolution.command import ResolutionCommand, apply_resolution
@@ -130,7 +130,7 @@ class Billing:
         with self.pool.connection() as connection:
             [row] = store.claim_works(connection, "worker-1", 10, lease)
         prices = {admission.PriceKey("prices", "1", "token", "EUR"): Decimal("0.25")}
-        [ending] = Decider(self.peers, lambda _: prices, gate=gate).decide([ClaimedWork.of(row)], MOMENT)
+        [ending] = Evaluator(self.peers, lambda _: prices, gate=gate).decide([ClaimedWork.of(row)], MOMENT)
         return ending
 
     def write(self, ending: Ending) -> None:

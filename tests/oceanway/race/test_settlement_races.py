@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Any, LiteralString
 import pytest
 
 from oceanway.billing import store_settlement as store
-from oceanway.billing.catch_up.evaluating import Blocked, CaughtUp, Ending, Evaluator, LeasedWork, Rebased
+from oceanway.billing.catch_up.documents import caught_up_finish
+from oceanway.billing.catch_up.evaluator import Blocked, CaughtUp, Ending, Evaluator, LeasedWork, Rebased
 from oceanway.billing.catch_up.worker import CatchUpRunner
-from oceanway.billing.catch_up.works import caught_up_finish
 from oceanway.billing.late_commands.command import LateCommand, apply_late_command
 from oceanway.contracts.errors import Incomplete, InvalidArgument, NotCovered, Stale
 from oceanway.contracts.identity import Quad

@@ -7,8 +7,7 @@ from typing import Any, cast
 
 import pytest
 
-from oceanway.billing.catch_up.decide import Advanced, AlreadyObserved, Conflict, Unbound, decide, examine
-from oceanway.billing.catch_up.works import (
+from oceanway.billing.catch_up.documents import (
     Attempt,
     OpenedDimension,
     opening_works,
@@ -17,6 +16,7 @@ from oceanway.billing.catch_up.works import (
     successor_work,
     superseded_finish,
 )
+from oceanway.billing.catch_up.watermark import Advanced, AlreadyObserved, Conflict, Unbound, decide, examine
 from oceanway.billing.transitions.documents import Dimension, validation_for
 from oceanway.contracts.events.metering import SettlementInputCurrentChanged
 from oceanway.contracts.facts.settlement import SettlementInputSnapshot

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from oceanway.billing.finalization.claimed import ClaimedWork
-from oceanway.billing.finalization.deciding import Closing, Decider, Later
+from oceanway.billing.finalization.evaluator import Closing, Evaluator, Later
 from oceanway.billing.finalization.schedule import first_generation
 from oceanway.billing.store_finalization import ClaimedRow, PriceKey
 from oceanway.contracts.identity import quad_fields
@@ -116,8 +116,8 @@ def quad_values(quad: Quad) -> tuple[str, ...]:
 def decided(run: Run, change: Callable[[Any], Any], work: ClaimedWork | None = None) -> Any:  # noqa: ANN401 - any ending
     """What becomes of the run's work when answers are changed so."""
     peers = Peers(runs={run.run_id: run})
-    decider = Decider(Changing(peers, change), lambda _: PRICES, gate=False)
-    [ending] = decider.decide([work or a_work(run)], MOMENT)
+    evaluator = Evaluator(Changing(peers, change), lambda _: PRICES, gate=False)
+    [ending] = evaluator.decide([work or a_work(run)], MOMENT)
     return ending
 
 

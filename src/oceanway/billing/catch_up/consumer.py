@@ -18,7 +18,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from oceanway.billing.catch_up.decide import (
+from oceanway.billing.catch_up.documents import PLACE, SUBJECT, optional, reopening_work, started, superseded_finish
+from oceanway.billing.catch_up.input_round import InputRound
+from oceanway.billing.catch_up.watermark import (
     QUINT,
     Advanced,
     AlreadyObserved,
@@ -27,8 +29,6 @@ from oceanway.billing.catch_up.decide import (
     decide,
     examine,
 )
-from oceanway.billing.catch_up.input_round import InputRound
-from oceanway.billing.catch_up.works import PLACE, SUBJECT, optional, reopening_work, started, superseded_finish
 from oceanway.billing.finalization.schedule import next_generation
 from oceanway.billing.store_settlement import Advance
 from oceanway.contracts.events.metering import SettlementInputCurrentChanged

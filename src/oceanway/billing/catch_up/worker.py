@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final
 import psycopg
 
 from oceanway.billing import store_settlement as store
-from oceanway.billing.catch_up.evaluating import Blocked, CaughtUp, Evaluator, Later, LeasedWork, Rebased
+from oceanway.billing.catch_up.evaluator import Blocked, CaughtUp, Evaluator, Later, LeasedWork, Rebased
 from oceanway.contracts.errors import NotCovered, OceanWayError, Stale
 from oceanway.works.isolation import is_connection_lost
 from seapost.contracts import write_timestamp

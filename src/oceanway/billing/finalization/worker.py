@@ -27,11 +27,11 @@ import psycopg
 
 from oceanway.billing import store_finalization as store
 from oceanway.billing.finalization.claimed import ClaimedWork
-from oceanway.billing.finalization.deciding import (
+from oceanway.billing.finalization.evaluator import (
     CONFLICT_GATE_CLOSED,
     Closing,
-    Decider,
     Ending,
+    Evaluator,
     Finishing,
     Later,
     Requiring,
@@ -109,7 +109,7 @@ class FinalizationRunner:
         self._pace = pace
         self._owner = f"{socket.gethostname()}:{os.getpid()}"[:64]
         self._prices: dict[PriceKey, Decimal] = {}
-        self._decider = Decider(reader, self._price, gate=gate)
+        self._evaluator = Evaluator(reader, self._price, gate=gate)
         self.waiting: Counter[str] = Counter()
         for reason in _REASONS:
             _POSTPONED.labels(reason)
@@ -121,7 +121,7 @@ class FinalizationRunner:
         if not rows:
             return 0
         works = [ClaimedWork.of(row) for row in rows]
-        endings = self._decider.decide(works, write_timestamp(datetime.now(UTC)))
+        endings = self._evaluator.decide(works, write_timestamp(datetime.now(UTC)))
         self._write([one for one in endings if not isinstance(one, Later)])
         self._give_back([one for one in endings if isinstance(one, Later)])
         return len(works)

@@ -15,7 +15,7 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
 from oceanway.billing import store_settlement as store
-from oceanway.billing.catch_up.works import PLACE, SUBJECT
+from oceanway.billing.catch_up.documents import PLACE, SUBJECT
 from oceanway.billing.grants import read_grant, verify_grant
 from oceanway.billing.transitions.documents import Dimension, exposure_fact, shared_fields
 from oceanway.contracts.envelopes import envelope_of

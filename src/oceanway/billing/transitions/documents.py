@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
-from oceanway.billing.catch_up.works import PLACE, SUBJECT, optional
+from oceanway.billing.catch_up.documents import PLACE, SUBJECT, optional
 from oceanway.billing.ledger import text
 from oceanway.billing.transitions.evaluate import Change, Money
 from oceanway.contracts.envelopes import envelope_of

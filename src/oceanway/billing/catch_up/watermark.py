@@ -17,7 +17,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, Literal
 
-from oceanway.billing.catch_up.works import PLACE, SUBJECT
+from oceanway.billing.catch_up.documents import PLACE, SUBJECT
 from oceanway.contracts.quints import SettlementInputQuint
 from seapost.model import ErrorCode
 

@@ -15,8 +15,7 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final
 
-from oceanway.billing.catch_up.decide import QUINT
-from oceanway.billing.catch_up.works import (
+from oceanway.billing.catch_up.documents import (
     PLACE,
     SUBJECT,
     Attempt,
@@ -25,6 +24,7 @@ from oceanway.billing.catch_up.works import (
     rebased_finish,
     successor_work,
 )
+from oceanway.billing.catch_up.watermark import QUINT
 from oceanway.billing.ledger import price_of
 from oceanway.billing.store_settlement import ClaimedRow, Evaluated
 from oceanway.billing.transitions.documents import Dimension, transition_step, validation_for

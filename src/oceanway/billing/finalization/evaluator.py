@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final
 
-from oceanway.billing.catch_up.works import OpenedDimension, Opening, opening_works
+from oceanway.billing.catch_up.documents import OpenedDimension, Opening, opening_works
 from oceanway.billing.finalization.decision import (
     Place,
     Undecidable,
@@ -113,7 +113,7 @@ Ending = Finishing | Closing | Requiring | Later
 PricesOf = Callable[[Sequence["PriceKey"]], Mapping["PriceKey", Decimal]]
 
 
-class Decider:
+class Evaluator:
     """Decides about works; it never writes.
 
     Args:
