@@ -135,16 +135,15 @@ def steps_of(
         case "metering":
             from oceanway.metering import worker as metering
 
-            settings = metering.WorkerSettings(lease=lease, charge_failed_attempts=charge_failed_attempts)
-            runners = metering.build_runners(pool, reader, settings)
+            runners = metering.build_runners(pool, reader, lease=lease, charge_failed_attempts=charge_failed_attempts)
         case "finalization":
             from oceanway.billing.finalization import worker as finalization
 
-            runners = [finalization.build_runner(pool, reader, pace=finalization.Pace(lease=lease))]
+            runners = [finalization.FinalizationRunner(pool, reader, lease=lease)]
         case "catch-up":
             from oceanway.billing.catch_up import worker as catch_up
 
-            runners = [catch_up.build_runner(pool, reader, pace=catch_up.Pace(lease=lease))]
+            runners = [catch_up.CatchUpRunner(pool, reader, lease=lease)]
         case _:
             raise KeyError(loop)
     return [(f"{loop}-{number}", runner.step) for number, runner in enumerate(runners, start=1)]

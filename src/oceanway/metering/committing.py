@@ -8,7 +8,7 @@ from oceanway.metering import store
 from oceanway.metering.blocking import block
 from oceanway.metering.documents import Document, Sealed, named
 from oceanway.metering.lanes import COST, ELIGIBILITY, NO_WORK, finish, work_fields
-from oceanway.metering.outcomes import Applied, Later, LocalConflict, OwnerConflicting, Processed, Task, Waiting
+from oceanway.metering.outcomes import Applied, LocalConflict, OwnerConflicting, Processed, Task, Waiting
 from oceanway.metering.store import Ended
 from seapost.contracts import encode
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from psycopg import Connection
 
     from oceanway.metering.outcomes import Outcome
-    from oceanway.metering.store import Backoff
+    from oceanway.works.loop import Backoff
 
 _WAITING_STATES = {
     "execution_eligibility": "waiting_for_execution",
@@ -58,8 +58,6 @@ def commit(
                     state=encode(made.state),
                     backoff=backoff,
                 )
-            case Later():
-                store.release(connection, leases=[(task.ref, task.token)], backoff=backoff)
 
 
 def _waited(task: Task, outcome: Waiting, moment: str) -> Ended:

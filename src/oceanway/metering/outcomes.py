@@ -48,8 +48,8 @@ def task_of(claim: Claim) -> Task:
 
 
 @dataclass(frozen=True, slots=True)
-class Later:
-    """Nothing can be said now: the lease is given back and nothing is written (MTR-39)."""
+class Unavailable:
+    """An owner cannot answer yet. The work item is retried, and nothing is written (MTR-39)."""
 
     reason: str
 
@@ -140,7 +140,7 @@ class Processed:
 
 
 Conflict = OwnerConflicting | LocalConflict
-Outcome = Later | Waiting | OwnerConflicting | LocalConflict | Applied | Processed
+Outcome = Waiting | OwnerConflicting | LocalConflict | Applied | Processed
 
 BODY_IDENTITY = (
     "executionAttemptId",

@@ -35,7 +35,7 @@ from oceanway.contracts.reads_gateway import (
     SourceEventQuestion,
 )
 from oceanway.metering.documents import ATTEMPT, QUAD, QUINT, Document, Sealed, part, quad
-from oceanway.metering.outcomes import Later, LocalConflict, OwnerConflicting, Task, Validation
+from oceanway.metering.outcomes import LocalConflict, OwnerConflicting, Task, Unavailable, Validation
 from oceanway.metering.provider_cost import ROUTE
 from seapost.contracts import ALGORITHM, encode, sha256_hex
 from seapost.errors import DigestMismatch, Reject, Retry
@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from seapost import Arrived
     from seapost.contracts import ContentAddressed
 
-Refused = Later | LocalConflict | OwnerConflicting
+Refused = Unavailable | LocalConflict | OwnerConflicting
 
 _MANIFEST: Final = tuple(f"attemptExecutionManifest{name}" for name in QUAD)
 _FACT: Final = tuple(f"executionEligibilityFact{name}" for name in QUAD)
@@ -99,7 +99,7 @@ class Owners:
                 case "conflicting":
                     found.append(OwnerConflicting(quad("executionEligibilityConflictFact", answer.to_json())))
                 case _:
-                    found.append(Later("the eligibility fact is not yet visible in the execution service"))
+                    found.append(Unavailable("the eligibility fact is not yet visible in the execution service"))
         return found
 
     def source_events(self, envelopes: Sequence[Document], stages: tuple[str, str]) -> list[Document | Refused]:
@@ -119,7 +119,7 @@ class Owners:
                 case "conflicting":
                     found.append(_gateway_conflict(answer))
                 case _:
-                    found.append(Later("the event's source record is not yet visible in the gateway"))
+                    found.append(Unavailable("the event's source record is not yet visible in the gateway"))
         return found
 
     def validate(self, validations: Sequence[Validation]) -> list[Sealed | Refused]:
@@ -242,8 +242,8 @@ def _receipt(asked: Validation, answer: Any) -> Sealed | Refused:  # noqa: ANN40
                 return LocalConflict(asked.stage, "receipt_differs", document)
             return Sealed(document, encode(document), answer.receipt.quad())
         case "superseded":
-            return Later("waiting for a newer event from the source")
+            return Unavailable("waiting for a newer event from the source")
         case "conflicting":
             return _gateway_conflict(answer)
         case _:
-            return Later("the record to validate is not yet visible in the gateway")
+            return Unavailable("the record to validate is not yet visible in the gateway")

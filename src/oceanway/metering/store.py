@@ -12,6 +12,8 @@ from seapost.store import ByteaArray, Int8Array, TextArray, call, send
 if TYPE_CHECKING:
     from psycopg import Connection
 
+    from oceanway.works.loop import Backoff
+
 _LOCK: Final = "select * from metering.input_lock_v1(%b, %b)"
 _ADVANCE: Final = "select metering.input_advance_v1(%b, %b, %b, %b, %b)"
 _CLAIM: Final = "select * from metering.work_claim_v1(%b, %b, %b, %b)"
@@ -69,13 +71,6 @@ class Ended(NamedTuple):
     meter_events: Sequence[bytes] = ()
     snapshots: Sequence[bytes] = ()
     envelopes: Sequence[bytes] = ()
-
-
-class Backoff(NamedTuple):
-    """How long a fruitless work waits: doubled each time, up to the longest."""
-
-    base: timedelta
-    longest: timedelta
 
 
 def lock(

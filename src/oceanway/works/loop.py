@@ -1,25 +1,36 @@
-"""The loop that asks for work until there is none, rests, and asks again.
+"""The lease loop of every OceanWay worker.
 
-States: working (a step did something: the next follows at once, or lingers when the step was not full) → idle (a step
-did nothing: the rest doubles up to a limit) → failing (a step raised: logged, and the rest doubles likewise) →
-stopped. Resting is waiting for the order to stop, so that the order is carried out at once; a running step finishes
-first. What a step holds is leased, so a process that dies instead of stopping loses nothing (AMB-45).
+`LeaseWorker.step` processes one batch: claim, evaluate, write, retry. `WorkLoop` repeats a step until it is stopped,
+with exponential backoff while the step finds nothing or raises. A stop interrupts any wait, but a running step finishes
+first. A process that is killed loses nothing, because its leases expire (AMB-45).
 """
 
 from __future__ import annotations
 
+import os
 import random
+import socket
 import time
-from collections.abc import Callable, Coroutine, Sequence
+from abc import ABC, abstractmethod
+from collections import Counter
+from collections.abc import Callable, Coroutine, Iterable, Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
 from threading import Event, Thread
-from typing import Final
+from typing import Final, Generic, NamedTuple, TypeVar, cast
 
+from oceanway.reads.errors import OwnerUnreadable
+from oceanway.works.isolation import is_connection_lost, isolated
+from seapost.contracts import write_timestamp
 from seapost.dispatcher import LoopHeartbeat
 from seapost.errors import InvalidSetting, Retry
 from seapost.telemetry import Reading, metrics
 from seapost.telemetry.logging import get_logger
 
+WorkT = TypeVar("WorkT")
+OutcomeT = TypeVar("OutcomeT")
+
+LEASE: Final = timedelta(seconds=30)
 JITTER: Final = 0.25
 STEP_SECONDS_MAX: Final = 120.0
 """A step that takes longer counts as hanging."""
@@ -27,18 +38,116 @@ STEP_SECONDS_MAX: Final = 120.0
 _log = get_logger("oceanway.works.loop")
 
 Step = Callable[[int], int]
-"""Does at most so many works; returns how many it did. 0 lets the loop rest."""
+"""Processes at most the given number of work items, and returns how many it found."""
+
+
+class Backoff(NamedTuple):
+    """The retry delay of a work item: it starts at `base` and doubles up to `longest`."""
+
+    base: timedelta
+    longest: timedelta
+
+
+@dataclass(frozen=True, slots=True)
+class Later(Generic[WorkT]):
+    """A work item that cannot finish now. Nothing is written for it, and it is retried after a backoff."""
+
+    work: WorkT
+    reason: str
+
+
+class LeaseWorker(ABC, Generic[WorkT, OutcomeT]):
+    """Processes leased work items in batches. A batch that fails is split until the failing items are alone.
+
+    Attributes:
+        owner: the lease owner that claims record.
+        waiting: how often a work item could not finish, by reason.
+    """
+
+    def __init__(self) -> None:
+        self.owner = f"{socket.gethostname()}:{os.getpid()}"[:64]
+        self.waiting: Counter[str] = Counter()
+
+    @abstractmethod
+    def claim(self, limit: int) -> Sequence[WorkT]:
+        """Lease up to `limit` due work items, and commit the leases."""
+
+    @abstractmethod
+    def evaluate(self, works: Sequence[WorkT], now: str) -> Iterable[OutcomeT | Later[WorkT]]:
+        """Return one outcome for each work item, in any order. Writes nothing; `now` dates the documents."""
+
+    @abstractmethod
+    def write(self, outcomes: Sequence[OutcomeT]) -> None:
+        """Store the outcomes. After an error it is called again with a part of them."""
+
+    @abstractmethod
+    def write_failed(self, outcome: OutcomeT, error: Exception) -> Later[WorkT] | None:
+        """Handle an outcome that could not be written alone.
+
+        Return `Later` to retry the work item, or None if it needs nothing more. An error raised here fails the step
+        after the other outcomes are written, and the item is claimed again when its lease expires.
+        """
+
+    @abstractmethod
+    def retry(self, later: Sequence[Later[WorkT]]) -> None:
+        """Schedule the next attempt of these work items."""
+
+    def batches(self, outcomes: Sequence[OutcomeT]) -> Iterable[Sequence[OutcomeT]]:
+        """Group the outcomes that `write` can store together; by default all of them."""
+        return [outcomes]
+
+    def is_outage(self, error: Exception) -> bool:
+        """Whether an error is independent of the work items, so that the step fails without splitting its batch."""
+        return is_connection_lost(error)
+
+    def step(self, limit: int) -> int:
+        """Process up to `limit` work items, and return how many were claimed."""
+        works = self.claim(limit)
+        now = write_timestamp(datetime.now(UTC))
+        self.settle(isolated(works, lambda part: self.evaluate(part, now), _not_evaluated, is_fatal=self.is_outage))
+        return len(works)
+
+    def settle(self, outcomes: Sequence[OutcomeT | Later[WorkT]]) -> None:
+        """Write the outcomes, then schedule a retry of each work item that did not finish."""
+        later = [cast("Later[WorkT]", one) for one in outcomes if isinstance(one, Later)]
+        errors: list[Exception] = []
+
+        def write(part: Sequence[OutcomeT]) -> list[None]:
+            self.write(part)
+            return []
+
+        def failed(outcome: OutcomeT, error: Exception) -> None:
+            try:
+                if (retried := self.write_failed(outcome, error)) is not None:
+                    later.append(retried)
+            except Exception as unhandled:
+                if self.is_outage(unhandled):
+                    raise
+                errors.append(unhandled)
+
+        for batch in self.batches([one for one in outcomes if not isinstance(one, Later)]):
+            _ = isolated(batch, write, failed, is_fatal=self.is_outage)
+        if later:
+            self.waiting.update(one.reason for one in later)
+            self.retry(later)
+        if errors:
+            raise errors[0]
+
+
+def _not_evaluated(work: WorkT, error: Exception) -> Later[WorkT]:
+    _log.error("work_item_failed", exc_info=error)
+    return Later(work, "owner_unreadable" if isinstance(error, OwnerUnreadable) else "processing_failed")
 
 
 @dataclass(frozen=True, slots=True)
 class Pace:
-    """How a loop works and rests.
+    """The batch size and the waits of a `WorkLoop`.
 
     Attributes:
-        batch: works of one step.
-        linger_seconds: the rest after a step that did less than a batch, so that the next one finds more.
-        idle_seconds_min, idle_seconds_max: the first rest when there is nothing to do, and the longest.
-        failure_seconds_min, failure_seconds_max: the same after a step that raised.
+        batch: the most work items in one step.
+        linger_seconds: the wait after a partial batch, so that the next one is fuller.
+        idle_seconds_min, idle_seconds_max: the first and the longest wait while steps find nothing.
+        failure_seconds_min, failure_seconds_max: the first and the longest wait while steps raise.
     """
 
     batch: int = 50
@@ -49,7 +158,7 @@ class Pace:
     failure_seconds_max: float = 5.0
 
     def __post_init__(self) -> None:
-        """Refuse a pace that never works or never rests."""
+        """Validate the batch size and the waits."""
         if self.batch < 1:
             raise InvalidSetting(f"batch: must be at least 1, not {self.batch}.")
         if self.linger_seconds < 0:
@@ -63,7 +172,7 @@ class Pace:
 
 
 class WorkLoop:
-    """Runs one step again and again in the thread that calls `run`.
+    """Repeats one step in the thread that calls `run`.
 
     Args:
         name: for logs and threads.
@@ -91,7 +200,7 @@ class WorkLoop:
             self.heartbeat.expect(STEP_SECONDS_MAX + (1 + JITTER) * max(idle, failing))
             valid_seconds = self.heartbeat.status().limit_seconds
             reading.healthy(f"loop.{self.name}", working=not self.is_failing, valid_seconds=valid_seconds)
-            count = self._stepped()
+            count = self._try_step()
             self.is_failing = count is None
             if count is None:
                 _ = stop.wait(_jittered(failing))
@@ -107,13 +216,13 @@ class WorkLoop:
             _ = stop.wait(_jittered(idle))
             idle = min(pace.idle_seconds_max, idle * 2)
 
-    def _stepped(self) -> int | None:
-        """What one step did; None when it raised."""
+    def _try_step(self) -> int | None:
+        """Run one step; return its count, or None if it raised."""
         try:
             return _count(self._step(self._pace.batch))
         except Retry as error:
             _log.warning("step_postponed", loop=self.name, code=error.code, reason=error.message)
-        except Exception as error:  # noqa: BLE001 - a lost database or one bad work must not end the worker
+        except Exception as error:  # noqa: BLE001 - a lost database or one bad work item must not end the worker
             _log.error("step_failed", loop=self.name, exc_info=error)
         self.failures += 1
         return None
@@ -143,7 +252,7 @@ def run_loops(loops: Sequence[WorkLoop], stop: Event) -> None:
 
 
 def _count(result: object) -> int:
-    """What a step returned; a coroutine or a generator means that its body has not run."""
+    """Check a step's result. A coroutine or a generator means that its body has not run."""
     if isinstance(result, int):
         return result
     if isinstance(result, Coroutine):
@@ -152,5 +261,5 @@ def _count(result: object) -> int:
 
 
 def _jittered(seconds: float) -> float:
-    """A little less or more, so that workers that failed together do not come back together."""
+    """Vary a wait, so that workers that failed together do not retry together."""
     return seconds * random.uniform(1 - JITTER, 1 + JITTER)

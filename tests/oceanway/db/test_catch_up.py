@@ -14,8 +14,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule, run_state_machine_as_test
 
 from oceanway.billing import store_settlement as store
-from oceanway.billing.finalization.gate import ROUTES, CommandChain, close_gate, open_gate
-from oceanway.billing.finalization.worker import FinalizationRunner, Pace
+from oceanway.billing.finalization.gate import close_gate, open_gate
+from oceanway.billing.finalization.worker import FinalizationRunner
 from seapost.model.outcome import Acknowledged
 from tests.oceanway.kit.billing_settlement import Billing, running_billing
 from tests.oceanway.kit.billing_settlement_commands import carry_out, late_command
@@ -191,12 +191,10 @@ def test_an_input_during_a_case_moves_its_watermark_and_orders_nothing(billing: 
     billing.accept(run.measure("3"))
     billing.close(run)
     billing.peers.conflicting.add(run.dimension())
-    parts = CommandChain(frozenset(ROUTES), decision_store=True, command_handler=True)
     with billing.database.connect() as connection:
-        open_gate(connection, parts, actor="test")
+        open_gate(connection, actor="test")
         connection.commit()
-    at_once = Pace(timedelta(minutes=5), timedelta(0), timedelta(0))
-    assert FinalizationRunner(billing.pool, billing.peers, gate=True, pace=at_once).step(50) == 1
+    assert FinalizationRunner(billing.pool, billing.peers).step(50) == 1
     with billing.database.connect() as connection:
         close_gate(connection, actor="test")
         connection.commit()

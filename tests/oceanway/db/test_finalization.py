@@ -213,7 +213,7 @@ def unpriced(billing: Billing) -> FinalizationRunner:
             _ = keys
             return {}
 
-    runner = Unpriced(billing.pool, billing.peers, gate=False, pace=AT_ONCE)
+    runner = Unpriced(billing.pool, billing.peers, backoff=AT_ONCE)
     runner.step(10)
     return runner
 

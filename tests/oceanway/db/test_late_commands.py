@@ -24,7 +24,7 @@ from oceanway.contracts.reads_billing import (
 )
 from oceanway.contracts.receipts.catch_up import BillingSettlementCatchUpConsumerReceipt
 from oceanway.reads.errors import ReadRefused
-from seapost.model.errors import InvalidToken
+from seapost.model.errors import ContractError, InvalidToken
 from tests.oceanway.kit.billing_settlement import Billing, running_billing
 from tests.oceanway.kit.billing_settlement_commands import carry_out, grant_for, late_command
 from tests.oceanway.kit.reading import local_reader, new_serving
@@ -254,5 +254,5 @@ def test_the_event_of_a_case_without_its_step_is_no_event(billing: Billing) -> N
     payload = billing.events(run)[-1][1]["payload"]
     assert CaseResolutionApplied.decode(payload).run_step_id == "step-1"
     del payload["runStepId"]
-    with pytest.raises(Exception, match="runStepId"):
+    with pytest.raises(ContractError, match="runStepId"):
         _ = CaseResolutionApplied.decode(payload)

@@ -171,7 +171,7 @@ def test_a_blocked_state_cannot_end_a_work_nor_a_finish_block_it(metering: Meter
     attempt = metering.new_attempt()
     metering.accept(attempt.report(COST, "spend", "pending"))
     [task] = [one for one in metering.cost.claim(50) if one.work["executionAttemptId"] == attempt.ref]
-    [outcome] = metering.cost.judge([task])
+    [(_, outcome)] = metering.cost.evaluate([task], MOMENT)
     assert isinstance(outcome, Processed)
     outcome.processing.document["outcome"] = {"state": "available_applied"}
     pending = encode(lanes.pending(task.work))
@@ -287,7 +287,7 @@ def test_a_snapshot_without_its_event_or_with_a_wrong_one_is_refused(metering: M
     attempt = metering.new_attempt(charges={"a": "tokens", "b": "tokens"})
     metering.accept(attempt.end(), attempt.report(USAGE, "tokens", "available", "5"))
     [task] = [one for one in metering.eligibility.claim(50) if one.work["executionAttemptId"] == attempt.ref]
-    [outcome] = metering.eligibility.judge([task])
+    [(_, outcome)] = metering.eligibility.evaluate([task], MOMENT)
     assert isinstance(outcome, Applied)
     first, second = outcome.envelopes
     document = read(first)
@@ -299,7 +299,7 @@ def test_a_snapshot_without_its_event_or_with_a_wrong_one_is_refused(metering: M
     for candidate, error in wrong:
         with metering.database.connect(SERVICE) as connection, pytest.raises(error):
             commit(connection, [(task, candidate)], moment=MOMENT, backoff=AT_ONCE)
-    metering.eligibility.settle([task], [outcome])
+    metering.eligibility.settle([(task, outcome)])
     assert len(metering.current(attempt)) == 2
     refused(metering, psycopg.errors.ForeignKeyViolation, NEXT_SNAPSHOT, NO_SUCH_EVENT, attempt.ref)
     refused(metering, psycopg.errors.NotNullViolation, NEXT_SNAPSHOT, None, attempt.ref)

@@ -25,7 +25,7 @@ from hypothesis.stateful import (
 from oceanway.metering.outcomes import Task
 from tests.kit.database import TestDatabase
 from tests.oceanway.kit.metering import Metering, running_metering
-from tests.oceanway.kit.metering_facts import COST, USAGE, Attempt, Told, conflict_quad
+from tests.oceanway.kit.metering_facts import COST, MOMENT, USAGE, Attempt, Told, conflict_quad
 
 READS = {
     "readExecutionEligibilityFact": "executionEligibilityConflictFact",
@@ -94,7 +94,7 @@ class MeteringMachine(RuleBasedStateMachine):
     def write(self) -> None:
         """A worker decides and writes, however late."""
         runner, task = self.held.pop(0)
-        runner.settle([task], runner.judge([task]))
+        runner.settle(runner.evaluate([task], MOMENT))
 
     @rule()
     def expire(self) -> None:

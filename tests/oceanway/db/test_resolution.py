@@ -12,8 +12,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from oceanway.billing import store_finalization as store
-from oceanway.billing.finalization.gate import ROUTES, CommandChain, open_gate
-from oceanway.billing.finalization.worker import build_runner
+from oceanway.billing.finalization.gate import COMMAND_CHAIN
 from oceanway.billing.grants import sign_grant
 from oceanway.billing.resolution.command import ResolutionCommand
 from oceanway.contracts.errors import GateClosed, GrantConsumed, InvalidArgument, NotFound, OwnerConflict, Stale
@@ -304,23 +303,12 @@ def test_a_resolution_event_that_differs_from_its_fact_is_rejected(billing: Bill
 
 @pytest.mark.req("CASE-24", "CASE-25", "REF-43", "NEG-31", "AMB-51")
 def test_without_the_command_chain_nothing_enters_a_case(billing: Billing) -> None:
-    """The gate opens only with every part; a worker refuses to start over less, and the database refuses the case."""
-    for part in (*ROUTES, "decision_store", "command_handler"):
-        chain = CommandChain(
-            frozenset(ROUTES) - {part},
-            decision_store=part != "decision_store",
-            command_handler=part != "command_handler",
-        )
-        with pytest.raises(GateClosed, match=part):
-            open_gate(billing.admin, chain, actor="tests")
+    """The database opens the gate only with every part, and refuses a case while it is closed."""
+    for part in COMMAND_CHAIN:
         with pytest.raises(GateClosed):
-            store.set_gate(billing.admin, enabled=True, command_chain=chain.parts, actor="tests")
-        with pytest.raises(GateClosed, match=part):
-            build_runner(billing.pool, billing.peers, gate=True, chain=chain)
+            store.set_gate(billing.admin, enabled=True, command_chain=set(COMMAND_CHAIN) - {part}, actor="tests")
     billing.close_gate()
     try:
-        with pytest.raises(GateClosed):
-            build_runner(billing.pool, billing.peers, gate=True)
         run = billing.admitted()
         billing.accept(run.measure("attempt-0", "key-0", "4"), run.close())
         run.in_conflict()

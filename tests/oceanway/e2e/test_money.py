@@ -15,7 +15,7 @@ from oceanway.gateway import documents
 from oceanway.gateway import transactions as gateway
 from oceanway.installation.layout import Database
 from oceanway.installation.settings import Settings
-from oceanway.metering.worker import WorkerSettings, build_runners
+from oceanway.metering.worker import build_runners
 from oceanway.reads.server import Serving
 from oceanway.upkeep import store
 from oceanway.upkeep.expiry import Expiry
@@ -183,8 +183,8 @@ def test_failed_attempts_are_charged_only_by_policy(pipeline):
     assert _bills(_call(pipeline, "50", failed)) == [0]
     lives = _call(pipeline, "50", failed), _call(pipeline, None, failed)
     pipeline.deliver()
-    charging = WorkerSettings(charge_failed_attempts=True)
-    build_runners(pipeline.pools[Database.METERING], pipeline.reader("work.metering"), charging)[0].step(50)
+    pool, reader = pipeline.pools[Database.METERING], pipeline.reader("work.metering")
+    build_runners(pool, reader, charge_failed_attempts=True)[0].step(50)
     assert _bills(*lives) == [1, 0]
 
 

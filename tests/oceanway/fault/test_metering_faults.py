@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+import psycopg
 import pytest
 from psycopg import sql
 
 from seapost.model.outcome import Retryable
 from tests.kit.database import TestDatabase
 from tests.oceanway.kit.metering import Metering, running_metering
-from tests.oceanway.kit.metering_facts import COST, USAGE, Attempt, conflict_quad
+from tests.oceanway.kit.metering_facts import COST, MOMENT, USAGE, Attempt, conflict_quad
 
 TABLES = """
 select c.relname from pg_class as c
@@ -141,14 +142,14 @@ def test_a_work_is_written_whole_or_not_at_all(metering: Metering, case: str, mo
         runner = metering.cost if dimension else metering.eligibility
         tasks = [task for task in runner.claim(50) if task.work["executionAttemptId"] == attempt.ref]
         assert len(tasks) == 1, table
-        outcomes = runner.judge(tasks)
+        outcomes = runner.evaluate(tasks, MOMENT)
         before = metering.facts_digest()
         metering.fail_at(f"{moment}metering.{table}")
         if table == "lane":
-            with pytest.raises(Exception, match="injected"):
-                runner.settle(tasks, outcomes)
+            with pytest.raises(psycopg.errors.RaiseException, match="injected"):
+                runner.settle(outcomes)
         else:
-            runner.settle(tasks, outcomes)
+            runner.settle(outcomes)
         metering.fail_at(None)
         assert metering.facts_digest() == before, table
         assert metering.lane(attempt, dimension)["state"] == "pending"

@@ -102,7 +102,7 @@ def leased(billing: Billing) -> CaughtUp | Rebased | Blocked:
     """Lease the one work that is due, and let it be decided."""
     with billing.pool.connection() as connection:
         (row,) = store.claim_works(connection, "test", 50, timedelta(minutes=5))
-    (ending,) = Evaluator(billing.peers).end([LeasedWork.of(row)], NOW)
+    (ending,) = Evaluator(billing.peers).evaluate([LeasedWork.of(row)], NOW)
     assert isinstance(ending, CaughtUp | Rebased | Blocked), ending
     return ending
 

@@ -17,9 +17,10 @@ from oceanway.billing import store_finalization as store
 from oceanway.billing.consumers import build_inboxes
 from oceanway.billing.finalization.claimed import ClaimedWork
 from oceanway.billing.finalization.evaluator import Ending, Evaluator
-from oceanway.billing.finalization.gate import ROUTES, CommandChain, close_gate, open_gate
-from oceanway.billing.finalization.worker import FinalizationRunner, Pace, write_endings
+from oceanway.billing.finalization.gate import close_gate, open_gate
+from oceanway.billing.finalization.worker import FinalizationRunner, write_endings
 from oceanway.billing.resolution.command import ResolutionCommand, apply_resolution
+from oceanway.works.loop import Backoff
 from seapost.database.pool import SyncPool, open_pool, open_sync_pool
 from seapost.inbox.receive import Receiving
 from seapost.model.delivery import Claim, Fence
@@ -37,8 +38,7 @@ if TYPE_CHECKING:
 
 LEASE: Final = timedelta(seconds=60)
 ROLE: Final = "billing_test_consumer"
-CHAIN: Final = CommandChain(frozenset(ROUTES), decision_store=True, command_handler=True)
-AT_ONCE: Final = Pace(retry_base=timedelta(0), retry_longest=timedelta(0))
+AT_ONCE: Final = Backoff(timedelta(0), timedelta(0))
 _RECEIPTS: Final = {
     "billing_finalization_coordinator": "BillingFinalizationCoordinatorConsumerReceipt",
     "billing_settlement_catch_up": "BillingSettlementCatchUpConsumerReceipt",
@@ -114,7 +114,7 @@ class Billing:
 
     def work(self, *, gate: bool = False, rounds: int = 20) -> FinalizationRunner:
         """Run works until there are none to lease."""
-        runner = FinalizationRunner(self.pool, self.peers, gate=gate, pace=AT_ONCE)
+        runner = FinalizationRunner(self.pool, self.peers, is_gate_open=lambda: gate, backoff=AT_ONCE)
         for _ in range(rounds):
             if not runner.step(50):
                 break
@@ -130,7 +130,9 @@ class Billing:
         with self.pool.connection() as connection:
             [row] = store.claim_works(connection, "worker-1", 10, lease)
         prices = {admission.PriceKey("prices", "1", "token", "EUR"): Decimal("0.25")}
-        [ending] = Evaluator(self.peers, lambda _: prices, gate=gate).decide([ClaimedWork.of(row)], MOMENT)
+        [ending] = Evaluator(self.peers, lambda _: prices, is_gate_open=lambda: gate).evaluate(
+            [ClaimedWork.of(row)], MOMENT
+        )
         return ending
 
     def write(self, ending: Ending) -> None:
@@ -186,7 +188,7 @@ class Billing:
 
     def open_gate(self) -> None:
         """Enable the producer of reconciliation cases."""
-        open_gate(self.admin, CHAIN, actor="tests")
+        open_gate(self.admin, actor="tests")
 
     def close_gate(self) -> None:
         """Disable it."""

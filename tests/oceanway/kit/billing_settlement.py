@@ -29,12 +29,12 @@ from psycopg.rows import dict_row
 
 from oceanway.billing.admission import PriceKey, admit, deposit, enter_price, open_account
 from oceanway.billing.catch_up.consumer import CONSUMER, DESTINATION, build_catch_up_inbox
-from oceanway.billing.catch_up.worker import CatchUpRunner, Pace
+from oceanway.billing.catch_up.worker import CatchUpRunner
 from oceanway.billing.finalization import coordinator
 from oceanway.billing.finalization.closure_round import ClosureRound
 from oceanway.billing.finalization.worker import FinalizationRunner
-from oceanway.billing.finalization.worker import Pace as FinalizationPace
 from oceanway.contracts.events.execution import RunFinalizationClosed
+from oceanway.works.loop import Backoff
 from seapost.contracts.envelope import read_envelope
 from seapost.database.pool import open_pool, open_sync_pool
 from seapost.inbox.deciding import Arrived, Deciding
@@ -56,7 +56,8 @@ if TYPE_CHECKING:
     from seapost.testing.databases import TestDatabase
 
 ROLE: Final = "billing_settlement_test"
-AT_ONCE: Final = Pace(timedelta(minutes=5), timedelta(0), timedelta(0))
+LONG_LEASE: Final = timedelta(minutes=5)
+AT_ONCE: Final = Backoff(timedelta(0), timedelta(0))
 PRICE: Final = PriceKey("prices", "1", "token", "EUR")
 STEPS_MAX: Final = 40
 _ROLES: Final = "oceanway_billing_service, oceanway_billing_consumer, oceanway_billing_reader, seapost_consumer"
@@ -303,8 +304,6 @@ def running_billing(database: TestDatabase) -> Generator[Billing]:
                 build_catch_up_inbox(peers), DESTINATION, CONSUMER, "BillingSettlementCatchUpConsumerReceipt"
             ),
             coordinator=coordinator.build_coordinator_inbox(peers),
-            finalizer=FinalizationRunner(
-                pool, peers, gate=False, pace=FinalizationPace(timedelta(minutes=5), timedelta(0), timedelta(0))
-            ),
-            catcher=CatchUpRunner(pool, peers, pace=AT_ONCE),
+            finalizer=FinalizationRunner(pool, peers, is_gate_open=lambda: False, lease=LONG_LEASE, backoff=AT_ONCE),
+            catcher=CatchUpRunner(pool, peers, lease=LONG_LEASE, backoff=AT_ONCE),
         )

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 import psycopg
 
 from oceanway.billing import admission as billing
-from oceanway.billing.finalization.gate import ROUTES, CommandChain, open_gate
+from oceanway.billing.finalization.gate import open_gate
 from oceanway.demo import staging, store_day, store_platform, waves
 from oceanway.demo.audit import Audit, audit
 from oceanway.demo.ledger import LedgerWriter, prices
@@ -99,9 +99,8 @@ class PlayedDay:
 
     def _open_gate(self) -> None:
         """Let contradictions become cases: the operator has the whole chain of commands."""
-        chain = CommandChain(frozenset(ROUTES), decision_store=True, command_handler=True)
         with self.pipeline.connect(Database.BILLING) as connection:
-            open_gate(connection, chain, actor="test")
+            open_gate(connection, actor="test")
         self.pipeline.start_works()
 
     def _open_books(self) -> None:

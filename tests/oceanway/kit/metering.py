@@ -21,8 +21,8 @@ from typing import TYPE_CHECKING, Any, Final, LiteralString
 from psycopg.rows import dict_row
 
 from oceanway.metering.lanes import COST, ELIGIBILITY
-from oceanway.metering.store import Backoff
-from oceanway.metering.worker import Runner, WorkerSettings, build_runners
+from oceanway.metering.worker import Runner, build_runners
+from oceanway.works.loop import Backoff
 from seapost.contracts.canonical import encode
 from seapost.database.pool import open_sync_pool
 from seapost.model.outcome import Acknowledged
@@ -39,7 +39,6 @@ if TYPE_CHECKING:
     from seapost.testing.databases import TestDatabase
 
 AT_ONCE: Final = Backoff(timedelta(0), timedelta(0))
-SETTINGS: Final = WorkerSettings(lease=timedelta(minutes=5), backoff=AT_ONCE)
 
 _OF_ATTEMPT: Final[dict[str, LiteralString]] = {
     "work": "select document from metering.work where execution_attempt_id = %s order by work_generation",
@@ -208,7 +207,7 @@ class Metering:
 
 
 @contextmanager
-def running_metering(database: TestDatabase, settings: WorkerSettings = SETTINGS) -> Generator[Metering]:
+def running_metering(database: TestDatabase) -> Generator[Metering]:
     """Run metering with peers that know nothing yet."""
     peers = Peers()
     with ExitStack() as stack:
@@ -216,6 +215,6 @@ def running_metering(database: TestDatabase, settings: WorkerSettings = SETTINGS
         pool = stack.enter_context(
             open_sync_pool(database.dsn, part="works", role="oceanway_metering_service", size_max=3)
         )
-        eligibility, cost = build_runners(pool, peers, settings)
+        eligibility, cost = build_runners(pool, peers, lease=timedelta(minutes=5), backoff=AT_ONCE)
         admin = database.connect(autocommit=True)
         yield Metering(database, pool, peers, consumer, eligibility, cost, admin)

@@ -142,7 +142,7 @@ def test_a_stale_token_writes_nothing(metering: Metering, lost: str) -> None:
     attempt = metering.new_attempt()
     metering.accept(attempt.report(COST, "spend", "available", "3"))
     task = claimed(metering, attempt)
-    [outcome] = metering.cost.judge([task])
+    [(_, outcome)] = metering.cost.evaluate([task], MOMENT)
     if lost == "taken over":
         metering.expire(attempt)
         assert claimed(metering, attempt).token > task.token
@@ -154,7 +154,7 @@ def test_a_stale_token_writes_nothing(metering: Metering, lost: str) -> None:
     before = metering.facts_digest()
     with metering.database.connect("oceanway_metering_service") as connection, pytest.raises(Stale):
         commit(connection, [(task, outcome)], moment=MOMENT, backoff=AT_ONCE)
-    metering.cost.settle([task], [outcome])
+    metering.cost.settle([(task, outcome)])
     assert metering.facts_digest() == before
     assert metering.documents("provider_cost_fact", attempt) == []
     assert metering.lane(attempt, "spend")["state"] == "pending"
@@ -172,9 +172,9 @@ def test_a_work_that_lost_its_lease_harms_no_other_of_its_step(metering: Meterin
     for attempt in attempts:
         metering.accept(attempt.end(), attempt.report(USAGE, "tokens", "available", "2"))
     tasks = metering.eligibility.claim(10)
-    outcomes = metering.eligibility.judge(tasks)
+    outcomes = metering.eligibility.evaluate(tasks, MOMENT)
     metering.accept(attempts[1].report(USAGE, "tokens", "available", "3"))
-    metering.eligibility.settle(tasks, outcomes)
+    metering.eligibility.settle(outcomes)
     assert [metering.lane(attempt)["state"] for attempt in attempts] == ["applied", "pending", "applied"]
     assert [len(metering.documents("settlement_input_snapshot", attempt)) for attempt in attempts] == [1, 0, 1]
     metering.work()
@@ -189,7 +189,7 @@ def test_an_event_that_comes_while_the_worker_writes_waits_and_then_makes_the_ne
     attempt = metering.new_attempt()
     metering.accept(attempt.report(COST, "spend", "available", "3"))
     task = claimed(metering, attempt)
-    [outcome] = metering.cost.judge([task])
+    [(_, outcome)] = metering.cost.evaluate([task], MOMENT)
     told = attempt.report(COST, "spend", "available", "4")
     with metering.database.connect("oceanway_metering_service") as connection, ThreadPoolExecutor(1) as threads:
         commit(connection, [(task, outcome)], moment=MOMENT, backoff=AT_ONCE)

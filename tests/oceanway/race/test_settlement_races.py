@@ -21,7 +21,7 @@ from oceanway.contracts.errors import Incomplete, InvalidArgument, NotCovered, S
 from oceanway.contracts.identity import Quad
 from oceanway.contracts.reads_metering import SettlementInputValidation
 from seapost.model.outcome import Acknowledged
-from tests.oceanway.kit.billing_settlement import AT_ONCE, Billing, running_billing
+from tests.oceanway.kit.billing_settlement import AT_ONCE, LONG_LEASE, Billing, running_billing
 from tests.oceanway.kit.billing_settlement_commands import CALLER, carry_out, grant_for, grant_key, late_command
 from tests.oceanway.kit.billing_settlement_facts import NOW
 from tests.oceanway.kit.billing_settlement_peers import current_receipt
@@ -58,7 +58,7 @@ def lease(billing: Billing, lasting: timedelta = timedelta(minutes=5)) -> list[L
 
 def decide(billing: Billing, work: LeasedWork) -> Ending:
     """What becomes of one leased work."""
-    (ending,) = Evaluator(billing.peers).end([work], NOW)
+    (ending,) = Evaluator(billing.peers).evaluate([work], NOW)
     return ending
 
 
@@ -308,7 +308,7 @@ def test_several_workers_end_every_work_once(billing: Billing) -> None:
     told = [run.measure(quantity) for run in runs for quantity in ("4", "6")]
     for one in told:
         billing.accept(one)
-    runners = [CatchUpRunner(billing.pool, billing.peers, pace=AT_ONCE) for _ in range(4)]
+    runners = [CatchUpRunner(billing.pool, billing.peers, lease=LONG_LEASE, backoff=AT_ONCE) for _ in range(4)]
 
     def work(runner: CatchUpRunner) -> None:
         while runner.step(3):

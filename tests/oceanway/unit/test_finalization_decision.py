@@ -10,12 +10,13 @@ from typing import Any
 import pytest
 
 from oceanway.billing.finalization.claimed import ClaimedWork
-from oceanway.billing.finalization.evaluator import Closing, Evaluator, Later
+from oceanway.billing.finalization.evaluator import Closing, Evaluator
 from oceanway.billing.finalization.schedule import first_generation
 from oceanway.billing.store_finalization import ClaimedRow, PriceKey
 from oceanway.contracts.identity import quad_fields
 from oceanway.contracts.reads_execution import RunFinalizationFound
 from oceanway.contracts.reads_metering import SettlementInputFound
+from oceanway.works.loop import Later
 from seapost.contracts.content_addressed import Quad
 from tests.oceanway.kit.billing_finalization_peers import Peers
 from tests.oceanway.kit.billing_finalization_runs import ALGORITHM, DIGEST, MOMENT, Run, new_run
@@ -116,8 +117,8 @@ def quad_values(quad: Quad) -> tuple[str, ...]:
 def decided(run: Run, change: Callable[[Any], Any], work: ClaimedWork | None = None) -> Any:  # noqa: ANN401 - any ending
     """What becomes of the run's work when answers are changed so."""
     peers = Peers(runs={run.run_id: run})
-    evaluator = Evaluator(Changing(peers, change), lambda _: PRICES, gate=False)
-    [ending] = evaluator.decide([work or a_work(run)], MOMENT)
+    evaluator = Evaluator(Changing(peers, change), lambda _: PRICES, is_gate_open=lambda: False)
+    [ending] = evaluator.evaluate([work or a_work(run)], MOMENT)
     return ending
 
 

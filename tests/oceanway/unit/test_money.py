@@ -34,11 +34,11 @@ def test_anything_else_is_refused_by_field(parse):
 
 def test_a_failing_item_is_postponed_alone():
     """The others keep their results and order; a lost database fails the batch."""
-    found = isolated([1, 0, 2, 4, 0], lambda part: [4 // one for one in part], lambda _, reason: reason)
-    assert found == [4, "processing_failed", 2, 1, "processing_failed"]
+    found = isolated([1, 0, 2, 4, 0], lambda part: [4 // one for one in part], lambda _, error: type(error))
+    assert found == [4, ZeroDivisionError, 2, 1, ZeroDivisionError]
 
     def lost(_):
         raise psycopg.OperationalError
 
     with pytest.raises(psycopg.OperationalError):
-        isolated([1, 2], lost, lambda _, reason: reason)
+        isolated([1, 2], lost, lambda _, error: error)

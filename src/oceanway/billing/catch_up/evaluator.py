@@ -49,7 +49,7 @@ from oceanway.contracts.works.catch_up import (
     CauseSettlementInputOwnerConflict,
 )
 from oceanway.reads.errors import OwnerUnreadable
-from oceanway.works.isolation import isolated
+from oceanway.works.loop import Later
 
 if TYPE_CHECKING:
     from oceanway.billing.transitions.documents import Validation
@@ -141,15 +141,8 @@ class Blocked:
     blocked: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class Later:
-    """Nothing is written; the work is tried again after a pause."""
-
-    work: LeasedWork
-    reason: str
-
-
-Ending = CaughtUp | Rebased | Blocked | Later
+Outcome = CaughtUp | Rebased | Blocked
+Ending = Outcome | Later[LeasedWork]
 
 
 class Evaluator:
@@ -158,14 +151,11 @@ class Evaluator:
     def __init__(self, reader: Reader) -> None:
         self._reader = reader
 
-    def end(self, works: Sequence[LeasedWork], now: str) -> list[Ending]:
-        """What becomes of each work; the order is not kept. `now` is the moment of the documents."""
-        return isolated(works, lambda part: self._end(part, now), Later)
-
-    def _end(self, works: Sequence[LeasedWork], now: str) -> list[Ending]:
+    def evaluate(self, works: Sequence[LeasedWork], now: str) -> list[Ending]:
+        """Return one result for each work item, in any order. `now` dates the documents."""
         evaluated = [work for work in works if work.is_evaluated]
         others = [work for work in works if not work.is_evaluated]
-        return [*self._verify(evaluated, now), *self._evaluate(others, now)]
+        return [*self._verify(evaluated, now), *self._apply(others, now)]
 
     def _verify(self, works: Sequence[LeasedWork], now: str) -> Iterable[Ending]:
         questions = [_validation(work, work.attempt.work.billing_catch_up_validation_operation_id) for work in works]
@@ -178,7 +168,7 @@ class Evaluator:
             finish = caught_up_finish(work.attempt, receipt.quad(), now)
             yield CaughtUp(work, finish.canonical(), receipt.canonical())
 
-    def _evaluate(self, works: Sequence[LeasedWork], now: str) -> Iterable[Ending]:
+    def _apply(self, works: Sequence[LeasedWork], now: str) -> Iterable[Ending]:
         endings: list[Ending] = []
         current: list[tuple[LeasedWork, CurrentValidationReceipt]] = []
         questions = [_validation(work, work.validation.operation_id) for work in works]
@@ -217,8 +207,12 @@ class Evaluator:
 
 
 def _current(
-    work: LeasedWork, answer: SettlementInputValidationAnswer | Later, purpose: str, operation_id: str, now: str
-) -> CurrentValidationReceipt | Later | Blocked:
+    work: LeasedWork,
+    answer: SettlementInputValidationAnswer | Later[LeasedWork],
+    purpose: str,
+    operation_id: str,
+    now: str,
+) -> CurrentValidationReceipt | Later[LeasedWork] | Blocked:
     """The receipt, if it is for this purpose, operation and input; else the work's end."""
     if isinstance(answer, Later):
         return answer
@@ -248,7 +242,7 @@ def _current(
             return Later(work, f"input_{other.result}")
 
 
-def _blocked(work: LeasedWork, fact: SettlementInputConflictFact, now: str) -> Blocked | Later:
+def _blocked(work: LeasedWork, fact: SettlementInputConflictFact, now: str) -> Blocked | Later[LeasedWork]:
     if fact.settlement_dimension_id != work.dimension.dimension_id:
         return Later(work, "conflict_differs")
     attempt = work.attempt
@@ -269,7 +263,7 @@ def _rebased(
     snapshot: SettlementInputSnapshot,
     receipt: CurrentValidationReceipt,
     now: str,
-) -> Rebased | Later:
+) -> Rebased | Later[LeasedWork]:
     """Evaluate the input, and order its verification in the same breath (CAT-19)."""
     dimension, attempt = work.dimension, work.attempt
     target = price_of(Decimal(snapshot.quantity), unit_price)

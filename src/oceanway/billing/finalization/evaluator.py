@@ -12,6 +12,7 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final
 
 from oceanway.billing.catch_up.documents import OpenedDimension, Opening, opening_works
+from oceanway.billing.finalization.claimed import ClaimedWork
 from oceanway.billing.finalization.decision import (
     Place,
     Undecidable,
@@ -55,10 +56,9 @@ from oceanway.contracts.works.finalization import (
     OutcomeSettlementInputNotApplied,
 )
 from oceanway.reads.errors import OwnerUnreadable
-from oceanway.works.isolation import isolated
+from oceanway.works.loop import Later
 
 if TYPE_CHECKING:
-    from oceanway.billing.finalization.claimed import ClaimedWork
     from oceanway.billing.store_finalization import PriceKey
     from oceanway.contracts.facts.cases import FinalizationReconciliationCaseIdentityReservation
     from oceanway.contracts.facts.settlement import SettlementInputSnapshot
@@ -100,15 +100,8 @@ class Requiring:
     envelope: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class Later:
-    """Nothing is written; the work is tried again after a pause."""
-
-    work: ClaimedWork
-    reason: str
-
-
-Ending = Finishing | Closing | Requiring | Later
+Outcome = Finishing | Closing | Requiring
+Ending = Outcome | Later[ClaimedWork]
 
 PricesOf = Callable[[Sequence["PriceKey"]], Mapping["PriceKey", Decimal]]
 
@@ -118,19 +111,16 @@ class Evaluator:
 
     Args:
         prices: gives the unit prices that exist for some keys, from billing's own price books.
-        gate: whether a conflict may become a case (REF-43), or a function that reads this at each conflict.
+        is_gate_open: reads whether a conflict may become a case (REF-43).
     """
 
-    def __init__(self, reader: Reader, prices: PricesOf, *, gate: bool | Callable[[], bool]) -> None:
+    def __init__(self, reader: Reader, prices: PricesOf, *, is_gate_open: Callable[[], bool]) -> None:
         self._reader = reader
         self._prices = prices
-        self._gate = gate
+        self._is_gate_open = is_gate_open
 
-    def decide(self, works: Sequence[ClaimedWork], now: str) -> list[Ending]:
-        """What becomes of each work; the order is not kept."""
-        return isolated(works, lambda part: self._decide(part, now), Later)
-
-    def _decide(self, works: Sequence[ClaimedWork], now: str) -> list[Ending]:
+    def evaluate(self, works: Sequence[ClaimedWork], now: str) -> list[Ending]:
+        """Return one result for each work item, in any order."""
         endings: list[Ending] = []
         closed: list[ClaimedWork] = []
         for work in works:
@@ -190,7 +180,7 @@ class Evaluator:
         """Reserve the identities of the cases, then ask for them; with a closed gate nothing happens (AMB-51)."""
         if not conflicts:
             return []
-        if not (self._gate() if callable(self._gate) else self._gate):
+        if not self._is_gate_open():
             return [Later(work, CONFLICT_GATE_CLOSED) for work, _ in conflicts]
         candidates = [case_identity(work, now) for work, _ in conflicts]
         questions = [CaseIdentityReservationQuestion(candidate=one) for one in candidates]
@@ -264,7 +254,7 @@ def _require_inputs(
 
 def _snapshots(
     work: ClaimedWork, places: Sequence[Place], answers: Sequence[Any]
-) -> list[SettlementInputSnapshot] | Later | Conflict:
+) -> list[SettlementInputSnapshot] | Later[ClaimedWork] | Conflict:
     """The settlement inputs of one work, or the first reason why there are not all of them."""
     for one in answers:
         if one.result == "conflicting":
@@ -289,7 +279,7 @@ def _finalize(
     snapshots: Sequence[SettlementInputSnapshot],
     price: Callable[[PriceKey], Decimal | None],
     now: str,
-) -> Closing | Later:
+) -> Closing | Later[ClaimedWork]:
     try:
         dimensions = finalized_dimensions(work, snapshots, price)
     except Undecidable as error:

@@ -14,12 +14,9 @@ A work whose fence moved on meanwhile writes nothing either; the newer generatio
 
 from __future__ import annotations
 
-import os
-import socket
 from collections import Counter
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final
 
@@ -33,14 +30,12 @@ from oceanway.billing.finalization.evaluator import (
     Ending,
     Evaluator,
     Finishing,
-    Later,
+    Outcome,
     Requiring,
 )
-from oceanway.billing.finalization.gate import CommandChain, starting_gate
 from oceanway.billing.store_finalization import PriceKey
 from oceanway.contracts.errors import OceanWayError, OwnerConflict, Stale
-from oceanway.works.isolation import is_connection_lost
-from seapost.contracts import write_timestamp
+from oceanway.works.loop import LEASE, Backoff, Later, LeaseWorker
 from seapost.telemetry import Kind, Metric, metrics
 from seapost.telemetry.logging import get_logger
 
@@ -56,78 +51,87 @@ _POSTPONED: Final = metrics.PROCESS.counter(
 )
 _REASONS: Final = (CONFLICT_GATE_CLOSED, "owner_unreadable", "other")
 
-
-@dataclass(frozen=True, slots=True)
-class Pace:
-    """How long a work is leased, and how long one rests that cannot end now."""
-
-    lease: timedelta = timedelta(seconds=30)
-    retry_base: timedelta = timedelta(milliseconds=200)
-    retry_longest: timedelta = timedelta(seconds=60)
+BACKOFF: Final = Backoff(timedelta(milliseconds=200), timedelta(seconds=60))
 
 
-DEFAULT_PACE: Final = Pace()
-
-
-def build_runner(
-    pool: SyncPool,
-    reader: Reader,
-    *,
-    gate: bool | None = None,
-    chain: CommandChain | None = None,
-    pace: Pace = DEFAULT_PACE,
-) -> FinalizationRunner:
-    """Make a runner of finalization works.
+class FinalizationRunner(LeaseWorker[ClaimedWork, Outcome]):
+    """Processes finalization work items. Those that wait with `conflict_gate_closed` need an operator (AMB-51).
 
     Args:
-        gate: whether it may enter reconciliation cases; None follows the database while running (REF-43).
-        chain: what is registered of the command chain; None takes the parts with which the gate was opened.
-
-    Raises:
-        GateClosed: the gate is wanted or open without the whole command chain (CASE-25).
-    """
-
-    def is_open() -> bool:
-        with pool.connection() as connection:
-            return starting_gate(connection, wanted=gate, chain=chain)
-
-    at_start = is_open()
-    return FinalizationRunner(pool, reader, gate=is_open if gate is None else at_start, pace=pace)
-
-
-class FinalizationRunner:
-    """Runs finalization works; `step` is what a loop calls.
-
-    Attributes:
-        waiting: how often a work could not end, by reason; `conflict_gate_closed` asks for an operator (AMB-51).
+        is_gate_open: whether a conflict may become a case; by default the database is read at each conflict (REF-43).
     """
 
     def __init__(
-        self, pool: SyncPool, reader: Reader, *, gate: bool | Callable[[], bool], pace: Pace = DEFAULT_PACE
+        self,
+        pool: SyncPool,
+        reader: Reader,
+        *,
+        lease: timedelta = LEASE,
+        backoff: Backoff = BACKOFF,
+        is_gate_open: Callable[[], bool] | None = None,
     ) -> None:
+        super().__init__()
         self._pool = pool
-        self._pace = pace
-        self._owner = f"{socket.gethostname()}:{os.getpid()}"[:64]
+        self._lease = lease
+        self._backoff = backoff
         self._prices: dict[PriceKey, Decimal] = {}
-        self._evaluator = Evaluator(reader, self._price, gate=gate)
-        self.waiting: Counter[str] = Counter()
+        self._evaluator = Evaluator(reader, self._price, is_gate_open=is_gate_open or self._read_gate)
         for reason in _REASONS:
             _POSTPONED.labels(reason)
 
-    def step(self, limit: int) -> int:
-        """Lease and end at most so many works; how many were leased."""
+    def claim(self, limit: int) -> list[ClaimedWork]:
+        """Lease the due finalizations."""
         with self._pool.connection() as connection:
-            rows = store.claim_works(connection, self._owner, limit, self._pace.lease)
-        if not rows:
-            return 0
-        works = [ClaimedWork.of(row) for row in rows]
-        endings = self._evaluator.decide(works, write_timestamp(datetime.now(UTC)))
-        self._write([one for one in endings if not isinstance(one, Later)])
-        self._give_back([one for one in endings if isinstance(one, Later)])
-        return len(works)
+            rows = store.claim_works(connection, self.owner, limit, self._lease)
+        return [ClaimedWork.of(row) for row in rows]
+
+    def evaluate(self, works: Sequence[ClaimedWork], now: str) -> list[Ending]:
+        """Read the owners and decide each finalization."""
+        return self._evaluator.evaluate(works, now)
+
+    def write(self, outcomes: Sequence[Outcome]) -> None:
+        """Write the outcomes in one transaction."""
+        ordered = sorted(outcomes, key=_lock_order)
+        with self._pool.connection() as connection:
+            if len(ordered) > 1:
+                store.hold_fences(connection, [one.work.subject["billingReservationId"] for one in ordered])
+            write_endings(connection, ordered)
+
+    def write_failed(self, outcome: Outcome, error: Exception) -> Later[ClaimedWork] | None:
+        """Retry the work item, unless a newer generation has superseded it."""
+        match error:
+            case Stale():
+                self.waiting["fence_moved_on"] += 1
+                return None
+            case OwnerConflict():
+                _log.error("finalization_conflict", work=outcome.work.quad.ref, exc_info=error)
+                return Later(outcome.work, "identity_conflict")
+            case OceanWayError() | psycopg.Error():
+                _log.warning("finalization_not_written", work=outcome.work.quad.ref, exc_info=error)
+                return Later(outcome.work, type(error).__name__)
+            case _:
+                raise error
+
+    def retry(self, later: Sequence[Later[ClaimedWork]]) -> None:
+        """Release the leases with a backoff, and store the reasons."""
+        for reason, count in Counter(one.reason for one in later).items():
+            _log.warning("finalization_waits", reason=reason, works=count)
+            _POSTPONED.labels(reason if reason in _REASONS else "other").inc(count)
+        with self._pool.connection() as connection:
+            _ = store.retry_works(
+                connection,
+                [(one.work.quad.ref, one.work.fencing_token) for one in later],
+                reasons=[one.reason for one in later],
+                base=self._backoff.base,
+                longest=self._backoff.longest,
+            )
+
+    def _read_gate(self) -> bool:
+        with self._pool.connection() as connection:
+            return store.read_gate(connection).enabled
 
     def _price(self, keys: Sequence[PriceKey]) -> dict[PriceKey, Decimal]:
-        """Unit prices; they never change, so each is read once."""
+        """Return unit prices. They never change, so each is read once."""
         unknown = [key for key in dict.fromkeys(keys) if key not in self._prices]
         if unknown:
             with self._pool.connection() as connection:
@@ -135,54 +139,8 @@ class FinalizationRunner:
             self._prices |= {key: Decimal(text) for key, text in zip(unknown, found, strict=True) if text is not None}
         return self._prices
 
-    def _write(self, endings: Sequence[Ending]) -> None:
-        """Write all endings in one transaction, or each in its own when one of them fails."""
-        if not endings:
-            return
-        ordered = sorted(endings, key=_lock_order)
-        try:
-            with self._pool.connection() as connection:
-                if len(ordered) > 1:
-                    reservations = [one.work.subject["billingReservationId"] for one in ordered]
-                    store.hold_fences(connection, reservations)
-                write_endings(connection, ordered)
-        except (OceanWayError, psycopg.Error):
-            for one in ordered:
-                self._write_alone(one)
 
-    def _write_alone(self, ending: Ending) -> None:
-        try:
-            with self._pool.connection() as connection:
-                write_endings(connection, [ending])
-        except Stale:
-            self.waiting["fence_moved_on"] += 1  # the newer generation is the work now
-        except OwnerConflict as error:
-            _log.error("finalization_conflict", work=ending.work.quad.ref, exc_info=error)
-            self._give_back([Later(ending.work, "identity_conflict")])
-        except (OceanWayError, psycopg.Error) as error:
-            if is_connection_lost(error):
-                raise
-            _log.warning("finalization_not_written", work=ending.work.quad.ref, exc_info=error)
-            self._give_back([Later(ending.work, type(error).__name__)])
-
-    def _give_back(self, endings: Sequence[Later]) -> None:
-        if not endings:
-            return
-        self.waiting.update(one.reason for one in endings)
-        for reason, count in Counter(one.reason for one in endings).items():
-            _log.warning("finalization_waits", reason=reason, works=count)
-            _POSTPONED.labels(reason if reason in _REASONS else "other").inc(count)
-        with self._pool.connection() as connection:
-            _ = store.retry_works(
-                connection,
-                [(one.work.quad.ref, one.work.fencing_token) for one in endings],
-                reasons=[one.reason for one in endings],
-                base=self._pace.retry_base,
-                longest=self._pace.retry_longest,
-            )
-
-
-def _lock_order(ending: Ending) -> tuple[str, str]:
+def _lock_order(ending: Outcome) -> tuple[str, str]:
     """Accounts are locked in one order by all workers."""
     subject = ending.work.subject
     return subject["billingAccountId"], subject["billingReservationId"]

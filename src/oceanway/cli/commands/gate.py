@@ -51,11 +51,10 @@ def gate_open(actor: ActorOption, config: ConfigOption = None, as_json: JsonOpti
 
     Running workers follow it without a restart. Resolve cases with `oceanway case`.
     """
-    from oceanway.billing.finalization.gate import ROUTES, CommandChain, open_gate  # noqa: PLC0415 - as above
+    from oceanway.billing.finalization.gate import open_gate  # noqa: PLC0415 - as above
 
-    chain = CommandChain(frozenset(ROUTES), decision_store=True, command_handler=True)
     with _billing(config, administrator=True) as connection:
-        open_gate(connection, chain, actor=actor)
+        open_gate(connection, actor=actor)
     Output(as_json=as_json).emit({"enabled": True}, Fields({"gate": "open"}))
     return ExitCode.DONE
 
