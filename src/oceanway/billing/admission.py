@@ -1,7 +1,7 @@
-"""Admission: what a run may cost is set aside before it starts, and its finalization is ordered (REF-16, AMB-05).
+"""Admission reserves a run's funds before it starts, and schedules its finalization (REF-16, AMB-05).
 
-One transaction of billing makes the reservation, the finalization fence of revision 1 and the first work, whose trigger
-has no watermark yet; nothing of it waits for the core, and the same admission again changes nothing.
+One billing transaction creates the reservation, the finalization fence at revision 1, and the first work item, whose
+trigger has no watermarks. It does not depend on core, and repeating it changes nothing.
 """
 
 from __future__ import annotations
@@ -38,12 +38,12 @@ __all__ = [
 
 @dataclass(frozen=True, slots=True)
 class ReservationAdmission:
-    """What core asks billing to set aside for one run.
+    """A request to reserve funds for one run.
 
     Attributes:
-        manifest: whose run it is, its account and reservation, its steps and what each may be charged for (REF-17).
+        manifest: the run's tenant, account and reservation, and its steps with their charge dimensions (REF-17).
         amount: money to reserve, at least zero.
-        currency: ISO 4217, that of the account.
+        currency: the account's ISO 4217 code.
         charges: what the attempts will be charged for, if known; each must have a price in this currency.
     """
 
@@ -54,7 +54,7 @@ class ReservationAdmission:
 
 
 def admit(connection: Connection[Any], admission: ReservationAdmission) -> bool:
-    """Reserve for one run in the caller's transaction; whether it is new.
+    """Reserve funds for one run in the caller's transaction, and return whether the reservation is new.
 
     Raises:
         NotCovered: the balance, less open debt, does not cover the amount.
@@ -66,7 +66,7 @@ def admit(connection: Connection[Any], admission: ReservationAdmission) -> bool:
 
 
 def admit_many(connection: Connection[Any], admissions: Sequence[ReservationAdmission]) -> int:
-    """Reserve for several runs, all or none; how many are new. Errors as for `admit`."""
+    """Reserve funds for several runs atomically, and return how many are new. Raises as `admit` does."""
     written = [_written(one) for one in admissions]
     _require_prices(connection, admissions)
     return store.admit(connection, written) if written else 0
@@ -100,24 +100,25 @@ def _written(admission: ReservationAdmission) -> store.Admission:
 
 
 def open_account(connection: Connection[Any], account: str, currency: str) -> bool:
-    """Open an account, or confirm it; whether it is new. `OwnerConflict`: it has another currency."""
+    """Open an account, and return whether it is new. Raises `OwnerConflict` if it exists in another currency."""
     return store.open_account(connection, parse_identifier(account, "account"), parse_currency(currency))
 
 
 def deposit(connection: Connection[Any], reference: str, account: str, amount: Decimal) -> bool:
-    """Book a deposit once by its reference; whether it was booked now."""
+    """Post a deposit once per reference, and return whether this call posted it."""
     return store.deposit(connection, reference, account, parse_amount(amount, positive=True))
 
 
 def read_account(connection: Connection[Any], account: str) -> Account | None:
-    """The money of an account; None for an unknown one."""
+    """Return an account's balance, or None if it does not exist."""
     return store.read_account(connection, account)
 
 
 def enter_price(connection: Connection[Any], key: PriceKey, unit_price: Decimal) -> bool:
-    """Enter one unit price of a version of a price book; whether it is new.
+    """Store one unit price of a price book version, and return whether it is new.
 
-    `OwnerConflict`: the version has another one.
+    Raises:
+        OwnerConflict: the version already has a different price for this unit.
     """
     for field in ("price_book_ref", "price_book_version", "quantity_unit"):
         _ = parse_identifier(getattr(key, field), field)

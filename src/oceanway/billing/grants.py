@@ -1,7 +1,7 @@
-"""Signed grants: what operations decided becomes a command of billing only with one of them, once (REF-42, SEC-14).
+"""Signed, single-use grants, which authorize billing to carry out a decision of operations (REF-42, SEC-14).
 
-A grant is a JWT signed with Ed25519, whose claims are exactly those of its contract. The caller must be the workload
-that it is bound to. Whether the grant was consumed before, the database decides with everything else of the command.
+A grant is a JWT signed with Ed25519, whose claims are exactly the fields of its contract. It is bound to one calling
+workload. The command's transaction checks that it has not been used before.
 """
 
 from __future__ import annotations
@@ -40,17 +40,17 @@ _SIGNATURE_ONLY: Final[Any] = {
 
 
 def sign_grant(claims: ContentAddressed, key: Ed25519PrivateKey) -> str:
-    """The token of a grant; its claims are the complete document of the contract."""
+    """Sign a grant. Its claims are the contract's complete document."""
     return jwt.encode(claims.to_json(), key, algorithm=ALGORITHM, headers={"kid": key_id(key.public_key())})
 
 
 def caller_token(signer: TokenSigner, grant: str) -> str:
-    """The workload token with which a caller presents this grant and no other."""
+    """Sign a workload token that is valid only for presenting this grant."""
     return signer.mint(**_presenting(grant))
 
 
 def authenticate(verifier: TokenVerifier, token: str, grant: str) -> str:
-    """The subject of the caller's token, which the grant must be bound to (SEC-14); raises `InvalidToken`."""
+    """Verify the caller's token and return its subject, which the grant must name (SEC-14). Raises `InvalidToken`."""
     claims = verifier.verify(token)
     claims.require(**_presenting(grant))
     return claims.workload
@@ -70,18 +70,18 @@ def verify_grant(
     expected: Mapping[str, object],
     now: float | None = None,
 ) -> G:
-    """The claims of an authentic, current grant that allows exactly this command to exactly this caller.
+    """Verify that a grant is authentic, unexpired and issued for this command and caller, and return its claims.
 
     Args:
-        token: as operations signed it.
-        keys: of operations; two while a key is rotated.
+        token: the signed grant.
+        keys: the public keys of operations; two during a rotation.
         contract: the grant's class.
         caller: the workload that presents the command: `sub` of its own token (SEC-14).
-        expected: values that the grant must repeat, by Python name.
-        now: seconds since 1970; the clock by default.
+        expected: values that the grant must contain, by Python name.
+        now: seconds since 1970; the current time by default.
 
     Raises:
-        InvalidToken: with the reason, never with the grant.
+        InvalidToken: the message gives the reason, and never the grant.
     """
     stated: Any = read_grant(token, keys, contract=contract)
     for name, value in {"sub": caller, **expected}.items():
@@ -94,7 +94,7 @@ def verify_grant(
 
 
 def read_grant(token: str, keys: Iterable[Ed25519PublicKey], *, contract: type[G]) -> G:
-    """The claims of an authentic grant, whatever the time; `InvalidToken` with the reason."""
+    """Return the claims of an authentic grant without checking its expiry. Raises `InvalidToken`."""
     if len(token) > GRANT_LENGTH_MAX:
         raise InvalidToken("The grant is too long")
     known = {key_id(key): key for key in keys}

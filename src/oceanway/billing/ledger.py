@@ -1,4 +1,4 @@
-"""Money: what a dimension costs, and how a statement rounds it (REF-37)."""
+"""Computes charges, and rounds them for statements (REF-37)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ MINOR_UNITS: Final[Mapping[str, int]] = MappingProxyType(
         **dict.fromkeys(("BHD", "IQD", "JOD", "KWD", "LYD", "OMR", "TND"), 3),
     }
 )
-"""Fraction digits of the currencies that have not two (ISO 4217)."""
+"""Decimal places of the currencies that do not have two (ISO 4217)."""
 
 MINOR_UNITS_USUAL: Final = 2
 
@@ -28,13 +28,13 @@ _ROUNDING: Final = Context(prec=80, rounding=ROUND_HALF_EVEN)
 
 
 def rounded(value: Decimal, currency: str) -> Decimal:
-    """Money in whole minor units of its currency, half to even; only statements round (REF-37)."""
+    """Round to the currency's minor unit, half to even. Only statements round (REF-37)."""
     digits = MINOR_UNITS.get(currency, MINOR_UNITS_USUAL)
     return value.quantize(Decimal(1).scaleb(-digits), context=_ROUNDING)
 
 
 def price_of(quantity: Decimal, unit_price: Decimal, currency: str | None = None) -> Decimal:
-    """What a quantity costs: the exact product, in any currency (REF-37)."""
+    """Return the exact product of quantity and unit price, in any currency (REF-37)."""
     _ = currency
     with exact():
         return quantity * unit_price

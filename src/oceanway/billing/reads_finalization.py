@@ -1,7 +1,7 @@
-"""What billing answers about finalizations: decisions, resolutions and the coordinator's receipts (REF-44, RCP-57).
+"""The reads that billing serves for finalizations: decisions, resolutions and coordinator receipts (REF-44, RCP-57).
 
-Each question states the complete identity that the caller expects; whatever differs is `conflicting`, and nothing of
-what is stored is shown then. There is no list and no latest (SEC-08).
+Each request states the complete identity that the caller expects. Any mismatch is answered as `conflicting`, without
+stored data. Records cannot be listed, and there is no read of the latest one (SEC-08).
 """
 
 from __future__ import annotations
@@ -54,35 +54,35 @@ def register(serving: Serving, pool: SyncPool) -> None:
 
 
 class Reads:
-    """The answers, each for a batch in one query."""
+    """Answers each batch of requests with one query."""
 
     def __init__(self, pool: SyncPool) -> None:
         self._pool = pool
         self._inbox = build_coordinator_inbox(NOBODY)
 
     def decisions(self, caller: Caller, asked: Sequence[DecisionForOperations]) -> list[DecisionAnswer]:
-        """Decisions behind case requests (CASE-06)."""
+        """Read the decisions that case requests refer to (CASE-06)."""
         _ = caller
         with durable_read(self._pool) as connection:
             found = store.read_decisions(connection, [one.billing_finalization_decision_ref for one in asked])
         return [_decision(one, stored) for one, stored in zip(asked, found, strict=True)]
 
     def by_operation(self, caller: Caller, asked: Sequence[ResolutionByOperation]) -> list[ResolutionAnswer]:
-        """Resolutions for the processing of commands (CASE-20)."""
+        """Read resolutions by their operation, for command processing (CASE-20)."""
         _ = caller
         return self._resolutions(
             [(one.resolution_operation_id, lambda fact, one=one: origin_of(fact) == origin_of(one)) for one in asked]
         )
 
     def for_operations(self, caller: Caller, asked: Sequence[ResolutionForOperations]) -> list[ResolutionAnswer]:
-        """Resolutions behind their events (SEC-13)."""
+        """Read the resolutions that events refer to (SEC-13)."""
         _ = caller
         return self._resolutions(
             [(one.resolution_operation_id, lambda fact, one=one: _says(fact, one)) for one in asked]
         )
 
     def receipts(self, caller: Caller, asked: Sequence[CoordinatorReceiptQuestion]) -> list[CoordinatorReceiptAnswer]:
-        """Receipts of the coordinator for their events (RCP-57)."""
+        """Read the coordinator's receipts by event (RCP-57)."""
         _ = caller
         with durable_read(self._pool) as connection:
             found = [
@@ -138,7 +138,7 @@ def _decision(asked: DecisionForOperations, stored: store.StoredDecision) -> Dec
 
 
 def _says(fact: FinalizationReconciliationResolutionApplied, asked: ResolutionForOperations) -> bool:
-    """Whether a fact says everything that an event says about it."""
+    """Whether a fact matches every field that its event states."""
     written = fact.to_json()
     return all(written.get(name) == value for name, value in asked.to_json().items()) and (
         written.get("projectId") == asked.project_id
@@ -162,7 +162,7 @@ def _receipt(
 
 
 class _Nobody:
-    """A reader for an inbox that only reads its receipts."""
+    """A placeholder reader for an inbox that is only used to read receipts."""
 
     def call(self, operation: ReadOperation[Any, Any], arguments: Sequence[Any]) -> list[Any]:
         raise AssertionError(f"{operation.name} is not asked here, about {len(arguments)} things")

@@ -1,7 +1,7 @@
-"""What billing answers about dimensions after the finalization: exposure chains and catch-up receipts (REF-44, RCP-57).
+"""The reads that billing serves for finalized dimensions: exposure chains and catch-up receipts (REF-44, RCP-57).
 
-Each question states the complete identity that the caller expects; whatever differs is `conflicting`, and nothing of
-what is stored is shown then. There is no list and no latest (SEC-08).
+Each request states the complete identity that the caller expects. Any mismatch is answered as `conflicting`, without
+stored data. Records cannot be listed, and there is no read of the latest one (SEC-08).
 """
 
 from __future__ import annotations
@@ -53,14 +53,14 @@ def register(serving: Serving, pool: SyncPool) -> None:
 
 
 class SettlementReads:
-    """The answers, each for a batch."""
+    """Answers batches of requests."""
 
     def __init__(self, pool: SyncPool) -> None:
         self._pool = pool
         self._inbox = build_receipt_inbox()
 
     def chains(self, caller: Caller, asked: Sequence[ExposureChainQuestion]) -> list[ExposureChainAnswer]:
-        """The steps of dimensions that led to an exposure, or to its end (CASE-29)."""
+        """Read the revisions of a dimension that opened or closed an exposure (CASE-29)."""
         _ = caller
         with durable_read(self._pool) as connection:
             links = store.read_chains(
@@ -74,7 +74,7 @@ class SettlementReads:
         ]
 
     def receipts(self, caller: Caller, asked: Sequence[CatchUpReceiptQuestion]) -> list[CatchUpReceiptAnswer]:
-        """Receipts of the catch-up consumer for their events (RCP-57)."""
+        """Read the catch-up consumer's receipts by event (RCP-57)."""
         _ = caller
         with durable_read(self._pool) as connection:
             found = [
@@ -91,7 +91,7 @@ class SettlementReads:
 
 
 def _chain(asked: ExposureChainQuestion, links: Sequence[ChainLink]) -> ExposureChainFound | NotFound | Conflicting:
-    """The complete chain, only if every step is of this dimension and the last one is the fact that is asked for."""
+    """Return the chain only if every step belongs to this dimension and the last one is the requested fact."""
     if not links or len(links) != asked.to_revision - asked.from_revision:
         return NotFound()
     steps = [_step(link) for link in links]

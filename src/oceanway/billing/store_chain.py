@@ -1,4 +1,4 @@
-"""Billing's half of the settlement chain, proved from its own database alone (ORD-08)."""
+"""Checks billing's half of the settlement chain, from billing's database alone (ORD-08)."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ from billing.settlement_chain"""
 
 
 class BillingChain(NamedTuple):
-    """How far billing has evaluated the settlement inputs that it accepted, at one moment.
+    """Billing's progress on the settlement inputs that it has accepted, from one snapshot.
 
     Attributes:
-        receipts: of the catch-up consumer, one for each accepted input.
+        receipts: the catch-up consumer's receipts, one for each accepted input.
         watermarks: charge dimensions with a newest known input.
-        without_receipt: watermarks whose input no receipt accepted.
+        without_receipt: watermarks whose input has no receipt.
         awaiting_finalization, pending_verification, blocked, caught_up: watermarks by the state of their fence.
-        behind: dimensions called caught up whose last evaluated input is not their watermark.
-        unfinished_works: catch-up works without a Finish.
+        behind: dimensions marked as caught up whose last evaluated input differs from their watermark.
+        unfinished_works: catch-up work items without a Finish, except those superseded before they were started.
     """
 
     receipts: int
@@ -37,12 +37,12 @@ class BillingChain(NamedTuple):
 
     @property
     def is_complete(self) -> bool:
-        """Whether every input that billing accepted has been evaluated, up to this moment."""
+        """Whether billing has evaluated every input that it has accepted."""
         is_idle = self.caught_up == self.watermarks and not self.unfinished_works
         return is_idle and not (self.without_receipt or self.behind)
 
 
 def settlement_chain(connection: Connection[Any]) -> BillingChain:
-    """Look, as an auditor; changes nothing."""
+    """Read the counts. Needs the auditor role, and changes nothing."""
     [row] = connection.execute(_CHAIN)
     return BillingChain(*row)

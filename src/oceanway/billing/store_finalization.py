@@ -1,4 +1,4 @@
-"""Billing's finalization as PostgreSQL functions: one thin function for each, in the caller's transaction."""
+"""Thin wrappers of the SQL functions for accounts and finalization. They run in the caller's transaction."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ if TYPE_CHECKING:
     from seapost.contracts import JSONValue
 
 Json = Mapping[str, Any]
-"""A document that PostgreSQL put together."""
+"""A JSON document built by a SQL function."""
 
 
 @dataclass(frozen=True, slots=True)
 class PriceKey:
-    """What a unit price is found by."""
+    """The key of a unit price."""
 
     price_book_ref: str
     price_book_version: str
@@ -36,7 +36,7 @@ class PriceKey:
 
 @dataclass(frozen=True, slots=True)
 class Account:
-    """The money of one account, as decimal texts."""
+    """An account's funds, as decimal strings."""
 
     currency: str
     deposited: str
@@ -45,11 +45,11 @@ class Account:
 
 @dataclass(frozen=True, slots=True)
 class Admission:
-    """One reservation with the documents of its first work.
+    """A reservation with the documents of its first work item.
 
     Attributes:
         manifest: RunAdmissionManifest@1.
-        trigger: of generation 1, without watermarks.
+        trigger: the trigger of generation 1, without watermarks.
     """
 
     manifest: bytes
@@ -61,7 +61,7 @@ class Admission:
 
 @dataclass(frozen=True, slots=True)
 class ClaimedRow:
-    """A leased work with what its decision needs of billing."""
+    """A leased work item with the stored data that its evaluation needs."""
 
     work: bytes
     trigger: bytes
@@ -77,10 +77,10 @@ class ClaimedRow:
 
 @dataclass(frozen=True, slots=True)
 class Closure:
-    """What the closure event of a run writes.
+    """The changes that a run's closure event writes.
 
     Attributes:
-        superseded: the Finish of the work before; empty where that was not started.
+        superseded: the Finish of the previous work item; empty if that was not started.
         receipt: the quad of the coordinator's receipt, by wire names.
     """
 
@@ -93,7 +93,7 @@ class Closure:
 
 @dataclass(frozen=True, slots=True)
 class Finished:
-    """A work that cannot go on yet, with its Finish and what its worker holds."""
+    """The Finish and lease of a work item whose fence must wait for another event."""
 
     finish: bytes
     fencing_token: int
@@ -102,7 +102,7 @@ class Finished:
 
 @dataclass(frozen=True, slots=True)
 class Finalization:
-    """Everything that finalizes one reservation.
+    """The documents and lease that finalize one reservation.
 
     Attributes:
         catch_up_works, dimension_states: one for each dimension.
@@ -128,7 +128,7 @@ class Locked:
 
 @dataclass(frozen=True, slots=True)
 class Gate:
-    """Whether cases may be entered, and the parts of the command chain that were there when it was opened."""
+    """Whether cases may be opened, and the parts of the command chain that were recorded with the gate."""
 
     enabled: bool
     command_chain: list[str]
@@ -136,36 +136,36 @@ class Gate:
 
 @dataclass(frozen=True, slots=True)
 class StoredDecision:
-    """A decision with the identity of the case it requested; None where there is none."""
+    """A decision and the identity of the case that it requested; each is None if absent."""
 
     document: bytes | None
     case_identity: bytes | None
 
 
 def open_account(connection: Connection[Any], account: str, currency: str) -> bool:
-    """Open an account; whether it is new."""
+    """Open an account, and return whether it is new."""
     return bool(_value(connection, "select billing.account_open_v1(%s, %s)", (account, currency)))
 
 
 def deposit(connection: Connection[Any], reference: str, account: str, amount: Decimal) -> bool:
-    """Book a deposit once; whether it was booked now."""
+    """Post a deposit once per reference, and return whether this call posted it."""
     return bool(_value(connection, "select billing.account_deposit_v1(%s, %s, %s)", (reference, account, amount)))
 
 
 def read_account(connection: Connection[Any], account: str) -> Account | None:
-    """The money of an account; None for an unknown one."""
+    """Return an account's funds, or None if it does not exist."""
     with translating(), connection.cursor(row_factory=class_row(Account)) as cursor:
         return cursor.execute("select * from billing.account_read_v1(%s)", (account,)).fetchone()
 
 
 def enter_price(connection: Connection[Any], key: PriceKey, unit_price: Decimal) -> bool:
-    """Enter one unit price of a version; whether it is new."""
+    """Store one unit price of a price book version, and return whether it is new."""
     arguments = (key.price_book_ref, key.price_book_version, key.quantity_unit, key.currency, unit_price)
     return bool(_value(connection, "select billing.account_price_v1(%s, %s, %s, %s, %s)", arguments))
 
 
 def read_prices(connection: Connection[Any], keys: Sequence[PriceKey]) -> list[str | None]:
-    """Unit prices as decimal texts, in order."""
+    """Return unit prices as decimal strings, in order."""
     query = "select unit_price from billing.account_price_read_v1(%s::text[], %s::text[], %s::text[], %s::text[])"
     columns = (
         [key.price_book_ref for key in keys],
@@ -178,7 +178,7 @@ def read_prices(connection: Connection[Any], keys: Sequence[PriceKey]) -> list[s
 
 
 def admit(connection: Connection[Any], admissions: Sequence[Admission]) -> int:
-    """Admit reservations, all or none; how many are new."""
+    """Admit reservations atomically, and return how many are new."""
     query = "select billing.admission_admit_v1(%s::bytea[], %s::numeric[], %s::text[], %s::bytea[], %s::bytea[])"
     columns = (
         [one.manifest for one in admissions],
@@ -191,19 +191,19 @@ def admit(connection: Connection[Any], admissions: Sequence[Admission]) -> int:
 
 
 def hold_fences(connection: Connection[Any], reservations: Sequence[str]) -> None:
-    """Lock the fences and settlement watermarks of several reservations in one order."""
+    """Lock the fences and settlement watermarks of several reservations in a fixed order."""
     _ = _value(connection, "select billing.finalization_fence_hold_v1(%s::text[])", (list(reservations),))
 
 
 def lock_fences(connection: Connection[Any], reservations: Sequence[str]) -> dict[str, Json]:
-    """Lock fences and their settlement watermarks; the states by reservation, without those not bound yet."""
+    """Lock fences and their settlement watermarks, and return the states by reservation. Unbound ones are omitted."""
     query = "select * from billing.finalization_fence_lock_v1(%s::text[])"
     with translating():
         return {row[0]: row[1] for row in connection.execute(query, (list(reservations),))}
 
 
 def lock_for_event(connection: Connection[Any], reservation: str, resolution_operation_id: str) -> Locked | None:
-    """Lock the fence that a coordinator event is about; None when the reservation is not bound yet."""
+    """Lock and return the fence of a coordinator event, or None if the reservation is not bound yet."""
     with translating(), connection.cursor(row_factory=class_row(Locked)) as cursor:
         query = "select * from billing.coordinator_lock_v1(%s, %s)"
         return cursor.execute(query, (reservation, resolution_operation_id)).fetchone()
@@ -230,14 +230,14 @@ def apply_resolution_watermark(
 
 
 def claim_works(connection: Connection[Any], owner: str, limit: int, lease: timedelta) -> list[ClaimedRow]:
-    """Lease works that are due."""
+    """Lease due work items."""
     with translating(), connection.cursor(row_factory=class_row(ClaimedRow)) as cursor:
         query = "select * from billing.finalization_work_claim_v1(%s, %s, %s)"
         return cursor.execute(query, (owner, limit, lease)).fetchall()
 
 
 def finish_works(connection: Connection[Any], works: Sequence[Finished]) -> list[bytes]:
-    """End works that cannot go on yet, all or none (TX-24); the stored Finishes."""
+    """Atomically finish work items whose fences must wait for another event (TX-24); return the stored Finishes."""
     query = "select billing.finalization_work_finish_v1(%s, %s, %s)"
     columns = (
         ByteaArray(one.finish for one in works),
@@ -255,7 +255,7 @@ def retry_works(
     longest: timedelta,
     reasons: Sequence[str] = (),
 ) -> int:
-    """Give works back, each by reference and fencing token; how many were still leased."""
+    """Release leases, given as (reference, fencing token), with a backoff. Return how many were still held."""
     items = list(works)
     query = "select billing.finalization_work_retry_v2(%s::text[], %s::bigint[], %s, %s, %s::text[])"
     return int(
@@ -264,7 +264,7 @@ def retry_works(
 
 
 def commit_finalizations(connection: Connection[Any], finalizations: Sequence[Finalization]) -> list[bytes]:
-    """Finalize reservations, all or none (TX-10); the stored facts."""
+    """Finalize reservations atomically (TX-10), and return the stored facts."""
     query = "select billing.finalization_commit_v1(%s, %s, %s, %s, %s, %s, %s, %s)"
     columns = (
         ByteaArray(one.decision for one in finalizations),
@@ -289,14 +289,14 @@ def require_reconciliation(
     fencing_token: int,
     expected_revision: int,
 ) -> bytes:
-    """Enter a case (TX-26); the stored decision."""
+    """Open a reconciliation case (TX-26), and return the stored decision."""
     query = "select billing.reconciliation_require_v1(%s, %s, %s, %s, %s, %s)"
     arguments = (decision, identity, finish, envelope, fencing_token, expected_revision)
     return bytes(_value(connection, query, arguments))
 
 
 def read_gate(connection: Connection[Any]) -> Gate:
-    """What the database says about the gate (REF-43)."""
+    """Read the feature gate (REF-43)."""
     with translating(), connection.cursor(row_factory=class_row(Gate)) as cursor:
         found = cursor.execute("select * from billing.reconciliation_gate_v1()").fetchone()
     return found or Gate(enabled=False, command_chain=[])
@@ -309,7 +309,7 @@ def set_gate(connection: Connection[Any], *, enabled: bool, command_chain: Itera
 
 
 def apply_resolution(connection: Connection[Any], *, fact: bytes, envelope: bytes) -> bytes:
-    """Apply the resolution of a case (TX-27); the stored fact."""
+    """Apply the resolution of a case (TX-27), and return the stored fact."""
     return bytes(_value(connection, "select billing.resolution_apply_v1(%s, %s)", (fact, envelope)))
 
 
@@ -321,7 +321,7 @@ def read_resolutions(connection: Connection[Any], operation_ids: Sequence[str]) 
 
 
 def read_case_request(connection: Connection[Any], case_ref: str) -> str | None:
-    """The event that requested a case; None for an unknown one."""
+    """Return the ID of the event that requested a case, or None if the case is unknown."""
     found = _value(connection, "select billing.resolution_case_v1(%s)", (case_ref,))
     return None if found is None else str(found)
 

@@ -1,4 +1,4 @@
-"""Settlement after the finalization as PostgreSQL functions: one thin function each, in the caller's transaction."""
+"""Thin wrappers of the SQL functions for settlement after finalization. They run in the caller's transaction."""
 
 from __future__ import annotations
 
@@ -17,17 +17,17 @@ if TYPE_CHECKING:
     from psycopg import Connection
 
 Json = Mapping[str, Any]
-"""A document that PostgreSQL put together."""
+"""A JSON document built by a SQL function."""
 
 
 @dataclass(frozen=True, slots=True)
 class LockedDimension:
-    """What one settlement input event may change.
+    """The locked rows that a settlement input event may change.
 
     Attributes:
         fence: the finalization fence; None while the reservation is not bound.
         watermark: the newest known input with its identity; None before the first one.
-        catch_up: fence, state revision and started work of the dimension; None before the finalization.
+        catch_up: the dimension's fence, state revision and started work item; None before the finalization.
     """
 
     fence: Json | None
@@ -37,14 +37,14 @@ class LockedDimension:
 
 @dataclass(frozen=True, slots=True)
 class Advance:
-    """What a settlement input event writes.
+    """The changes that a settlement input event writes.
 
     Attributes:
         input: its payload, by wire name.
         mode: `unbound`, `held`, `finalization` or `catch_up`.
-        expected_revision: of the fence that the mode names; 0 when it names none, or there is no such fence.
-        trigger: of a finalization work; empty without one, as the others are.
-        superseded: the Finish of the work before, where that was started.
+        expected_revision: the revision of the fence that the mode changes; 0 if there is none.
+        trigger, work: the new documents, or empty. Only a finalization work item has a trigger.
+        superseded: the Finish of the previous work item if that was started, or empty.
     """
 
     input: Json
@@ -58,7 +58,7 @@ class Advance:
 
 @dataclass(frozen=True, slots=True)
 class ClaimedRow:
-    """A leased work with what its evaluation needs of billing; amounts are decimal texts."""
+    """A leased work item with the stored data that its evaluation needs. Amounts are decimal strings."""
 
     work: bytes
     fence_revision: int
@@ -71,7 +71,7 @@ class ClaimedRow:
 
 
 class Ended(Protocol):
-    """A work that is caught up: its Finish and receipt, and what they are fenced by."""
+    """A caught-up work item: its Finish, its receipt, and the values that fence the write."""
 
     @property
     def finish(self) -> bytes:
@@ -80,29 +80,29 @@ class Ended(Protocol):
 
     @property
     def receipt(self) -> bytes:
-        """Metering's word that the input is current."""
+        """Metering's validation receipt for the input."""
         ...
 
     @property
     def fencing_token(self) -> int:
-        """Of the lease."""
+        """The lease's fencing token."""
         ...
 
     @property
     def expected_revision(self) -> int:
-        """Of the catch-up fence."""
+        """The catch-up fence's revision."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Evaluated:
-    """What an evaluated work writes.
+    """The documents of an evaluated work item.
 
     Attributes:
         transition, consumption, envelopes: None and empty when there was nothing to change.
-        exposure: where the transition touched one.
-        receipt: of the transition's own validation.
-        successor: the work that verifies the result.
+        exposure: set if the transition opened, changed or closed one.
+        receipt: the transition's validation receipt.
+        successor: the work item that verifies the result.
     """
 
     finish: bytes
@@ -119,7 +119,7 @@ class Evaluated:
 
 @dataclass(frozen=True, slots=True)
 class CommandState:
-    """What a late command is about: the dimension, and what the same operation came to if it was applied before."""
+    """The dimension of a late command, and the stored result if its operation was already applied."""
 
     subject: Json | None
     dimension: Json | None
@@ -132,8 +132,8 @@ class ChainLink:
     """One revision of a dimension.
 
     Attributes:
-        question: the place of the question it belongs to, from 1.
-        exposure: that it left, where it touched one.
+        question: the position of its request in the batch, from 1.
+        exposure: the exposure after this revision, if the revision affected one.
     """
 
     question: int
@@ -144,14 +144,14 @@ class ChainLink:
 
 
 def lock(connection: Connection[Any], places: Sequence[tuple[str, str]]) -> list[LockedDimension]:
-    """Lock and read what some events may change, each named by reservation and dimension; in their order."""
+    """Lock and read the rows of (reservation, dimension) pairs, and return them in the same order."""
     with translating(), connection.cursor(row_factory=class_row(LockedDimension)) as cursor:
         query = "select * from billing.settlement_lock_v1(%s::text[], %s::text[])"
         return cursor.execute(query, ([one for one, _ in places], [one for _, one in places])).fetchall()
 
 
 def advance(connection: Connection[Any], changes: Sequence[Advance]) -> None:
-    """Write what some events change (TX-28)."""
+    """Write the changes of several events (TX-28)."""
     query = "select billing.settlement_advance_v1(%s, %s, %s, %s, %s, %s, %s)"
     columns = (
         Jsonb([dict(one.input) for one in changes]),
@@ -166,14 +166,14 @@ def advance(connection: Connection[Any], changes: Sequence[Advance]) -> None:
 
 
 def claim_works(connection: Connection[Any], owner: str, limit: int, lease: timedelta) -> list[ClaimedRow]:
-    """Lease works that are due."""
+    """Lease due work items."""
     with translating(), connection.cursor(row_factory=class_row(ClaimedRow)) as cursor:
         query = "select * from billing.catch_up_claim_v1(%s, %s, %s)"
         return cursor.execute(query, (owner, limit, lease)).fetchall()
 
 
 def finish_works(connection: Connection[Any], ended: Sequence[Ended]) -> list[str]:
-    """Catch up (TX-31); the references of the works that ended, without those that moved on."""
+    """Mark work items as caught up (TX-31), and return their references. Those with a lost lease are skipped."""
     query = "select billing.catch_up_finish_v1(%s::bytea[], %s::bytea[], %s::bigint[], %s::bigint[])"
     columns = (
         [one.finish for one in ended],
@@ -194,7 +194,7 @@ def block_work(
     base: timedelta,
     longest: timedelta,
 ) -> bytes:
-    """Block a work on an owner's conflict (TX-29); the stored Blocked."""
+    """Block a work item on an owner's conflict (TX-29), and return the stored Blocked record."""
     query = "select billing.catch_up_block_v1(%s, %s, %s, %s, %s, %s)"
     arguments = (conflict, blocked, fencing_token, expected_revision, base, longest)
     return bytes(_value(connection, query, arguments))
@@ -208,7 +208,7 @@ def retry_works(
     longest: timedelta,
     reasons: Sequence[str] = (),
 ) -> int:
-    """Give works back, each by reference and fencing token; how many were still leased."""
+    """Release leases, given as (reference, fencing token), with a backoff. Return how many were still held."""
     items = list(works)
     query = "select billing.catch_up_retry_v2(%s::text[], %s::bigint[], %s, %s, %s::text[])"
     return int(
@@ -217,7 +217,7 @@ def retry_works(
 
 
 def commit_evaluation(connection: Connection[Any], evaluated: Evaluated) -> bytes:
-    """Write what an evaluation came to, with its successor (TX-11, TX-30); the stored Finish."""
+    """Write an evaluation and its successor work item (TX-11, TX-30), and return the stored Finish."""
     query = "select billing.transition_commit_v1(%s, %s, %s, %s, %s, %s, %s::bytea[], %s, %s, %s)"
     arguments = (
         evaluated.finish,
@@ -235,7 +235,7 @@ def commit_evaluation(connection: Connection[Any], evaluated: Evaluated) -> byte
 
 
 def read_command_state(connection: Connection[Any], case_ref: str, operation_id: str) -> CommandState:
-    """What a late command starts from."""
+    """Read the state that a late command needs."""
     with translating(), connection.cursor(row_factory=class_row(CommandState)) as cursor:
         query = "select * from billing.late_command_read_v1(%s, %s)"
         row = cursor.execute(query, (case_ref, operation_id)).fetchone()
@@ -246,20 +246,20 @@ def read_command_state(connection: Connection[Any], case_ref: str, operation_id:
 def commit_late_command(
     connection: Connection[Any], *, result: bytes, exposure: bytes, envelopes: Sequence[bytes]
 ) -> bytes:
-    """Close an exposure by hand (TX-12); the stored result."""
+    """Close an exposure by command (TX-12), and return the stored result."""
     query = "select billing.late_command_commit_v1(%s, %s, %s::bytea[])"
     return bytes(_value(connection, query, (result, exposure, list(envelopes))))
 
 
 def read_chains(connection: Connection[Any], questions: Sequence[tuple[str, int, int]]) -> list[ChainLink]:
-    """The revisions of dimensions, each after the first and up to the second revision of its question, in order."""
+    """For each (dimension, from, to), read the revisions after `from` up to `to`, in order."""
     with translating(), connection.cursor(row_factory=class_row(ChainLink)) as cursor:
         query = "select * from billing.exposure_chain_read_v1(%s::text[], %s::bigint[], %s::bigint[])"
         columns = ([one[0] for one in questions], [one[1] for one in questions], [one[2] for one in questions])
         return cursor.execute(query, columns).fetchall()
 
 
-def _value(connection: Connection[Any], query: LiteralString, arguments: Sequence[object]) -> Any:  # noqa: ANN401 - as PostgreSQL has it
+def _value(connection: Connection[Any], query: LiteralString, arguments: Sequence[object]) -> Any:  # noqa: ANN401 - any SQL type
     with translating():
         row = connection.execute(query, arguments).fetchone()
     assert row is not None  # noqa: S101 - a function returns exactly one row

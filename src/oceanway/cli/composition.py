@@ -53,14 +53,14 @@ def trees_of(database: Database) -> list[SqlTree]:
 
 
 def release(view: str | None = None) -> Application:
-    """The routes of this release: what all five databases activate; `view` is the version that operations reads."""
+    """The routes that all five databases activate. `view` is the version of the operations projection."""
     from oceanway.contracts.release import application
 
     return application() if view is None else application(("operations", view))
 
 
 def projections_of(owners: Sequence[str], application: Application) -> list[ProjectionTarget]:
-    """The projections that these owners' databases apply, as the release names them."""
+    """The projections that the release requires in these owners' databases."""
     if "operations" not in owners:
         return []
     targets = [member.projection_target for member in application]
@@ -83,10 +83,10 @@ def events_of(database: Database) -> list[type[Event]]:
 
 
 def inboxes_of(owner: str, reader: Reader, versions: Sequence[str] = ()) -> list[Inbox]:
-    """The inboxes of an owner, those of its projections included; the others consume nothing.
+    """The inboxes of an owner, including those of its projections; empty if it consumes no events.
 
     Args:
-        versions: of the owner's projection; by default the first one.
+        versions: the versions of the owner's projection; by default the first one.
     """
     match owner:
         case "metering":
@@ -130,7 +130,7 @@ def register_reads(serving: Serving, pool: SyncPool) -> None:
 def steps_of(
     loop: str, pool: SyncPool, reader: Reader, *, lease: timedelta, charge_failed_attempts: bool = False
 ) -> list[tuple[str, Step]]:
-    """The steps of a work process, each with the name of its loop; `lease` is how long a work is held."""
+    """The steps of a worker process, each with the name of its loop."""
     match loop:
         case "metering":
             from oceanway.metering import worker as metering

@@ -1,4 +1,4 @@
-"""Liveness and readiness of an owner that has reads and no consumers; nothing else is there."""
+"""Liveness and readiness endpoints of a service that has no consumers."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class Health:
         self._probe: asyncio.Task[bool] | None = None
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """One request, as ASGI has it."""
+        """Answer one ASGI request."""
         if scope["type"] == "http":
             response = await self._respond(scope["path"])
             await response(scope, receive, send)
@@ -45,7 +45,7 @@ class Health:
                 return problem(HTTPStatus.NOT_FOUND, "not-found")
 
     async def is_ready(self) -> bool:
-        """Requests share one probe, so a silent server occupies one thread."""
+        """Concurrent requests share one probe, so an unresponsive database blocks only one thread."""
         if self._probe is None or self._probe.done():
             self._probe = asyncio.create_task(asyncio.to_thread(self._is_writable))
         done, _ = await asyncio.wait([self._probe], timeout=READY_SECONDS_MAX)

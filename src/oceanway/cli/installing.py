@@ -1,4 +1,4 @@
-"""What `oceanway init` does, for the program, the demo and the tests alike."""
+"""The steps of `oceanway init`, which the demo and the tests use too."""
 
 from __future__ import annotations
 
@@ -31,16 +31,16 @@ if TYPE_CHECKING:
 def prepare(
     file: Path, *, server: str | None, prefix: str, grant_keys: Sequence[Path] = ()
 ) -> Generator[tuple[str, str]]:
-    """Make what is missing of an installation; what each step came to.
+    """Create the missing parts of an installation, and report the result of each step.
 
     Args:
-        file: the settings file; written when it is missing and a server is given.
-        server: where databases are made, as a superuser; absent, the settings name databases that are there.
-        prefix: begins the names of databases made here.
+        file: the settings file; written if it is missing and a server is given.
+        server: a superuser's connection string for creating databases. Without it, the settings name existing ones.
+        prefix: the prefix of the new databases' names.
         grant_keys: public keys to trust for grants, in addition to the generated one.
 
     Raises:
-        ContractError: the release sends an event otherwise than to the four consumers (SET-09, SET-10).
+        ContractError: the release routes an event to anything but the four consumers (SET-09, SET-10).
         InvalidSetting: the login roles belong to another installation; nothing was changed.
     """
     check_definition(release().definition(VERSION))
@@ -97,7 +97,7 @@ def _login_prefix(file: Path, server: str | None, prefix: str) -> str:
 
 
 def _write_settings(file: Path, databases: Mapping[Database, str], login_prefix: str) -> str:
-    """Write a first settings file; a password never gets into it."""
+    """Write the initial settings file, without passwords."""
     if file.exists():
         return "kept"
     lines = [

@@ -18,10 +18,10 @@ MODULES = (catch_up, consumer, consumers, finalization, hosting, main, projector
 
 
 def _prepare() -> None:
-    """Load everything once, and make nothing that a fork would share: no thread, no connection, no random state."""
+    """Load everything once. Create no thread, connection or random state, because forks would share it."""
     _ = (release(), receipts())
     for contract in _below(Contract):
-        _ = contract.model_rebuild()  # or each process would complete for itself what it meets first
+        _ = contract.model_rebuild()  # otherwise each process would build the model at its first use
     _ = gc.collect()
     gc.freeze()
 

@@ -1,4 +1,4 @@
-"""The process of one owner: the receiver of its consumers and its reads, on one port."""
+"""The process of one service: its event receiver and its reads, on one port."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 
 
 class OwnerApplication:
-    """Sends each request to the reads or to the receiver of deliveries; health belongs to the latter."""
+    """Routes each request to the reads endpoint or to the event receiver, which also answers health checks."""
 
     def __init__(
         self,
@@ -64,7 +64,7 @@ class OwnerApplication:
 
 
 async def run(settings: Settings, owner: str, *, wait_seconds: float) -> dict[str, object]:
-    """Serve until told to stop; the report."""
+    """Serve until SIGTERM or SIGINT, and return the report."""
     process = process_of(Kind.SERVE, owner)
     report: dict[str, object] = {"workload": process.workload, "address": settings.address(owner), "stopped": True}
     with stop_orders() as orders:
@@ -96,7 +96,7 @@ async def _serve(settings: Settings, process: Process, wait_seconds: float, orde
                     receiving.stop()
 
             orders.passed_to(stop)
-            gc.freeze()  # what is loaded stays to the end, so that no look through it stops the process
+            gc.freeze()  # full collections would otherwise pause the process to scan the loaded code
             await server.serve(sockets=[listening])
     return not any(receiving.abandoned for receiving in served.receivings)
 
@@ -159,7 +159,7 @@ async def _receivings(stack: AsyncExitStack, dsn: str, inboxes: list[Inbox], siz
 
 
 def _receiver(settings: Settings, receivings: list[Receiving]) -> ASGIApp:
-    from seapost.server import create_app  # noqa: PLC0415 - half of the program's start
+    from seapost.server import create_app  # noqa: PLC0415 - this import takes half of the startup time
 
     dispatchers = load_verifier(settings.trust.folder, issuer=settings.trust.issuer, kinds=frozenset({Kind.DISPATCH}))
     return create_app(receivings, verifier=dispatchers)

@@ -1,4 +1,4 @@
-"""What every process does before it works: wait for its database, and prove the release that it writes into."""
+"""The startup check of every process: wait for its database, and verify the active release."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ def wait_for_release(
     wait_seconds: float,
     stop: Event,
 ) -> bool:
-    """Return True once the database answers and its active definition holds these events; False when told to stop.
+    """Wait until the database answers and its active delivery set has these events. Return False if stopped first.
 
     Raises:
-        ReleaseIncomplete: the definition lacks one of them (SET-37).
-        psycopg.OperationalError: the database did not answer in time; what it said last.
+        ReleaseIncomplete: the delivery set lacks one of them (SET-37).
+        psycopg.OperationalError: the database did not answer in time; this is its last error.
     """
     deadline = time.monotonic() + wait_seconds
     delay = DELAY_SECONDS_MIN

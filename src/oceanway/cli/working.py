@@ -1,4 +1,4 @@
-"""The process that runs one work loop: leases works, reads other owners, decides, and writes."""
+"""The process of one background worker."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ EXPIRY_SECONDS_MAX: Final = 30.0
 
 
 def run(settings: Settings, loop: str, *, wait_seconds: float, metrics_port: int | None = None) -> dict[str, object]:
-    """Work until told to stop; the report."""
+    """Run until SIGTERM or SIGINT, and return the report."""
     stop = Event()
     _stop_at_signals(stop)
     # Expiry acts in place of an application, so it has the applications' identity.
@@ -50,7 +50,7 @@ def run(settings: Settings, loop: str, *, wait_seconds: float, metrics_port: int
                 lambda: [f"{one.name}: the last batch failed" for one in running if one.is_failing],
             ),
         ):
-            gc.freeze()  # what is loaded stays to the end, so that no look through it stops the process
+            gc.freeze()  # full collections would otherwise pause the process to scan the loaded code
             run_loops(running, stop)
     return {
         "workload": process.workload,
@@ -62,7 +62,7 @@ def run(settings: Settings, loop: str, *, wait_seconds: float, metrics_port: int
 
 @contextmanager
 def loops(settings: Settings, loop: str) -> Generator[list[WorkLoop]]:
-    """The loops of a name in `WORKS`, or of `EXPIRY`, ready to run; they take no signals and no port."""
+    """Open the loops of a worker in `WORKS`, or of `EXPIRY`. Installs no signal handler and opens no port."""
     work, policy = settings.work, settings.policy
     if loop == EXPIRY:
         from oceanway.upkeep.expiry import Expiry  # noqa: PLC0415 - loads three services
@@ -99,9 +99,9 @@ def _pace(work: WorkSettings) -> Pace:
 
 
 def _stop_at_signals(stop: Event) -> None:
-    """The first SIGTERM or SIGINT stops in order; a second one ends the process at once, and its leases lapse."""
+    """The first SIGTERM or SIGINT stops gracefully. A second one kills the process, and its leases expire."""
 
-    def order(number: int, _frame: FrameType | None) -> Any:  # noqa: ANN401 - a signal handler's answer is ignored
+    def order(number: int, _frame: FrameType | None) -> Any:  # noqa: ANN401 - a signal handler's result is ignored
         stop.set()
         _ = signal.signal(number, signal.SIG_DFL)
 

@@ -1,4 +1,4 @@
-"""Why an attempt at a work cannot go on, as documents (MTR-15 to MTR-24)."""
+"""Builds the documents of a blocked attempt at a work item (MTR-15 to MTR-24)."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _TRIGGER = ("laneTriggerDigestAlgorithmVersion", "laneTriggerDigest")
 
 @dataclass(frozen=True, slots=True)
 class Block:
-    """A blocked attempt: the record, its evidence if it has some, and the state of the lane."""
+    """A blocked attempt: its record, any conflict evidence, and the lane's new state."""
 
     blocked: Sealed
     evidence: Sealed | None
@@ -38,7 +38,7 @@ class Block:
 
 
 def block(task: Task, conflict: Conflict, moment: str) -> Block:
-    """The record that keeps a work active and says why."""
+    """Build the Blocked record for a conflict. The work item stays active."""
     evidence: Sealed | None = None
     if task.work["lane"]["kind"] == COST:
         evidence = _cost_evidence(task, conflict, moment)

@@ -1,4 +1,4 @@
-"""The one transaction of works: their outcomes as documents, written by SQL functions (TX-18 to TX-21)."""
+"""Turns the outcomes of work items into documents and passes them to the SQL functions (TX-18 to TX-21)."""
 
 from __future__ import annotations
 
@@ -29,11 +29,11 @@ _WAITING_STATES = {
 def commit(
     connection: Connection[Any], pairs: Sequence[tuple[Task, Outcome]], *, moment: str, backoff: Backoff
 ) -> None:
-    """Write what works came to; the caller owns the transaction.
+    """Write the outcomes in the caller's transaction.
 
     Raises:
-        Stale: the lease of one is lost.
-        OwnerConflict: metering holds other content under an identity; the detail names the stage.
+        Stale: one of the leases was lost.
+        OwnerConflict: an identity is already stored with other content; the detail names the stage.
     """
     ended = [
         _waited(task, outcome, moment) if isinstance(outcome, Waiting) else _applied(task, outcome, moment)

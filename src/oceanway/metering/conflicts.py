@@ -1,4 +1,4 @@
-"""Conflicts about settlement inputs: declared by whoever found the second claim, ended by a repair (REF-49, AMB-30)."""
+"""Declares and repairs conflicts about settlement inputs (REF-49, AMB-30)."""
 
 from __future__ import annotations
 
@@ -24,14 +24,14 @@ def declare_settlement_conflict(
     kind: str = "content",
     reason: str = "other_candidate_for_identity",
 ) -> Document:
-    """Record that another claim about the current input of a dimension exists; its fact, by wire names.
+    """Record a competing claim about a dimension's current input, and return the conflict fact by wire names.
 
     Until `repair`, reads of the dimension answer `conflicting` with this fact. The caller owns the transaction.
 
     Args:
-        candidate_digest: of the claim that was refused.
-        kind: in what the claims differ.
-        reason: what was found.
+        candidate_digest: the digest of the refused claim.
+        kind: how the claims differ.
+        reason: the reason code to store.
 
     Raises:
         NotFound: the dimension has no settlement input.
@@ -62,5 +62,5 @@ def declare_settlement_conflict(
 
 
 def repair(connection: Connection[Any], settlement_dimension_id: str) -> bool:
-    """End the open conflict of a dimension; whether there was one. The caller owns the transaction."""
+    """Close a dimension's open conflict, and return whether there was one. The caller owns the transaction."""
     return store_reads.repair(connection, dimension=settlement_dimension_id)

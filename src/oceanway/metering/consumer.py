@@ -1,8 +1,8 @@
-"""The consumer of metering: both sources of an attempt's facts, one fence (MTR-01 to MTR-09).
+"""Metering's consumer of execution and gateway events, which share one fence per attempt (MTR-01 to MTR-09).
 
-Before the transaction the attempt's manifest is read from execution and compared with the event (AMB-35). In it, the
-fence and the lane are locked, the event is compared with its watermark, and everything that follows from it is written
-at once with the receipt (TX-17). Usage goes to the eligibility lane, cost to its own one.
+Before the transaction, it reads the attempt's manifest from execution and compares it with the event (AMB-35). The
+transaction locks the fence and the lane, compares the event with its watermark, and writes the changes with the receipt
+(TX-17). Usage goes to the eligibility lane, and cost to a lane of its own.
 """
 
 from __future__ import annotations
@@ -35,11 +35,11 @@ DESTINATION: Final = "metering_input_processor"
 
 
 class MeteringInbox(DecidingInbox):
-    """Takes the events of a transaction by attempt and lane, so that two transactions never wait for each other."""
+    """Sorts the events of a transaction by attempt and lane, so that transactions cannot deadlock."""
 
     @override
     def order(self, item: Arrived, /) -> tuple[object, ...]:
-        """Attempt, lane, source and version; the worker locks lanes in the same order."""
+        """Sort by attempt, lane, source and version. The worker locks lanes in the same order."""
         payload: Any = item.event
         attempt = payload.execution_attempt_id
         if isinstance(payload, GatewayEvidenceAvailabilityCurrentChanged):
@@ -49,12 +49,12 @@ class MeteringInbox(DecidingInbox):
 
     @override
     def begin(self, transaction: Connection[Any], items: Sequence[Arrived], /) -> LaneRound:
-        """Take the lanes of all events."""
+        """Lock the lanes of all events."""
         return LaneRound(transaction, items)
 
 
 def new_inbox() -> MeteringInbox:
-    """The consumer without handlers: its name, its receipts and how they are compared."""
+    """Return the inbox without handlers, which is enough to read its receipts."""
     return MeteringInbox(
         CONSUMER,
         destination=DESTINATION,
@@ -65,7 +65,7 @@ def new_inbox() -> MeteringInbox:
 
 
 def build_inbox(reader: Reader) -> DecidingInbox:
-    """The consumer that asks execution through this reader."""
+    """Return the inbox with its handlers, which read manifests through `reader`."""
     inbox = new_inbox()
     manifests = Manifests(reader)
     _ = inbox.consumer(AttemptEligibilityFinalized, prepare=isolating(manifests.for_eligibility))(accept)
@@ -74,10 +74,10 @@ def build_inbox(reader: Reader) -> DecidingInbox:
 
 
 def accept(_transaction: Connection[Any], _event: Event, context: Deciding) -> Receipt:
-    """Accept one event of either source; redelivery never comes here.
+    """Accept an event from either source. The inbox answers redeliveries without calling this.
 
     Raises:
-        Reject: another event of the same version (MTR-07).
+        Reject: a different event with this version was already accepted (MTR-07).
     """
     known: KnownManifest = context.prepared
     surrounding: LaneRound = context.surrounding

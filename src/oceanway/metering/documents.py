@@ -1,7 +1,7 @@
-"""Documents by their wire names: what metering writes is built once, sealed with its digest, checked by its contract.
+"""Documents as dictionaries keyed by wire name.
 
-A document that goes from one table into another is never turned into objects in between; the contract still refuses
-whatever would break it.
+A new document is built once, given its digest and validated against its contract. Data that only moves between tables
+is not converted to objects on the way.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class Sealed:
     """A content-addressed document with its digest.
 
     Attributes:
-        document: by wire names.
+        document: its fields by wire name.
         data: its canonical bytes.
     """
 
@@ -44,16 +44,16 @@ class Sealed:
 
 
 def seal(kind: type[ContentAddressed], fields: Mapping[str, Any]) -> Sealed:
-    """Complete a document of this kind with schema version, algorithm and digest.
+    """Add the schema version, algorithm and digest to a document, and validate it.
 
     Raises:
-        ContractError: it breaks the contract of its kind.
+        ContractError: the document violates the contract `kind`.
     """
     return seal_object(kind, fields)[0]
 
 
 def seal_object(kind: type[ObjectT], fields: Mapping[str, Any]) -> tuple[Sealed, ObjectT]:
-    """As `seal`, with the object that the contract made of the document; its digest is right by construction."""
+    """Like `seal`, but also return the validated object. Its digest needs no second check."""
     addressing = kind.addressing
     document: Document = {
         **fields,
@@ -72,18 +72,18 @@ def seal_object(kind: type[ObjectT], fields: Mapping[str, Any]) -> tuple[Sealed,
 
 
 def read(data: bytes) -> Document:
-    """A document that this owner wrote or accepted before, without judging it again."""
+    """Parse a document that metering has already written or accepted, without validating it again."""
     document: Document = orjson.loads(data)
     return document
 
 
 def part(document: Mapping[str, Any], names: Iterable[str]) -> Document:
-    """Some fields of a document; one that is absent stays absent."""
+    """Return the named fields of a document, omitting absent ones."""
     return {name: document[name] for name in names if name in document}
 
 
 def quad(prefix: str, document: Mapping[str, Any], source: str | None = None) -> Document:
-    """The four fields of a quad under this prefix, from a document that has them under it or under `source`."""
+    """Copy a quad's four fields to `prefix`, from `source` or else from the same prefix."""
     return {f"{prefix}{name}": document[f"{source or prefix}{name}"] for name in QUAD}
 
 

@@ -1,16 +1,16 @@
-"""Who is charged for what: the pure decisions of an eligibility work (RCP-32, REF-29, REF-32, AMB-21, AMB-49).
+"""Decides whether an attempt is billable, and for which quantities. Pure (RCP-32, REF-29, REF-32, AMB-21, AMB-49).
 
-| Execution says | Usage says | Outcome |
+| Execution result | Usage reports | Outcome |
 |---|---|---|
-| nothing yet | – | waiting for execution |
-| not dispatched, or failed | not asked | not billable, quantity `0` |
+| none yet | – | waiting for execution |
+| not dispatched, or failed | not read | not billable, quantity `0` |
 | succeeded | one is missing or pending | waiting for usage |
 | succeeded | one is conflicting | blocked |
 | succeeded | one is not reported or unavailable | not billable, quantity `0` |
 | succeeded | all available | billable with these quantities |
 
-Conflicts come before waiting, and waiting before a verdict on what is there. With `policy.charge_failed_attempts`, a
-failed attempt that has a report for every usage dimension is judged like one that succeeded.
+A conflict takes precedence over waiting, and waiting over a decision. With `policy.charge_failed_attempts`, a failed
+attempt that has a report for every usage dimension is treated as successful.
 """
 
 from __future__ import annotations
@@ -43,12 +43,12 @@ _FACT_IDENTITY: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Basis:
-    """What a decision rests on, formed from decoded bodies alone (MTR-28).
+    """The inputs of a decision, taken only from decoded event bodies (MTR-28).
 
     Attributes:
-        decision: the branch that follows, by wire names.
+        decision: the resulting branch of the decision document, by wire name.
         usage: quantity and unit by usage dimension; empty unless billable.
-        validations: what must still be current.
+        validations: the records that the gateway must confirm as current.
     """
 
     document: Document
@@ -59,12 +59,12 @@ class Basis:
 
 
 def is_known(task: Task) -> bool:
-    """Whether the trigger names an eligibility fact at all."""
+    """Whether the trigger names an eligibility fact."""
     return bool(task.work["laneTrigger"]["eligibility"]["state"] == "present")
 
 
 def judge_fact(task: Task, fact: Document, *, charge_failed: bool = False) -> LocalConflict | Waiting | Basis | None:
-    """What the eligibility fact alone decides; None where usage must be read."""
+    """Decide from the eligibility fact alone. Return None if usage must be read."""
     eligibility = task.work["laneTrigger"]["eligibility"]
     if quad("executionEligibilityFact", fact) != quad("executionEligibilityFact", eligibility):
         return LocalConflict("eligibility_basis", "digest_differs", fact)
@@ -86,14 +86,14 @@ def judge_fact(task: Task, fact: Document, *, charge_failed: bool = False) -> Lo
 
 
 def needed(task: Task) -> list[tuple[str, str, str]]:
-    """The usage sources that the charges of the attempt are made from, in order."""
+    """Return the usage sources that the attempt's charges need, sorted."""
     deployment = task.manifest["gatewayBinding"].get("gatewayDeploymentId", "")
     keys = {item["usageDimensionKey"] for item in task.manifest["chargeDimensions"]}
     return [(USAGE_SOURCE, deployment, key) for key in sorted(keys)]
 
 
 def judge_usage(task: Task, bodies: Sequence[Document]) -> LocalConflict | OwnerConflicting | Waiting | Basis:
-    """What the bodies of all needed usage sources decide, given an attempt that succeeded."""
+    """Decide a successful attempt from the bodies of its usage sources."""
     states: list[str] = []
     for place, body in zip(needed(task), bodies, strict=True):
         problem = _judge_body(task.envelopes[place]["payload"], body)
@@ -171,13 +171,13 @@ def _validation(envelope: Document, basis_digest: str) -> Validation:
 
 
 def chain_subject(payload: Document) -> Document:
-    """The chain of an availability as the subject of a validation."""
+    """Return an availability chain as the subject of a validation."""
     names = ("executionAttemptId", "gatewayDeploymentId", "providerEvidenceKind", "evidenceDimensionKey")
     return {"kind": "gateway_availability", **part(payload, names)}
 
 
 def validated_of(prefix: str, document: Mapping[str, Any]) -> Document:
-    """A quad or quint as receipts name what they validated."""
+    """Return a quad or quint in the form that validation receipts use."""
     fields = {
         "ref": document[f"{prefix}Ref"],
         "schemaVersion": document[f"{prefix}SchemaVersion"],

@@ -15,14 +15,14 @@ ValueT = TypeVar("ValueT")
 
 
 class EligibilityEvaluator:
-    """Reads and decides eligibility works, in stages that each ask an owner once for all works that need it."""
+    """Evaluates eligibility work items."""
 
     def __init__(self, owners: Owners, *, charge_failed: bool = False) -> None:
         self._charge_failed = charge_failed
         self._owners = owners
 
     def evaluate(self, tasks: Sequence[Task], moment: str) -> list[Outcome | Unavailable]:
-        """One outcome for each task."""
+        """Return one outcome for each task, in order."""
         found: dict[int, Any] = {}
         known = [at for at, task in enumerate(tasks) if eligibility.is_known(task)]
         found.update({at: eligibility.Waiting("execution_eligibility") for at in range(len(tasks)) if at not in known})
@@ -59,13 +59,13 @@ class EligibilityEvaluator:
 
 
 class CostEvaluator:
-    """Reads and decides cost works; see `EligibilityEvaluator`."""
+    """Evaluates cost work items."""
 
     def __init__(self, owners: Owners) -> None:
         self._owners = owners
 
     def evaluate(self, tasks: Sequence[Task], moment: str) -> list[Outcome | Unavailable]:
-        """One outcome for each task."""
+        """Return one outcome for each task, in order."""
         events = [provider_cost.source_event(task) for task in tasks]
         bodies = _ask(lambda: self._owners.source_events(events, ("source_schema", "source_identity")), len(tasks))
         found: list[Any] = [
@@ -81,14 +81,14 @@ class CostEvaluator:
 
 
 def _validate(owners: Owners, groups: Sequence[Sequence[Validation]]) -> list[list[Sealed] | Refused]:
-    """The receipts of each group, or what keeps the group from having them all."""
+    """Return each group's validation receipts, or the refusal of one of them."""
     flat = [one for group in groups for one in group]
     answers = iter(_ask(lambda: owners.validate(flat), len(flat)))
     return [_complete([next(answers) for _ in group]) for group in groups]
 
 
 def _complete(answers: Sequence[ValueT | Refused]) -> list[ValueT] | Refused:
-    """All answers, or what keeps the work from going on: a conflict before a delay."""
+    """Return all answers, or else one refusal. A conflict takes precedence over a temporary failure."""
     refused = [one for one in answers if isinstance(one, Unavailable | LocalConflict | OwnerConflicting)]
     if refused:
         return min(refused, key=lambda one: isinstance(one, Unavailable))
@@ -96,7 +96,7 @@ def _complete(answers: Sequence[ValueT | Refused]) -> list[ValueT] | Refused:
 
 
 def _ask(question: Callable[[], Sequence[ValueT]], count: int) -> Sequence[ValueT | Unavailable]:
-    """The answers, or for each of them the same delay: an unreadable owner says nothing about its facts."""
+    """Run a batched read. If the owner is down, every item is `Unavailable`."""
     if not count:
         return []
     try:

@@ -1,7 +1,7 @@
-"""The lanes of a transaction's events: locked in one call, decided on in memory, written in one call.
+"""Locks the lanes of a transaction's events in one call, updates them in memory, and writes them in one call.
 
-A statement costs the database several times as much when the client thinks before the next one. So every lane is read
-once, the events of one lane see each other's work here, and what they advance is written when the last is decided.
+Statements with client work between them cost the database several times as much as batched ones. So each lane is read
+once, later events see the changes of earlier ones in memory, and everything is written after the last event.
 """
 
 from __future__ import annotations
@@ -31,11 +31,11 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class Lane:
-    """A lane as the events before this one leave it.
+    """A lane's state after the earlier events of the transaction.
 
     Attributes:
-        row: its revision, generation, trigger and state by column name; None while it has none.
-        active_work: the document of the work that is to be done.
+        row: its revision, generation, trigger and state by column name; None for a new lane.
+        active_work: the document of its pending work item.
     """
 
     watermarks: Sequence[Source]
@@ -54,13 +54,13 @@ class Input:
 
 
 class LaneRound(Round):
-    """A round of the metering inbox.
+    """The lanes of one transaction of the metering inbox.
 
     Args:
-        items: the new events, in the order of their lanes. Those that `prepare` turned away are left out.
+        items: the new events, in lane order. Those for which `prepare` failed are skipped.
 
     Raises:
-        Reject: an attempt is known with another manifest.
+        Reject: an attempt is already stored with a different manifest.
     """
 
     def __init__(self, transaction: Connection[Any], items: Sequence[Arrived]) -> None:
@@ -79,11 +79,11 @@ class LaneRound(Round):
             self._inputs[item.received.event_id] = Input(envelope, item.envelope, source, lane)
 
     def input(self, event_id: UUID) -> Input:
-        """The event with its lane as it stands now."""
+        """Return the event with its lane's current state."""
         return self._inputs[event_id]
 
     def advance(self, event: Input, made: Advance) -> Document:
-        """Let the lane go on; its row as it is written when the round closes."""
+        """Advance the lane in memory, and return the row that `close` will write."""
         superseded = b"" if made.superseded is None else made.superseded.data
         state = encode(made.state)
         self._advances.append(store.Advanced(event.data, made.work.data, state, superseded, made.expected_revision))
@@ -101,11 +101,11 @@ class LaneRound(Round):
         return row
 
     def close(self, results: Sequence[object]) -> None:
-        """Write what advanced.
+        """Write the advanced lanes.
 
         Raises:
-            Retry: a lane moved although it was locked, which a repetition repairs.
-            Reject: metering holds another work under the same identity.
+            Retry: a lane changed although it was locked.
+            Reject: a different work item is stored under the same identity.
         """
         _ = results
         if self._advances:
@@ -115,7 +115,7 @@ class LaneRound(Round):
 
 @contextmanager
 def refusing() -> Generator[None]:
-    """What the database says about an event, as the event's outcome."""
+    """Translate a database error into the event's outcome."""
     try:
         yield
     except OwnerConflict as conflict:

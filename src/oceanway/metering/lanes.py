@@ -1,9 +1,9 @@
-"""What an event does to a lane: a pure decision over the state that the fence's lock gives (A.3, A.4).
+"""Decides how an event changes its lane, from the state read under the fence's lock. Pure (A.3, A.4).
 
 | The watermark of the event's source | Decision |
 |---|---|
-| lower, or none | `advanced`: next generation, from every state; a started work gets its superseded finish |
-| higher | `already_observed`: nothing moves, the receipt freezes the lane as it is |
+| lower, or none | `advanced`: next generation, from any state; a started work item is finished as superseded |
+| higher | `already_observed`: no change; the receipt records the lane's state |
 | equal, same event | `already_observed` |
 | equal, other event or digest | conflict (MTR-07) |
 """
@@ -35,7 +35,7 @@ Outcome = Literal["advanced", "already_observed"]
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """The newest thing that one source of an attempt has said.
+    """The latest version of one source of an attempt.
 
     Attributes:
         kind: `execution_eligibility`, `provider_usage` or `provider_cost`.
@@ -52,7 +52,7 @@ class Source:
 
     @property
     def place(self) -> tuple[str, str, str]:
-        """Which source of the attempt it is."""
+        """The key of this source within its attempt."""
         return self.kind, self.gateway_deployment_id, self.dimension_key
 
     def fields(self, prefix: str) -> Document:
@@ -62,7 +62,7 @@ class Source:
 
 @dataclass(frozen=True, slots=True)
 class Advance:
-    """What an event that advances its lane writes."""
+    """The documents to write when an event advances its lane."""
 
     work: Sealed
     state: Document
@@ -88,7 +88,7 @@ def source_of(envelope: Mapping[str, Any]) -> Source:
 
 
 def watermark_of(row: Mapping[str, Any]) -> Source:
-    """A stored watermark."""
+    """Parse a stored watermark."""
     return Source(
         row["source_kind"],
         row["gateway_deployment_id"],
@@ -100,7 +100,7 @@ def watermark_of(row: Mapping[str, Any]) -> Source:
 
 
 def lane_of(source: Source) -> Document:
-    """The lane that a source feeds: cost its own, everything else that of eligibility (RCP-15 to RCP-17)."""
+    """Return a source's lane: a cost lane for cost, and otherwise the eligibility lane (RCP-15 to RCP-17)."""
     if source.kind != COST_SOURCE:
         return {"kind": ELIGIBILITY}
     return {
@@ -125,7 +125,7 @@ def observe(source: Source, watermarks: Sequence[Source]) -> Outcome:
 
 
 def trigger_of(lane: Mapping[str, Any], sources: Sequence[Source]) -> Document:
-    """What a work of this lane is about: all watermarks so far (REF-28, AMB-46)."""
+    """Build the trigger of a lane's work item from all its watermarks (REF-28, AMB-46)."""
     if lane["kind"] == COST:
         [cost] = sources
         return {
@@ -165,7 +165,7 @@ def advance(
     manifest: Mapping[str, Any],
     moment: str,
 ) -> Advance:
-    """The next generation of a lane, because of this event."""
+    """Build the next generation of a lane for this event."""
     generation = 1 if lane is None else lane["latest_work_generation"] + 1
     sources = [*(mark for mark in watermarks if mark.place != source.place), source]
     place, attempt = lane_of(source), manifest["executionAttemptId"]
@@ -193,22 +193,22 @@ def advance(
 
 
 def work_fields(work: Mapping[str, Any]) -> Document:
-    """Generation, operation and quad of a work, as lane states name them."""
+    """Return the generation, operation and quad of a work item, as lane states name them."""
     return {**part(work, ("workGeneration", "meteringInputWorkOperationId")), **quad("meteringInputWork", work)}
 
 
 def active(work: Mapping[str, Any]) -> Document:
-    """The branch of `activeWork` that names a work."""
+    """Return the `activeWork` value for a work item."""
     return {"state": "pending", **work_fields(work)}
 
 
 def pending(work: Mapping[str, Any]) -> Document:
-    """The state of a lane whose newest work is to be done (RCP-23)."""
+    """Return the state of a lane whose newest work item is pending (RCP-23)."""
     return {"state": "pending", "activeWork": active(work)}
 
 
 def superseded(work: Mapping[str, Any], attempt_number: int, token: int, moment: str) -> Sealed:
-    """The finish of a started work that the next generation replaced; the same whoever writes it (MTR-11 to MTR-13)."""
+    """Build the Finish of a superseded work item. Consumer and worker build the same one (MTR-11 to MTR-13)."""
     outcome = {
         "kind": work["lane"]["kind"],
         "state": "superseded",
@@ -218,7 +218,7 @@ def superseded(work: Mapping[str, Any], attempt_number: int, token: int, moment:
 
 
 def finish(work: Mapping[str, Any], attempt_number: int, token: int, outcome: Document, moment: str) -> Sealed:
-    """The only finish of a work (MTR-10)."""
+    """Build a work item's only Finish (MTR-10)."""
     fields = {
         "meteringInputWorkAttemptFinishedRef": det("metering_work_finish", work["meteringInputWorkRef"]),
         **attempt_fields(work, attempt_number, token),
@@ -229,7 +229,7 @@ def finish(work: Mapping[str, Any], attempt_number: int, token: int, outcome: Do
 
 
 def attempt_fields(work: Mapping[str, Any], attempt_number: int, token: int) -> Document:
-    """What finish and blocked records say alike about the attempt at a work."""
+    """Return the fields that Finish and Blocked records share."""
     return {
         **work_fields(work),
         "executionAttemptId": work["executionAttemptId"],

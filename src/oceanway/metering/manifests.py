@@ -1,6 +1,6 @@
-"""The manifest of an event's attempt: read before the transaction, compared with the event, and kept by its digest.
+"""Reads the manifest of an event's attempt before the transaction, and compares it with the event.
 
-A manifest never changes, so what was read once for a digest is not read again by this process.
+Manifests never change, so each process caches them by digest.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from seapost import Arrived
 
 KEPT_MAX: Final = 4096
-"""Manifests kept in memory; the least recently used one goes first."""
+"""The size of the manifest cache, which evicts the least recently used entry."""
 
 _MANIFEST: Final = tuple(f"attemptExecutionManifest{name}" for name in QUAD)
 _BINDING: Final = ("gatewayDeploymentId", *(f"attemptRouteBinding{name}" for name in QUAD))
@@ -31,14 +31,14 @@ _BINDING: Final = ("gatewayDeploymentId", *(f"attemptRouteBinding{name}" for nam
 
 @dataclass(frozen=True, slots=True)
 class KnownManifest:
-    """A manifest that fits its event."""
+    """A manifest that matches its event."""
 
     document: Document
     data: bytes
 
 
 class Manifests:
-    """Prepares events: one call to execution for all of a batch that are not known yet (AMB-35)."""
+    """Prepares events, with one call to execution for all uncached manifests of a batch (AMB-35)."""
 
     def __init__(self, reader: Reader) -> None:
         self._owners = Owners(reader)
@@ -72,7 +72,7 @@ class Manifests:
         return found
 
     def _known(self, payload: Document) -> KnownManifest | None:
-        """Kept by digest; whether the rest of the quad fits is compared like that of one just read."""
+        """Look up a manifest by digest. The caller compares the rest of the quad, as after a read."""
         digest = payload["attemptExecutionManifestDigest"]
         with self._lock:
             known = self._kept.get(digest)
@@ -104,7 +104,7 @@ def _differs_from_chain(payload: Document, manifest: Document) -> bool:
 
 
 def _has_dimension(payload: Document, manifest: Document) -> bool:
-    """Whether the attempt has this usage or cost dimension at all (RCP-34)."""
+    """Whether the attempt has this usage or cost dimension (RCP-34)."""
     dimension: Any = payload["evidenceDimensionKey"]
     if payload["providerEvidenceKind"] == COST_SOURCE:
         return dimension in manifest["costDimensionKeys"]

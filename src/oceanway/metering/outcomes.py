@@ -1,4 +1,4 @@
-"""What an attempt at a work can come to; deciding makes one of these, and only one place writes them."""
+"""A leased work item and the possible outcomes of evaluating it."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ WaitingFor = Literal["execution_eligibility", "gateway_usage"]
 
 @dataclass(frozen=True, slots=True)
 class Task:
-    """A leased work, read.
+    """A leased work item with its documents parsed.
 
     Attributes:
-        envelopes: the accepted events behind its trigger, by kind of source, deployment and dimension.
+        envelopes: the accepted events of its trigger, by source kind, deployment and dimension.
         pointers: the current snapshots of its attempt with their decisions, by charge dimension.
     """
 
@@ -30,12 +30,12 @@ class Task:
 
     @property
     def ref(self) -> str:
-        """The reference of the work."""
+        """The work item's reference."""
         return str(self.work["meteringInputWorkRef"])
 
 
 def task_of(claim: Claim) -> Task:
-    """Read the documents of a claim."""
+    """Parse the documents of a claim."""
     envelopes: dict[tuple[str, str, str], Document] = {}
     for data in claim.envelopes:
         envelope = read(data)
@@ -56,14 +56,14 @@ class Unavailable:
 
 @dataclass(frozen=True, slots=True)
 class Waiting:
-    """The counterpart is missing; its event will make the next generation."""
+    """The eligibility fact or a usage report is missing. Its event will create the next generation."""
 
     waiting_for: WaitingFor
 
 
 @dataclass(frozen=True, slots=True)
 class OwnerConflicting:
-    """An owner answers that claims about its fact exclude each other.
+    """An owner reports conflicting claims about one of its facts.
 
     Attributes:
         fact: the quad of its conflict fact, by wire names.
@@ -74,10 +74,10 @@ class OwnerConflicting:
 
 @dataclass(frozen=True, slots=True)
 class LocalConflict:
-    """What the owners say cannot be made into a fact of metering, now or at the next attempt.
+    """Metering cannot build a valid fact from the owners' answers, and a retry would not change that.
 
     Attributes:
-        candidate: what was refused; only its digest is kept.
+        candidate: the refused value; only its digest is stored.
     """
 
     stage: str
@@ -92,12 +92,12 @@ class LocalConflict:
 
 @dataclass(frozen=True, slots=True)
 class Validation:
-    """A question to the gateway whether something is still current, bound to one operation (MTR-28).
+    """A request that the gateway confirm a record as current, for one operation (MTR-28).
 
     Attributes:
-        stage: of a conflict about the receipt.
-        event: the accepted event that named what is validated.
-        subject, validated: as the receipt must repeat them.
+        stage: the stage to report if the receipt conflicts.
+        event: the accepted event that names the record.
+        subject, validated: values that the receipt must repeat.
     """
 
     purpose: str
@@ -110,7 +110,7 @@ class Validation:
 
 @dataclass(frozen=True, slots=True)
 class Applied:
-    """An eligibility work is done.
+    """The result of a completed eligibility work item.
 
     Attributes:
         snapshots, envelopes: those of the dimensions that changed, in the order of dimensions.
@@ -127,11 +127,11 @@ class Applied:
 
 @dataclass(frozen=True, slots=True)
 class Processed:
-    """A cost work is done.
+    """The result of a completed cost work item.
 
     Attributes:
         processing: the processing fact.
-        fact: the cost fact, for available evidence alone.
+        fact: the cost fact; only available evidence has one.
     """
 
     processing: Sealed
@@ -156,7 +156,7 @@ BODY_IDENTITY = (
 
 
 def same_identity(payload: Document, snapshot: Document) -> bool:
-    """Whether a snapshot is the one that an event announced: place, bindings and the complete quint."""
+    """Whether a snapshot matches its event in key, bindings and the complete quint."""
     return part(payload, BODY_IDENTITY) == part(snapshot, BODY_IDENTITY) and all(
         payload[f"currentAvailability{name}"] == snapshot[f"gatewayEvidenceAvailabilitySnapshot{name}"]
         for name in ("Ref", "SchemaVersion", "DigestAlgorithmVersion", "Digest", "StateVersion")

@@ -1,15 +1,15 @@
-"""What metering asks execution and the gateway, and what their answers mean for an event or a work (MTR-26 to MTR-29).
+"""Metering's reads of execution and the gateway (MTR-26 to MTR-29).
 
-Bodies of gateway events are read bound to the accepted event (`metering_source_event_bootstrap`): the question carries
-nothing that is only formed from the body. Whether something is still current is asked afterwards, for one operation.
-The digest of every object is recomputed before it is used; an answer alone is never a receipt.
+The body of a gateway event is read with the accepted event's fields only (`metering_source_event_bootstrap`). A second
+read, bound to one operation, validates that the record is still current. The digest of every object is recomputed
+before use, and a plain answer never counts as a validation receipt.
 
-| Answer | For a work |
+| Answer | Result for the work item |
 |---|---|
-| found, digest right | the document |
-| found, digest or schema wrong | a conflict that metering proves itself |
-| conflicting | a conflict of the owner |
-| not found, superseded, unreadable | later: a newer event, or the owner's own commit, is on its way |
+| found, correct digest | the document |
+| found, wrong digest or schema | `LocalConflict` |
+| conflicting | `OwnerConflicting` |
+| not found, superseded, unreadable | `Unavailable`: retry, until a newer event arrives or the owner has committed |
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ _CHAIN: Final = ("executionAttemptId", "gatewayDeploymentId", "providerEvidenceK
 
 
 class Owners:
-    """Asks in batches; an owner that cannot be read raises `OwnerUnreadable` for the whole batch."""
+    """Reads in batches. If an owner cannot be read, the whole batch raises `OwnerUnreadable`."""
 
     def __init__(self, reader: Reader) -> None:
         self._reader = reader
@@ -79,7 +79,7 @@ class Owners:
         return [_manifest(one.answer) for one in self._reader.call(READ_MANIFEST_FOR_AVAILABILITY, questions)]
 
     def eligibility_facts(self, tasks: Sequence[Task]) -> list[Document | Refused]:
-        """The eligibility facts that the triggers of works name."""
+        """The eligibility facts that the triggers of these work items name."""
         questions = [
             EligibilityFactQuestion.decode(
                 {
@@ -103,11 +103,11 @@ class Owners:
         return found
 
     def source_events(self, envelopes: Sequence[Document], stages: tuple[str, str]) -> list[Document | Refused]:
-        """The bodies of accepted gateway events, by the names of the answer.
+        """The bodies of accepted gateway events, keyed by the answer's field names.
 
         Args:
             envelopes: the accepted events.
-            stages: of a conflict about an unknown schema, and about a wrong digest.
+            stages: the conflict stages for an unknown schema and for a wrong digest.
         """
         questions = [_source_question(envelope) for envelope in envelopes]
         found: list[Document | Refused] = []
@@ -123,7 +123,7 @@ class Owners:
         return found
 
     def validate(self, validations: Sequence[Validation]) -> list[Sealed | Refused]:
-        """Receipts that each is still current, in order; one call for each of the two purposes."""
+        """Return a validation receipt for each request, in order, with one call for each of the two purposes."""
         found: dict[int, Sealed | Refused] = {}
         for is_route in (False, True):
             places = [at for at, one in enumerate(validations) if (one.purpose == ROUTE) is is_route]
@@ -208,7 +208,7 @@ def _body(answer: Any, stages: tuple[str, str]) -> Document | Refused:  # noqa: 
 
 
 def _proven(value: ContentAddressed, schema_stage: str, digest_stage: str) -> Document | LocalConflict:
-    """The document of an object whose schema is known and whose digest is that of its content."""
+    """Return an object's document if its schema is known and its digest matches, or else a conflict."""
     document: Document = value.to_json()
     addressing = value.addressing
     if (document[addressing.schema_version], document[addressing.algorithm]) != (value.schema_version, ALGORITHM):
@@ -228,7 +228,7 @@ def _gateway_conflict(answer: Any) -> OwnerConflicting:  # noqa: ANN401 - the br
 
 
 def _receipt(asked: Validation, answer: Any) -> Sealed | Refused:  # noqa: ANN401 - a union by `result`
-    """The receipt, if it confirms exactly what was asked."""
+    """Return the receipt if it matches the request exactly."""
     match answer.result:
         case "current":
             document = _proven(answer.receipt, asked.stage, asked.stage)

@@ -1,7 +1,7 @@
-"""How a cost work ends: the pure decisions of a cost lane (A.4, MTR-30 to MTR-37).
+"""Decides the outcome of a cost work item. Pure (A.4, MTR-30 to MTR-37).
 
-Missing evidence is never a cost of zero: only available evidence makes a cost fact, and only with two receipts that
-its availability and its route are still current.
+Missing evidence is never a cost of zero. A cost fact needs available evidence, and two receipts that confirm its
+availability and its route as current.
 """
 
 from __future__ import annotations
@@ -30,20 +30,20 @@ _WITHOUT_FACT: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Candidate:
-    """A cost fact without its quad, and what must still be current before it may become one."""
+    """A cost fact without its quad, and the validations that it still needs."""
 
     fields: Document
     validations: Sequence[Validation]
 
 
 def source_event(task: Task) -> Document:
-    """The accepted event that the work is about."""
+    """Return the accepted event that triggered the work item."""
     [envelope] = task.envelopes.values()
     return envelope
 
 
 def judge(task: Task, body: Document, moment: str) -> LocalConflict | Processed | Candidate:
-    """What the body of the availability decides."""
+    """Decide from the body of the availability event."""
     event = source_event(task)
     snapshot = body["availabilitySnapshot"]
     if not same_identity(event["payload"], snapshot):
@@ -78,7 +78,7 @@ def _candidate(task: Task, body: Document, availability: Document, event: Docume
         **quad("gatewayEvidence", evidence),
         "routeCostBinding": binding,
     }
-    # the availability belongs to the basis: the same evidence under a later one is another operation
+    # The basis includes the availability, so the same evidence under a later availability is a new operation.
     digest = digest_of({"candidate": fields, "availability": validated_of("currentAvailability", payload)})
     route = {"kind": "gateway_route", **part(payload, ("executionAttemptId", "gatewayDeploymentId"))}
     return Candidate(
@@ -98,7 +98,7 @@ def _validation(purpose: str, event: Document, subject: Document, digest: str, v
 
 
 def process(task: Task, candidate: Candidate, receipts: Sequence[Sealed], moment: str) -> Processed:
-    """The cost fact with its processing, once both receipts are there."""
+    """Build the cost fact and its processing fact from the two receipts."""
     evidence = candidate.fields["gatewayEvidenceRef"]
     place = [candidate.fields[name] for name in _PLACE]
     fact = seal(
@@ -117,7 +117,7 @@ def process(task: Task, candidate: Candidate, receipts: Sequence[Sealed], moment
 
 
 def processing_of(task: Task, outcome: Mapping[str, Any], moment: str) -> Sealed:
-    """The processing fact of a work: the durable anchor of its outcome (MTR-35)."""
+    """Build the processing fact, which records the outcome of a work item (MTR-35)."""
     work = task.work
     trigger = work["laneTrigger"]
     fields = {

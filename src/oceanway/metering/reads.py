@@ -1,8 +1,8 @@
-"""What metering answers: settlement inputs, whether they are current, and its consumer's receipts (REF-48, RCP-57).
+"""The reads that metering serves: settlement inputs, their validation, and consumer receipts (REF-48, RCP-57).
 
-A snapshot whose dimension stands under a conflict is answered as `conflicting` with the conflict fact, until the repair
-(AMB-30). A receipt that an input is current is kept under its operation: whoever repeats the question while the input
-is still current gets the same bytes.
+While a dimension has an open conflict, its snapshots are answered as `conflicting` with the conflict fact (AMB-30).
+A validation receipt is stored under its operation, so a repeated request returns the same bytes while the input is
+still current.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ def _settlement_inputs(
 
 
 def _settlement_input(asked: Document, document: bytes | None, conflict: bytes | None) -> bytes:
-    """The snapshot, if it is exactly the one asked for; another under the same reference is not it."""
+    """Return the snapshot only if it matches the whole request, not just its reference."""
     snapshot = None if document is None else read(document)
     if snapshot is None or not _is_asked(asked, snapshot):
         return _NOT_FOUND
@@ -103,7 +103,7 @@ def _validations(
         for at, receipt in zip(places, issued, strict=True):
             if receipt is not None:
                 found[at] = {"result": "current", "receipt": read(receipt)}
-            else:  # it changed between the two statements
+            else:  # the input changed between the two statements
                 found[at] = _standing(asked[at], *again[at])
         return [encode({"answer": one or _UNKNOWN}) for one in found]
 
@@ -111,7 +111,7 @@ def _validations(
 
 
 def _standing(asked: Document, document: bytes | None, conflict: bytes | None) -> Document | None:
-    """What keeps a receipt from being issued; None where nothing does."""
+    """Return the answer that refuses a validation receipt, or None if one can be issued."""
     if document is None:
         return _UNKNOWN
     if conflict is not None:
@@ -170,7 +170,7 @@ def _receipts(
 
 
 def _receipt_answer(asked: MeteringReceiptQuestion, found: Any) -> MeteringReceiptAnswer:  # noqa: ANN401 - a receipt, a conflict or nothing
-    """Found only where receipt and source are exactly what the caller expects (RCP-57)."""
+    """Answer `found` only if the receipt and its source match the request exactly (RCP-57)."""
     if found is None:
         return MeteringReceiptAnswer(answer=NotFound())
     is_expected = (

@@ -1,4 +1,4 @@
-"""The receipt of the metering consumer: which input was accepted, and how its lane stood then (RCP-12, RCP-22)."""
+"""The metering consumer's receipt: the accepted input and its lane's state at that time (RCP-12, RCP-22)."""
 
 from __future__ import annotations
 
@@ -36,14 +36,14 @@ def receipt_of(
     """The receipt of one event.
 
     Args:
-        common: what the inbox says about every receipt, by Python names.
+        common: the fields that the inbox supplies for every receipt, by Python name.
         lane: see `frozen_lane`.
     """
     kind = MeteringInputProcessorConsumerReceipt
     wire = {python: name for name, python in kind.addressing.python.items()}
     is_execution = source.kind == ELIGIBILITY_SOURCE
     fields = {
-        **{wire[name]: value for name, value in common.items() if name in wire},  # the source says the rest
+        **{wire[name]: value for name, value in common.items() if name in wire},  # the source holds the others
         "source": {
             "kind": "execution_eligibility" if is_execution else "gateway_availability",
             "eventType": envelope["eventType"],
@@ -57,7 +57,7 @@ def receipt_of(
 
 
 def frozen_lane(source: Source, row: Mapping[str, Any]) -> Document:
-    """A lane as a receipt freezes it, from its row."""
+    """Convert a lane's row to the form that a receipt records."""
     place = lane_of(source)
     prefix, work = ("providerCost", "ProviderCostWork") if place["kind"] == COST else ("eligibility", "EligibilityWork")
     return {

@@ -1,7 +1,7 @@
-"""From a basis to facts: decision, meter events, and the settlement inputs that changed (REF-29, REF-32).
+"""Builds the eligibility decision, the meter events and the changed settlement inputs from a basis (REF-29, REF-32).
 
-A dimension has changed when its quantity, its economic identity or the decision about it has. The first applied work
-writes every charge dimension, with quantity `0` where nothing is billable, so that billing never waits for nothing.
+A dimension has changed if its quantity, its economic identity or its decision has. The first applied work item writes
+every charge dimension, with quantity `0` if nothing is billable, so that billing has an input for each.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ ZERO = "0"
 
 
 def apply(task: Task, basis: Basis, receipts: Sequence[bytes], moment: str) -> Applied | LocalConflict:
-    """Everything that an applied work writes, except finish and lane."""
+    """Build the documents of an applied work item, except its Finish and the lane's state."""
     decision = seal(
         EligibilityDecision,
         {
@@ -51,7 +51,7 @@ def apply(task: Task, basis: Basis, receipts: Sequence[bytes], moment: str) -> A
 
 
 def _meter(task: Task, basis: Basis, decision: Sealed, dimension: Mapping[str, Any]) -> Sealed | LocalConflict | None:
-    """The meter event of one charge dimension; None where nothing is billable."""
+    """Build the meter event of one charge dimension, or None if nothing is billable."""
     if basis.decision["state"] != "billable":
         return None
     quantity, unit = basis.usage[dimension["usageDimensionKey"]]
@@ -71,7 +71,7 @@ def _meter(task: Task, basis: Basis, decision: Sealed, dimension: Mapping[str, A
 def _settle(
     task: Task, basis: Basis, dimension: Mapping[str, Any], metered: Sealed | None, made: Applied, moment: str
 ) -> Document:
-    """The item of one dimension after the commit, and its new snapshot where it changed."""
+    """Return a dimension's current item after the commit, and its new snapshot if it changed."""
     quantity = ZERO if metered is None else str(metered.document["quantity"])
     economic = economic_identity(task.manifest, dimension)
     before = task.pointers.get(dimension["chargeDimensionKey"])
@@ -122,7 +122,7 @@ def _predecessor(before: Mapping[str, Any] | None) -> Document:
 
 
 def economic_identity(manifest: Mapping[str, Any], dimension: Mapping[str, Any]) -> Document:
-    """What a dimension means in money, with its own digest (REF-33)."""
+    """Build a dimension's economic identity, which has its own digest (REF-33)."""
     identity = SettlementEconomicIdentity.of(
         settlement_dimension_id=settlement_dimension_id(
             manifest["billingReservationId"],
@@ -152,7 +152,7 @@ def item_of(snapshot: Mapping[str, Any]) -> Document:
 
 
 def event_of(snapshot: Mapping[str, Any], work: Mapping[str, Any]) -> bytes:
-    """The envelope that announces a snapshot, caused by the eligibility event of its work (APP-25)."""
+    """Build the event that announces a snapshot. Its cause is the work item's eligibility event (APP-25)."""
     payload = SettlementInputCurrentChanged.decode(
         {
             **part(snapshot, ATTEMPT),

@@ -1,4 +1,4 @@
-"""One thin function for each SQL function of the lanes and works of metering."""
+"""Thin wrappers of the SQL functions for metering's lanes and work items."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ _PROCESS: Final = "select metering.cost_process_v1(%b, %b, %b, %b, %b, %b)"
 
 
 class Claim(NamedTuple):
-    """A leased work with what its worker needs of this database.
+    """A leased work item with the stored data that its evaluation needs.
 
     Attributes:
-        envelopes: the accepted events behind the watermarks of the lane.
+        envelopes: the accepted events of the lane's watermarks.
         pointers: the current snapshots of the attempt, each with its decision; none for a cost lane.
     """
 
@@ -42,10 +42,10 @@ class Claim(NamedTuple):
 
 
 class Advanced(NamedTuple):
-    """What one event writes besides its receipt, as documents.
+    """The documents that one event writes besides its receipt.
 
     Attributes:
-        superseded: empty where no started work is replaced.
+        superseded: empty unless a started work item is replaced.
     """
 
     envelope: bytes
@@ -56,10 +56,10 @@ class Advanced(NamedTuple):
 
 
 class Ended(NamedTuple):
-    """An eligibility work that ends, as documents.
+    """The documents of a finished eligibility work item.
 
     Attributes:
-        decision: empty for a work that waits for its counterpart; such a one has only finish and state.
+        decision: empty if the item waits for its counterpart; it then has only `finish` and `state`.
         envelopes: one for each snapshot.
     """
 
@@ -76,14 +76,14 @@ class Ended(NamedTuple):
 def lock(
     connection: Connection[Any], inputs: Sequence[tuple[bytes, bytes]]
 ) -> list[tuple[list[dict[str, Any]], dict[str, Any] | None, bytes | None]]:
-    """Take the fences and lanes of events, given with their manifests; watermarks, row and active work of each lane."""
+    """Lock the lanes of (envelope, manifest) pairs, and return each lane's watermarks, row and active work item."""
     arguments = (ByteaArray(envelope for envelope, _ in inputs), ByteaArray(manifest for _, manifest in inputs))
     with translating():
         return [(watermarks, lane, work) for watermarks, lane, work in call(connection, _LOCK, arguments)]
 
 
 def advance(connection: Connection[Any], advances: Sequence[Advanced]) -> None:
-    """Write watermarks, works, lanes and superseded finishes (TX-17)."""
+    """Write watermarks, work items, lanes and superseded Finishes (TX-17)."""
     arguments = (
         ByteaArray(one.envelope for one in advances),
         ByteaArray(one.work for one in advances),
@@ -96,20 +96,20 @@ def advance(connection: Connection[Any], advances: Sequence[Advanced]) -> None:
 
 
 def claim(connection: Connection[Any], *, lane_kind: str, owner: str, limit: int, lease: timedelta) -> list[Claim]:
-    """Lease works that are due, each with a started row."""
+    """Lease due work items, and record a Start for each."""
     with translating():
         return [Claim(*row) for row in call(connection, _CLAIM, (lane_kind, owner, limit, lease))]
 
 
 def release(connection: Connection[Any], *, leases: Sequence[tuple[str, int]], backoff: Backoff) -> None:
-    """Give leases back, as pairs of work and token, and let the works wait (MTR-39)."""
+    """Release leases, given as (reference, fencing token), with a backoff (MTR-39)."""
     refs, tokens = TextArray(ref for ref, _ in leases), Int8Array(token for _, token in leases)
     with translating():
         send(connection, _RELEASE, (refs, tokens, *backoff))
 
 
 def superseded(connection: Connection[Any], *, finish: bytes) -> bytes | None:
-    """Append the finish of a superseded work, or get the first one; None where it is not superseded (MTR-12)."""
+    """Store the Finish of a superseded work item, or return the existing one. None if not superseded (MTR-12)."""
     with translating():
         [(document,)] = call(connection, _SUPERSEDED, (finish,))
     return document
@@ -124,13 +124,13 @@ def block(
     state: bytes,
     backoff: Backoff,
 ) -> None:
-    """Record a blocked attempt; the work stays (TX-21)."""
+    """Record a blocked attempt; the work item stays active (TX-21)."""
     with translating():
         send(connection, _BLOCK, (token, evidence, blocked, state, *backoff))
 
 
 def end(connection: Connection[Any], works: Sequence[Ended]) -> None:
-    """Commit eligibility works with their snapshots and events (TX-16, TX-18)."""
+    """Finish eligibility work items, with their snapshots and events (TX-16, TX-18)."""
     arguments = (
         Int8Array(work.token for work in works),
         ByteaArray(work.finish for work in works),
@@ -158,6 +158,6 @@ def process(
     finish: bytes,
     state: bytes,
 ) -> None:
-    """Commit how a cost work ended (TX-19, TX-20)."""
+    """Finish a cost work item (TX-19, TX-20)."""
     with translating():
         send(connection, _PROCESS, (token, processing, fact, ByteaArray(receipts), finish, state))

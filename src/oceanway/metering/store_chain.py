@@ -1,4 +1,4 @@
-"""Metering's half of the settlement chain, proved from its own database alone (ORD-08)."""
+"""Checks metering's half of the settlement chain, from metering's database alone (ORD-08)."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ select dimensions, published, unrouted, pending, leased, quarantined, acknowledg
 
 
 class MeteringChain(NamedTuple):
-    """How far billing was told of settlement inputs, at one moment.
+    """The delivery of settlement inputs to billing, from one snapshot.
 
     Attributes:
         dimensions: charge dimensions with a current input.
         published: inputs, each with one event.
         unrouted: inputs whose event has no delivery to billing.
-        pending, leased, quarantined, acknowledged: deliveries to billing, by where they stand.
+        pending, leased, quarantined, acknowledged: deliveries to billing, by state.
     """
 
     dimensions: int
@@ -31,11 +31,11 @@ class MeteringChain(NamedTuple):
 
     @property
     def is_complete(self) -> bool:
-        """Whether billing has acknowledged every input that metering published, up to this moment."""
+        """Whether billing has acknowledged every input that metering has published."""
         return not (self.unrouted or self.pending or self.leased or self.quarantined)
 
 
 def settlement_chain(connection: Connection[Any]) -> MeteringChain:
-    """Look, as an auditor; changes nothing."""
+    """Read the counts. Needs the auditor role, and changes nothing."""
     [row] = connection.execute(_CHAIN)
     return MeteringChain(*row)

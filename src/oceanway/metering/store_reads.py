@@ -1,4 +1,4 @@
-"""One thin function per SQL function behind metering's reads (`functions/settlement/`, `functions/validation/`)."""
+"""Thin wrappers of the SQL functions behind metering's reads (`functions/settlement/`, `functions/validation/`)."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from psycopg import Connection
 
 Standing = tuple["bytes | None", "bytes | None"]
-"""A snapshot, and the conflict under which its dimension stands."""
+"""A snapshot and the open conflict of its dimension."""
 
 _READ: Final = "select * from metering.settlement_read_v1(%b)"
 _CURRENT: Final = "select * from metering.settlement_current_v1(%b)"
@@ -34,7 +34,7 @@ def current(connection: Connection[Any], dimensions: Sequence[str]) -> list[Stan
 
 
 def issue(connection: Connection[Any], *, dimensions: Sequence[str], documents: Sequence[bytes]) -> list[bytes | None]:
-    """Issue validation receipts; the first of each operation, or None where the input is not current any more."""
+    """Issue validation receipts. Return each operation's first one, or None if the input is no longer current."""
     with translating():
         rows = call(connection, _ISSUE, (TextArray(dimensions), ByteaArray(documents)))
     return [document for (document,) in rows]
@@ -47,7 +47,7 @@ def declare_conflict(connection: Connection[Any], *, dimension: str, document: b
 
 
 def repair(connection: Connection[Any], *, dimension: str) -> bool:
-    """End the open conflict of a dimension; whether there was one."""
+    """Close a dimension's open conflict, and return whether there was one."""
     with translating():
         [(found,)] = call(connection, _REPAIR, (dimension,))
     return bool(found)

@@ -147,8 +147,8 @@ def build_runners(
     ]
 
 
-def _refused(outcome: Outcome, stage: str) -> Any:  # noqa: ANN401 - what a digest is made of
-    """The candidate that the repository refused; of a receipt its bytes."""
+def _refused(outcome: Outcome, stage: str) -> Any:  # noqa: ANN401 - any JSON value
+    """Return the candidate that the database refused at this stage, for the digest in the conflict evidence."""
     match outcome:
         case Processed(fact=Sealed() as fact) if stage == "provider_cost_repository":
             return fact.document

@@ -1,16 +1,16 @@
-"""The consumer of settlement inputs: it moves the watermark of a dimension and makes the next work (section 12.1).
+"""The consumer of settlement inputs: advances a dimension's watermark and schedules a work item (section 12.1).
 
-Authority: one transaction of billing. It holds the finalization fence, the watermarks of the reservation and the
-catch-up fence of the dimension, in that order, as workers and commands do, so the phase it decides on cannot change:
+One billing transaction locks the finalization fence, the reservation's watermarks and the dimension's catch-up fence.
+Workers and commands use the same order. The finalization state therefore cannot change during the decision:
 
 | Finalization | Written | Receipt |
 |---|---|---|
-| not finalized | watermark, trigger and work of the next finalization generation | `finalization_work_scheduled` |
+| not finalized | watermark; the next finalization generation's trigger and work item | `finalization_work_scheduled` |
 | in a case | watermark | `held_for_resolution` |
-| finalized | watermark, catch-up fence reopened, its next work | `settlement_catch_up_scheduled` |
+| finalized | watermark; the reopened catch-up fence and its next work item | `settlement_catch_up_scheduled` |
 | not bound yet | watermark | none: retried as `fence_unbindable` (CAT-07) |
 
-The receipt only proves that the trigger was accepted; it is no validation receipt and books nothing (RCP-56, CAT-17).
+The receipt proves only that the event was accepted. It validates no input and posts no money (RCP-56, CAT-17).
 """
 
 from __future__ import annotations
@@ -59,10 +59,10 @@ Durability = DurabilityFinalizationWorkScheduled | DurabilitySettlementCatchUpSc
 
 
 class CatchUpInbox(DecidingInbox):
-    """Takes the locks of all events of a transaction before the first is handled, each kind in one order (AMB-28)."""
+    """Takes the locks for all events of a transaction first, each kind in a fixed order (AMB-28)."""
 
     def order(self, item: Arrived, /) -> tuple[object, ...]:
-        """By reservation and dimension, as locks are taken, and the inputs of one dimension from old to new."""
+        """Sort by reservation and dimension, which is the lock order, and then by version."""
         event = cast("SettlementInputCurrentChanged", item.event)
         return (event.billing_reservation_id, event.dimension_id, event.settlement_input_state_version)
 
@@ -72,7 +72,7 @@ class CatchUpInbox(DecidingInbox):
 
 
 def build_catch_up_inbox(reader: Reader) -> DecidingInbox:
-    """The consumer of settlement inputs; all it decides on is in the event and in billing, so nothing is read."""
+    """Return the inbox with its handler. It needs only the event and billing's data, so it reads no other owner."""
     _ = reader
     inbox = build_receipt_inbox()
     _ = inbox.consumer(SettlementInputCurrentChanged)(accept)
@@ -80,7 +80,7 @@ def build_catch_up_inbox(reader: Reader) -> DecidingInbox:
 
 
 def build_receipt_inbox() -> CatchUpInbox:
-    """The inbox without its handler, as reads of receipts need it."""
+    """Return the inbox without its handler, which is enough to read its receipts."""
     return CatchUpInbox(
         CONSUMER,
         destination=DESTINATION,
@@ -96,10 +96,10 @@ def accept(
     """Handle one settlement input in the caller's transaction.
 
     Returns:
-        The receipt, or the `Retry` of an event whose reservation is not bound yet: its watermark is committed.
+        The receipt, or `Retry` if the reservation is not bound yet. The watermark is committed in both cases.
 
     Raises:
-        Reject: the event contradicts itself or what was accepted before (CAT-10).
+        Reject: the event is inconsistent, or conflicts with an accepted one (CAT-10).
     """
     broken = examine(event, context.received)
     if broken is not None:
@@ -126,7 +126,7 @@ def accept(
 
 
 def _advance(event: SettlementInputCurrentChanged, decision: Advanced, surrounding: InputRound, now: str) -> Durability:
-    """Write what follows from the event; what its receipt says of it."""
+    """Record the event's changes, and return the durability field of its receipt."""
     match decision.mode:
         case "held":
             return _hold(event, decision, surrounding)
@@ -137,9 +137,9 @@ def _advance(event: SettlementInputCurrentChanged, decision: Advanced, surroundi
 
 
 def _hold(event: SettlementInputCurrentChanged, decision: Advanced, surrounding: InputRound) -> Durability:
-    """A case is open: its resolution will find the watermark (CAT-04)."""
+    """Advance only the watermark while a case is open; the resolution picks it up (CAT-04)."""
     fence = surrounding.fence(event)
-    assert fence.case_ref is not None  # noqa: S101 - that is what the mode says
+    assert fence.case_ref is not None  # noqa: S101 - set in mode `held`
     surrounding.advance(event, Advance(event.to_json(), decision.expected_inbox_revision, "held"))
     return DurabilityHeldForResolution(
         finalization_fence_revision=fence.revision,
@@ -152,7 +152,7 @@ def _hold(event: SettlementInputCurrentChanged, decision: Advanced, surrounding:
 def _finalization(
     event: SettlementInputCurrentChanged, decision: Advanced, surrounding: InputRound, now: str
 ) -> Durability:
-    """The next generation of the finalization absorbs the input (CAT-03, AMB-46)."""
+    """Schedule the next finalization generation, which includes this input (CAT-03, AMB-46)."""
     state = surrounding.fence(event).with_settlement(_item(event))
     made = next_generation(state, created_at=now)
     change = Advance(
@@ -176,9 +176,9 @@ def _finalization(
 def _catch_up(
     event: SettlementInputCurrentChanged, decision: Advanced, surrounding: InputRound, now: str
 ) -> Durability:
-    """The dimension's fence is reopened, or created, for this input (CAT-05, CAT-08)."""
+    """Reopen or create the dimension's catch-up fence for this input (CAT-05, CAT-08)."""
     before = surrounding.locked(event).catch_up
-    assert before is not None  # noqa: S101 - a finalized reservation has its catch-up read with it
+    assert before is not None  # noqa: S101 - the lock call returns it for every finalized reservation
     generation: int = before["latestWorkGeneration"] + 1
     work = reopening_work(
         {name: getattr(event, name) for name in (*SUBJECT.values(), *PLACE.values())},

@@ -1,7 +1,7 @@
-"""The works of a dimension's catch-up, and how they end: documents, made from nothing but their basis (REF-46, REF-47).
+"""Builds catch-up work items and their Finish records, from their basis alone (REF-46, REF-47).
 
-A work's identifier follows from dimension and generation, its operation from the basis too. Whoever makes the same
-generation from the same basis makes the same work, so a lost response cannot make a second one (CAT-22).
+A work item's reference is derived from its dimension and generation, and its operation ID also from its basis.
+A repeat after a lost response therefore builds the same item, not a second one (CAT-22).
 """
 
 from __future__ import annotations
@@ -39,14 +39,14 @@ SUBJECT: Final = {
     "billingReservationId": "billing_reservation_id",
     "runId": "run_id",
 }
-"""Whose dimension it is: wire name and Python name."""
+"""The fields that identify a reservation: wire name to Python name."""
 
 PLACE: Final = {
     "runStepId": "run_step_id",
     "executionAttemptId": "execution_attempt_id",
     "chargeDimensionKey": "charge_dimension_key",
 }
-"""Which dimension of a reservation it is."""
+"""The fields that identify a dimension within its reservation."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +55,7 @@ class OpenedDimension:
 
     Attributes:
         input: the watermark.
-        amount: what was settled for it; None when only the watermark knows it, and nothing was.
+        amount: the settled amount; None if the dimension has a watermark but was not part of the bill.
     """
 
     run_step_id: str
@@ -67,20 +67,20 @@ class OpenedDimension:
 
 @dataclass(frozen=True, slots=True)
 class Opening:
-    """What a finalization writes for the catch-up of its dimensions, as `billing.catch_up_open_v1` takes it."""
+    """The arguments of `billing.catch_up_open_v1`: the work items and states that a finalization creates."""
 
     works: list[bytes]
     dimension_states: list[dict[str, Any]]
 
 
 def opening_works(subject: Json, dimensions: Sequence[OpenedDimension], *, created_at: str) -> Opening:
-    """One pending work and one state for every dimension that the finalization or a watermark knows (CAT-08, AMB-28).
+    """Build a pending work item and a state for every finalized or watermarked dimension (CAT-08, AMB-28).
 
-    Where the watermark is what was finalized, the work is the one that verifies it (CAT-20).
+    If the watermark is the finalized input, the work item only verifies it (CAT-20).
 
     Args:
         subject: tenant, account, reservation and run by wire name.
-        created_at: moment of the finalization.
+        created_at: the time of the finalization.
     """
     opening = Opening([], [])
     owner = {python: subject.get(wire) for wire, python in SUBJECT.items()}
@@ -112,11 +112,11 @@ def reopening_work(
     revision: int,
     created_at: str,
 ) -> BillingSettlementCatchUpWork:
-    """The work of a newer input after the finalization (CAT-05).
+    """Build the work item for an input that arrives after the finalization (CAT-05).
 
     Args:
-        identity: tenant to dimension key, by Python name.
-        revision: of the dimension's state.
+        identity: the fields from tenant to dimension key, by Python name.
+        revision: the revision of the dimension's state.
     """
     return _work(
         identity, generation=generation, evaluated=evaluated, target=target, revision=revision, created_at=created_at
@@ -126,10 +126,10 @@ def reopening_work(
 def successor_work(
     work: BillingSettlementCatchUpWork, *, state_revision: int, created_at: str
 ) -> BillingSettlementCatchUpWork:
-    """The work that verifies what was just evaluated (CAT-19).
+    """Build the work item that verifies the input just evaluated (CAT-19).
 
     Args:
-        state_revision: of the dimension after the evaluation.
+        state_revision: the dimension's revision after the evaluation.
     """
     target = work.basis.target_input
     identity = {name: getattr(work, name) for name in (*SUBJECT.values(), *PLACE.values())}
@@ -182,14 +182,14 @@ def _work(
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """One lease of a work."""
+    """One lease of a work item."""
 
     work: BillingSettlementCatchUpWork
     attempt_number: int
     fencing_token: int
 
     def fields(self) -> dict[str, Any]:
-        """What every document about this lease repeats, by Python name."""
+        """Return the fields that all documents about this lease share, by Python name."""
         work = self.work
         return {
             **quad_fields("billing_settlement_catch_up_work", work.quad()),
@@ -207,7 +207,7 @@ class Attempt:
 
 
 def started(document: Json | None) -> Attempt | None:
-    """The latest lease of an unfinished work, as PostgreSQL put it together."""
+    """Parse the latest lease of an unfinished work item, as SQL returns it."""
     if document is None:
         return None
     work = BillingSettlementCatchUpWork.decode(document["work"])
@@ -217,19 +217,19 @@ def started(document: Json | None) -> Attempt | None:
 def superseded_finish(
     attempt: Attempt, by_generation: int, finished_at: str
 ) -> BillingSettlementCatchUpWorkAttemptFinished:
-    """The Finish of a started work that a newer generation replaces."""
+    """Build the Finish of a started work item that a newer generation replaces."""
     return _finish(attempt, OutcomeSuperseded(superseded_by_work_generation=by_generation), finished_at)
 
 
 def caught_up_finish(attempt: Attempt, receipt: Quad, finished_at: str) -> BillingSettlementCatchUpWorkAttemptFinished:
-    """The Finish of a work that metering's receipt verified (CAT-20)."""
+    """Build the Finish of a work item that metering's receipt verified (CAT-20)."""
     return _finish(attempt, OutcomeCaughtUp(**quad_fields("current_validation_receipt", receipt)), finished_at)
 
 
 def rebased_finish(
     attempt: Attempt, successor: BillingSettlementCatchUpWork, finished_at: str, *, is_changed: bool
 ) -> BillingSettlementCatchUpWorkAttemptFinished:
-    """The Finish of an evaluated work, which freezes its successor (CAT-19)."""
+    """Build the Finish of an evaluated work item, which names its successor (CAT-19)."""
     outcome = OutcomeRebased(
         state="transition_applied" if is_changed else "already_evaluated",
         result_pointer=attempt.work.basis.target_input,
@@ -243,7 +243,7 @@ def rebased_finish(
 def _finish(
     attempt: Attempt, outcome: OutcomeCaughtUp | OutcomeRebased | OutcomeSuperseded, finished_at: str
 ) -> BillingSettlementCatchUpWorkAttemptFinished:
-    """A work has one Finish, whatever its outcome."""
+    """The reference depends on the work item alone, so each has at most one Finish."""
     work_ref = attempt.work.billing_settlement_catch_up_work_ref
     return BillingSettlementCatchUpWorkAttemptFinished.assemble(
         billing_settlement_catch_up_work_attempt_finished_ref=det(
@@ -256,7 +256,7 @@ def _finish(
 
 
 def quint_of_item(item: SettlementInputSnapshotItem) -> SettlementInputQuint:
-    """A watermark under the names by which a basis carries it."""
+    """Convert a watermark to the field names of a basis."""
     return SettlementInputQuint(
         settlement_input_snapshot_ref=item.ref,
         settlement_input_snapshot_schema_version=item.schema_version,
@@ -267,10 +267,10 @@ def quint_of_item(item: SettlementInputSnapshotItem) -> SettlementInputQuint:
 
 
 def present(quint: SettlementInputQuint) -> SettlementInputPresent:
-    """The same input where there might be none."""
+    """Convert an input to the `present` branch of an optional input."""
     return SettlementInputPresent(**quint.model_dump())
 
 
 def optional(document: Json) -> OptionalSettlementInput:
-    """An input that may not exist, as PostgreSQL keeps it."""
+    """Parse a stored optional input."""
     return Absent() if document["state"] == "none" else SettlementInputPresent.decode(dict(document))

@@ -1,11 +1,11 @@
-"""What becomes of leased catch-up works: asks metering in batches, decides, and makes the documents; writes nothing.
+"""Evaluates leased catch-up work items with batched reads of metering, and builds their documents. Writes nothing.
 
-| The work's target | Asked under | Answer | End |
+| Target input | Validation purpose and operation | Answer | Outcome |
 |---|---|---|---|
-| is what was evaluated last | `billing_catch_up_fence`, the work's own operation | current | caught up (CAT-20) |
-| is newer | `post_finalization_transition`, the operation of this revision | current | evaluated (CAT-19) |
-| either | | conflicting | blocked with metering's own fact (CAT-12) |
-| either | | superseded, not found, unreadable | nothing: tried again; a newer event is on its way |
+| already evaluated | `billing_catch_up_fence`, the work item's | current | `CaughtUp` (CAT-20) |
+| newer | `post_finalization_transition`, this revision's | current | `Rebased` (CAT-19) |
+| either | | conflicting | `Blocked`, with metering's conflict fact (CAT-12) |
+| either | | superseded, not found, unreadable | `Later` |
 """
 
 from __future__ import annotations
@@ -63,11 +63,11 @@ _IDENTITY: Final = (*SUBJECT.values(), *PLACE.values())
 
 @dataclass(frozen=True, slots=True)
 class LeasedWork:
-    """One leased work.
+    """A leased catch-up work item.
 
     Attributes:
-        dimension: as it was when the work was leased; the commit compares it again.
-        validation: of the evaluation that starts from this state.
+        dimension: its state at the time of the claim; the commit checks it again.
+        validation: the validation for an evaluation from this state.
     """
 
     attempt: Attempt
@@ -79,7 +79,7 @@ class LeasedWork:
 
     @classmethod
     def of(cls, row: ClaimedRow) -> LeasedWork:
-        """Read what was claimed."""
+        """Parse a claimed row."""
         work = BillingSettlementCatchUpWork.decode(row.work)
         economic = SettlementEconomicIdentity.decode(dict(row.economic_identity))
         identity = {name: getattr(work, name) for name in _IDENTITY}
@@ -95,19 +95,19 @@ class LeasedWork:
 
     @property
     def work_ref(self) -> str:
-        """The work."""
+        """The work item's reference."""
         return self.attempt.work.billing_settlement_catch_up_work_ref
 
     @property
     def is_evaluated(self) -> bool:
-        """Whether the target is what the dimension's amounts rest on already."""
+        """Whether the dimension's amounts were already computed from the target input."""
         target = self.attempt.work.basis.target_input
         return self.dimension.last_evaluated == present(target).to_json()
 
 
 @dataclass(frozen=True, slots=True)
 class CaughtUp:
-    """Nothing newer exists (TX-31)."""
+    """Metering confirmed that the evaluated input is current (TX-31)."""
 
     work: LeasedWork
     finish: bytes
@@ -115,18 +115,18 @@ class CaughtUp:
 
     @property
     def fencing_token(self) -> int:
-        """Of the lease."""
+        """The lease's fencing token."""
         return self.work.attempt.fencing_token
 
     @property
     def expected_revision(self) -> int:
-        """Of the catch-up fence."""
+        """The catch-up fence's revision."""
         return self.work.fence_revision
 
 
 @dataclass(frozen=True, slots=True)
 class Rebased:
-    """The target was evaluated, and its successor is to verify that (TX-11, TX-30)."""
+    """The target input was evaluated; a successor work item will verify it (TX-11, TX-30)."""
 
     work: LeasedWork
     evaluated: Evaluated
@@ -134,7 +134,7 @@ class Rebased:
 
 @dataclass(frozen=True, slots=True)
 class Blocked:
-    """Metering contradicts itself (TX-29)."""
+    """Metering reports a conflict about the input (TX-29)."""
 
     work: LeasedWork
     conflict: bytes
@@ -146,7 +146,7 @@ Ending = Outcome | Later[LeasedWork]
 
 
 class Evaluator:
-    """Decides about leased works; it never writes."""
+    """Evaluates catch-up work items."""
 
     def __init__(self, reader: Reader) -> None:
         self._reader = reader
@@ -194,7 +194,7 @@ class Evaluator:
     def _ask(
         self, operation: ReadOperation[Any, Any], works: Sequence[LeasedWork], questions: Sequence[Any]
     ) -> list[tuple[LeasedWork, Any]]:
-        """The answers with their works; a `Later` in place of each when the owner cannot be read."""
+        """Pair each work item with its answer, or with `Later` if the owner is down."""
         if not works:
             return []
         try:
@@ -213,7 +213,7 @@ def _current(
     operation_id: str,
     now: str,
 ) -> CurrentValidationReceipt | Later[LeasedWork] | Blocked:
-    """The receipt, if it is for this purpose, operation and input; else the work's end."""
+    """Return the receipt if it matches the purpose, operation and input, or else the work item's outcome."""
     if isinstance(answer, Later):
         return answer
     match answer.answer:
@@ -264,7 +264,7 @@ def _rebased(
     receipt: CurrentValidationReceipt,
     now: str,
 ) -> Rebased | Later[LeasedWork]:
-    """Evaluate the input, and order its verification in the same breath (CAT-19)."""
+    """Evaluate the input, and build the successor work item that will verify it (CAT-19)."""
     dimension, attempt = work.dimension, work.attempt
     target = price_of(Decimal(snapshot.quantity), unit_price)
     if target >= LIMIT:
@@ -300,7 +300,7 @@ def _question(work: LeasedWork) -> SettlementInputQuestion:
 
 
 def _asked(work: LeasedWork) -> dict[str, Any]:
-    """The dimension and the input that every question names."""
+    """Return the dimension and input fields that all requests share."""
     order = work.attempt.work
     return {
         **{name: getattr(order, name) for name in _IDENTITY},
@@ -310,7 +310,7 @@ def _asked(work: LeasedWork) -> dict[str, Any]:
 
 
 def _is_asked(work: LeasedWork, snapshot: SettlementInputSnapshot) -> bool:
-    """Whether a snapshot is the work's target, of the same dimension with the same economic meaning."""
+    """Whether a snapshot is the work item's target, with the same dimension and economic identity."""
     target = work.attempt.work.basis.target_input
     return all(getattr(snapshot, name) == getattr(target, name) for name in QUINT.values()) and all(
         getattr(snapshot, name) == value for name, value in work.dimension.identity.items()

@@ -1,6 +1,6 @@
-"""The settlement inputs of a transaction: what they may change is locked in one call, and written in one call.
+"""Locks the rows for a transaction's settlement inputs in one call, and writes the changes in one call.
 
-Each event sees what the ones before it made of the finalization of its reservation.
+Each event sees the changes that earlier events made to its reservation's finalization.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class InputRound(Round):
-    """A round of the catch-up inbox."""
+    """The locked rows of one transaction of the catch-up inbox."""
 
     def __init__(self, transaction: Connection[Any], items: Sequence[Arrived]) -> None:
         self._transaction = transaction
@@ -32,7 +32,7 @@ class InputRound(Round):
         self._changes: dict[str, Advance] = {}
 
     def locked(self, event: SettlementInputCurrentChanged) -> LockedDimension:
-        """What the event may change; read again where an event before it moved the same dimension."""
+        """Return the event's locked rows, read again if an earlier event changed the same dimension."""
         place = reservation, dimension = event.billing_reservation_id, event.dimension_id
         if dimension in self._changes:
             self._write()
@@ -43,7 +43,7 @@ class InputRound(Round):
         return self._locked[place]
 
     def fence(self, event: SettlementInputCurrentChanged) -> FenceState:
-        """The finalization of the event's reservation, as the events before it leave it."""
+        """Return the finalization fence of the event's reservation, after the earlier events."""
         known = self._fences.get(event.billing_reservation_id)
         if known is None:
             found = self.locked(event).fence
@@ -52,13 +52,13 @@ class InputRound(Round):
         return known
 
     def advance(self, event: SettlementInputCurrentChanged, change: Advance, fence: FenceState | None = None) -> None:
-        """Let the dimension go on, and with it the finalization; it is written when the round closes."""
+        """Advance the dimension, and optionally the finalization, in memory. `close` writes the change."""
         self._changes[event.dimension_id] = change
         if fence is not None:
             self._fences[event.billing_reservation_id] = fence
 
     def close(self, results: Sequence[object]) -> None:
-        """Write what moved."""
+        """Write the changes."""
         _ = results
         self._write()
 

@@ -1,14 +1,14 @@
-"""What a settlement input event means, from the locked state of its dimension: pure (CAT-01 to CAT-10, AMB-07, AMB-36).
+"""Compares a settlement input event with its dimension's locked watermark. Pure (CAT-01 to CAT-10, AMB-07, AMB-36).
 
 | Watermark | Event | Decision |
 |---|---|---|
 | none, or lower | its predecessor is that watermark, or newer than it | advance |
 | lower | its predecessor has the watermark's version and another digest | conflict |
-| equal version and digest | without a receipt, so an earlier delivery was held back | advance, without moving it |
+| equal version and digest | has no receipt, because an earlier delivery was retried | advance, same watermark |
 | equal version | another digest | conflict |
 | higher | | already observed |
 
-Nothing is promised while the reservation is not bound: the watermark stays, the event is retried.
+While the reservation is not bound, the watermark is stored but the event is retried without a receipt.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ Mode = Literal["finalization", "held", "catch_up"]
 
 @dataclass(frozen=True, slots=True)
 class Conflict:
-    """The event contradicts what it says itself, or what was accepted before; it can never be processed (CAT-10)."""
+    """The event is inconsistent, or conflicts with an accepted one. It can never be processed (CAT-10)."""
 
     code: ErrorCode
     reason: str
@@ -57,7 +57,7 @@ class AlreadyObserved:
 
 @dataclass(frozen=True, slots=True)
 class Unbound:
-    """There is no reservation yet; the watermark may be stored, nothing more (CAT-07)."""
+    """The reservation does not exist yet, so only the watermark may be stored (CAT-07)."""
 
     expected_inbox_revision: int
     is_newer: bool
@@ -65,11 +65,11 @@ class Unbound:
 
 @dataclass(frozen=True, slots=True)
 class Advanced:
-    """The input is the newest; `mode` says what makes that durable.
+    """The input is the newest. `mode` selects what is written besides the watermark.
 
     Attributes:
-        expected_inbox_revision: before; 0 without a watermark.
-        inbox_revision: afterwards.
+        expected_inbox_revision: the revision before the event; 0 without a watermark.
+        inbox_revision: the revision after it.
     """
 
     mode: Mode
@@ -81,7 +81,7 @@ Decision = Conflict | AlreadyObserved | Unbound | Advanced
 
 
 def examine(event: SettlementInputCurrentChanged, received: Received) -> Conflict | None:
-    """Whether envelope and payload say the same (CAT-01); their contract has verified payload and predecessor."""
+    """Check that envelope and payload agree (CAT-01). The contract has already validated payload and predecessor."""
     aggregate = received.aggregate
     stated = (received.producer, aggregate.kind, aggregate.id, aggregate.revision)
     expected = (
@@ -100,7 +100,7 @@ def examine(event: SettlementInputCurrentChanged, received: Received) -> Conflic
 
 
 def decide(event: SettlementInputCurrentChanged, *, fence: Json | None, watermark: Json | None) -> Decision:
-    """What becomes of an event.
+    """Decide how to handle an event.
 
     Args:
         fence: the finalization fence; None while the reservation is not bound.
@@ -129,12 +129,12 @@ def decide(event: SettlementInputCurrentChanged, *, fence: Json | None, watermar
 
 
 def highest_of(watermark: Json) -> SettlementInputQuint:
-    """The input of a watermark."""
+    """Return the input that a watermark names."""
     return SettlementInputQuint(**{python: watermark[wire] for wire, python in QUINT.items()})
 
 
 def _rebound(event: SettlementInputCurrentChanged, fence: Json | None, watermark: Json | None) -> Conflict | None:
-    """Whether the event moves a reservation or a dimension to another identity (RCP-54, CASE-28)."""
+    """Return a conflict if the event changes the identity of a reservation or dimension (RCP-54, CASE-28)."""
     if fence is not None:
         if any(getattr(event, python) != fence["subject"].get(wire) for wire, python in SUBJECT.items()):
             return Conflict(ErrorCode.IDENTITY_CONFLICT, "The reservation belongs to another tenant, account or run")
@@ -152,5 +152,5 @@ def _rebound(event: SettlementInputCurrentChanged, fence: Json | None, watermark
 
 
 def _is_same(carrier: object, watermark: Json) -> bool:
-    """Whether a carrier of a quint names exactly this input; all five fields are compared."""
+    """Whether all five quint fields of `carrier` match the watermark."""
     return all(getattr(carrier, python, None) == watermark[wire] for wire, python in QUINT.items())

@@ -1,8 +1,7 @@
-"""The worker of catch-ups: leases works, lets the evaluator ask and decide, and writes each end (CAT-12 to CAT-22).
+"""The catch-up worker (CAT-12 to CAT-22).
 
-A work that moved on meanwhile writes nothing: its successor or a newer generation is the work now. A work whose
-dimension or account changed is given back, and its next lease starts from the new state with another validation
-operation (CASE-33).
+A work item that was replaced by its successor or a newer generation writes nothing. If its dimension or account changed
+meanwhile, it is retried from the new state, with a new validation operation (CASE-33).
 """
 
 from __future__ import annotations

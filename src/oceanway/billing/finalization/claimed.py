@@ -1,4 +1,4 @@
-"""A leased finalization work, with what the database knows around it."""
+"""A leased finalization work item and the stored data that its evaluation needs."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ Outcome = (
 
 @dataclass(frozen=True, slots=True)
 class ClaimedWork:
-    """One leased work; billing wrote its documents itself, so they are read as plain JSON.
+    """A leased work item. Billing wrote its documents, so they are parsed as plain JSON without validation.
 
     Attributes:
         trigger: the trigger, by wire name.
@@ -34,8 +34,8 @@ class ClaimedWork:
         steps: the admitted steps, each with its charge dimension keys (REF-17).
         admission: quad of the admission manifest.
         coordinator_receipt: fields of the quad by Python name; empty before the closure event.
-        generation: cases of this fence so far.
-        previous_identity: of the newest one.
+        generation: the number of cases that this fence has had.
+        previous_identity: the identity of the latest case.
     """
 
     quad: Quad
@@ -58,7 +58,7 @@ class ClaimedWork:
 
     @classmethod
     def of(cls, row: ClaimedRow) -> Self:
-        """Read one row."""
+        """Parse a claimed row."""
         work, trigger = json.loads(row.work), json.loads(row.trigger)
         manifest = json.loads(row.run_admission_manifest)
         subject = dict(row.subject)
@@ -95,7 +95,7 @@ class ClaimedWork:
         return {PYTHON_NAMES[name]: value for name, value in self.subject.items()}
 
     def finish(self, outcome: Outcome, finished_at: str) -> BillingFinalizationWorkAttemptFinished:
-        """The Finish of this work."""
+        """Build this work item's Finish."""
         return BillingFinalizationWorkAttemptFinished.assemble(
             billing_finalization_work_attempt_finished_ref=finish_ref(self.quad.ref),
             **quad_fields("billing_finalization_work", self.quad),
@@ -117,7 +117,7 @@ PYTHON_NAMES = {
     "billingReservationId": "billing_reservation_id",
     "runId": "run_id",
 }
-"""The subject's fields as the wire and as Python name them."""
+"""The subject's fields: wire name to Python name."""
 
 
 def _quad(document: Json, prefix: str) -> Quad:

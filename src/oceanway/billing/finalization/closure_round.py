@@ -1,4 +1,4 @@
-"""The closures of a transaction: their fences are locked in one call, and written in one call."""
+"""Locks the fences for a transaction's closure events in one call, and writes the closures in one call."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class ClosureRound(Round):
-    """A round of the coordinator's inbox."""
+    """The locked fences of one transaction of the coordinator's inbox."""
 
     def __init__(self, transaction: Connection[Any], items: Sequence[Arrived]) -> None:
         self._transaction = transaction
@@ -33,11 +33,11 @@ class ClosureRound(Round):
         return self._fences.get(reservation)
 
     def close_run(self, reservation: str, closure: Closure) -> None:
-        """Apply a closure; it is written when the round closes."""
+        """Record a closure in memory; `close` writes it."""
         self._closures[reservation] = closure
 
     def write(self) -> None:
-        """Write the closures so far, for an event that reads the fence itself."""
+        """Write the closures so far, so that the next read of a fence sees them."""
         if self._closures:
             store.apply_closures(self._transaction, list(self._closures.values()))
             self._closures.clear()

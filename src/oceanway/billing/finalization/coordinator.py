@@ -1,12 +1,10 @@
-"""The finalization coordinator's consumer: two kinds of event move a fence (section 11, FIN-01 to FIN-15).
+"""The finalization coordinator: advances a fence on closure and resolution events (section 11, FIN-01 to FIN-15).
 
-What each event may end in:
-
-| Event | Fence | End |
+| Event | Fence | Result |
 |---|---|---|
 | closure | no closure watermark | watermark, next generation, `work_scheduled` |
 | closure | another closure is applied | rejected: a run closes once (FIN-08) |
-| resolution | in the case that it resolves | watermark, next generation, the case is left, `work_scheduled` |
+| resolution | in the case that it resolves | watermark, next generation, case closed, `work_scheduled` |
 | resolution | shows it as applied, but this event has no receipt | `already_superseded` (FIN-11, AMB-16) |
 | any | not bound, or neither current nor stale | retried, without a receipt (FIN-13, AMB-33) |
 
@@ -65,7 +63,7 @@ _SUBJECT: Final = (
 
 
 class CoordinatorInbox(DecidingInbox):
-    """Takes the locks of all events of a transaction before the first is handled, in one order (AMB-28)."""
+    """Takes the locks for all events of a transaction first, in a fixed order (AMB-28)."""
 
     def begin(self, transaction: Connection[Any], items: Sequence[Arrived], /) -> ClosureRound:
         """See `DecidingInbox`."""
@@ -91,9 +89,9 @@ def build_coordinator_inbox(reader: Reader) -> DecidingInbox:
 
 
 def closures_verified(reader: Reader, events: Sequence[RunFinalizationClosed]) -> list[Retry | Reject | None]:
-    """What execution says about the closures of these events: None lets the event in, else its outcome.
+    """Verify closures with execution. Return None for an event to accept, and otherwise its outcome.
 
-    A conflict at the owner lets it in too: only the worker may decide about one (FIN-07).
+    An event is accepted even if execution reports a conflict, because only the worker may act on one (FIN-07).
     """
     questions = list(map(_closure_question, events))
     answers = reader.call(READ_RUN_EXECUTION_FINALIZATION_FOR_BILLING, questions)
@@ -171,7 +169,7 @@ def apply_closure(
 def apply_resolution(
     transaction: Connection[Any], event: FinalizationReconciliationResolutionAppliedEvent, context: Deciding
 ) -> BillingFinalizationCoordinatorConsumerReceipt:
-    """Apply the resolution of a case (TX-23), or say that its re-evaluation was ordered before."""
+    """Apply the resolution of a case (TX-23), or report that its re-evaluation is already scheduled."""
     surrounding: ClosureRound = context.surrounding
     surrounding.write()
     locked = store.lock_for_event(transaction, event.billing_reservation_id, event.resolution_operation_id)

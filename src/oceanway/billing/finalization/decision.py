@@ -1,8 +1,8 @@
-"""What a finalization work decides, from what the owners say: pure (REF-37).
+"""Builds the decision, fact and events of a finalization from the owners' answers. Pure (REF-37).
 
-Finalization Input: the closure fact, its attempt set, and one settlement input for every attempt of it and every charge
-dimension of its step. One missing input ends the work; one owner's conflict asks for reconciliation; else the amounts
-follow.
+The Finalization Input is the closure fact, its attempt set, and a settlement input for every charge dimension of every
+attempt. A missing input finishes the work item, and an owner's conflict requires reconciliation. Otherwise the amounts
+are computed.
 """
 
 from __future__ import annotations
@@ -40,16 +40,16 @@ if TYPE_CHECKING:
     from oceanway.contracts.facts.settlement import SettlementInputSnapshot
 
 Place = tuple[str, str, str]
-"""Run step, attempt and charge dimension: what dimensions of a reservation are sorted by."""
+"""Run step, attempt and charge dimension: the sort key of a reservation's dimensions."""
 
 Prices = Mapping[PriceKey, Decimal]
 
 
 class Undecidable(Exception):
-    """The owners' answers do not permit a decision now; nothing is written and the work is tried again.
+    """The owners' answers do not permit a decision yet. Nothing is written, and the work item is retried.
 
     Attributes:
-        reason: a closed, low-sensitivity word for logs and counters.
+        reason: a code from a fixed set, safe for logs and metrics.
     """
 
     def __init__(self, reason: str) -> None:
@@ -73,7 +73,7 @@ def required_places(work: ClaimedWork, attempts: RunAttemptSetManifest) -> list[
 
 
 def watermarks(work: ClaimedWork) -> dict[Place, Mapping[str, Any]]:
-    """The settlement inputs that the trigger froze, by place."""
+    """The settlement inputs that the trigger records, by dimension."""
     return {
         (item["runStepId"], item["executionAttemptId"], item["chargeDimensionKey"]): item
         for item in work.trigger["settlementWatermarks"]
@@ -90,7 +90,7 @@ def missing_keys(required: Iterable[Place], there: Mapping[Place, object]) -> li
 
 
 def price_key(snapshot: SettlementInputSnapshot) -> PriceKey:
-    """What the price of one input is found by."""
+    """The key of an input's unit price."""
     identity = snapshot.settlement_economic_identity
     return PriceKey(identity.price_book_ref, identity.price_book_version, identity.quantity_unit, identity.currency)
 
@@ -137,7 +137,7 @@ def decide(
     outcome: list[FinalizedDimension] | ReasonExecutionConflict | ReasonSettlementConflict,
     decided_at: str,
 ) -> BillingFinalizationDecision:
-    """The decision of one work: amounts, or the conflict that forbids them."""
+    """Build the decision of a work item: its amounts, or the conflict that prevents them."""
     return BillingFinalizationDecision.assemble(
         billing_finalization_decision_ref=det("billing_finalization_decision", work.operation_id),
         **quad_fields("billing_finalization_work", work.quad),
@@ -181,13 +181,13 @@ def fact_of(work: ClaimedWork, decision: BillingFinalizationDecision, finalized_
 
 
 def committed_event(fact: BillingFinalizationFact) -> BillingFinalizationCommitted:
-    """The event of a finalization: everything the fact says, without the time of the commit."""
+    """Build the event of a finalization, which has all fields of the fact except the commit time."""
     fields = {name: getattr(fact, name) for name in type(fact).model_fields if name != "finalized_at"}
     return BillingFinalizationCommitted(**fields)
 
 
 def case_identity(work: ClaimedWork, reserved_at: str) -> FinalizationReconciliationCaseIdentityReservation:
-    """The identity of the next case of this fence (CASE-02); it knows no work and no operation of one (CASE-03)."""
+    """Build the identity of this fence's next case (CASE-02). It is independent of the work item (CASE-03)."""
     generation = work.generation + 1
     case_ref = finalization_case_ref(work.fence_id, generation)
     return FinalizationReconciliationCaseIdentityReservation.assemble(
@@ -219,7 +219,7 @@ def case_requested_event(
     decision: BillingFinalizationDecision,
     identity: FinalizationReconciliationCaseIdentityReservation,
 ) -> FinalizationReconciliationCaseRequested:
-    """The event that asks operations for a case; it is complete in itself (CASE-05)."""
+    """Build the self-contained event that requests a case from operations (CASE-05)."""
     if not isinstance(decision.outcome, DecisionReconciliationRequired):
         raise TypeError("Only a reconciliation decision can request a case.")
     names = ("reconciliation_case_ref", "reconciliation_generation", "expected_resolution_revision")

@@ -1,7 +1,6 @@
-"""From leased works to what is written about each: owner reads in batches, then the pure decision (REF-37, REF-38).
+"""Evaluates leased finalization work items with batched owner reads. Writes nothing (REF-37, REF-38).
 
-A question that one work alone asks wrongly must not stop the others, but an owner that cannot be read stops all that
-need it: they are given back.
+If an owner is down, all items that need it are retried. Other errors are raised, and the worker splits the batch.
 """
 
 from __future__ import annotations
@@ -71,7 +70,7 @@ Conflict = ReasonExecutionConflict | ReasonSettlementConflict
 
 @dataclass(frozen=True, slots=True)
 class Finishing:
-    """The work cannot go on before another event arrives (TX-24)."""
+    """The work item finishes, and the fence waits for another event (TX-24)."""
 
     work: ClaimedWork
     finish: BillingFinalizationWorkAttemptFinished
@@ -91,7 +90,7 @@ class Closing:
 
 @dataclass(frozen=True, slots=True)
 class Requiring:
-    """The fence enters a case (TX-26)."""
+    """The fence needs reconciliation, and a case is opened (TX-26)."""
 
     work: ClaimedWork
     decision: BillingFinalizationDecision
@@ -107,10 +106,10 @@ PricesOf = Callable[[Sequence["PriceKey"]], Mapping["PriceKey", Decimal]]
 
 
 class Evaluator:
-    """Decides about works; it never writes.
+    """Evaluates finalization work items.
 
     Args:
-        prices: gives the unit prices that exist for some keys, from billing's own price books.
+        prices: looks up unit prices in billing's price books, omitting unknown keys.
         is_gate_open: reads whether a conflict may become a case (REF-43).
     """
 
@@ -124,7 +123,7 @@ class Evaluator:
         endings: list[Ending] = []
         closed: list[ClaimedWork] = []
         for work in works:
-            if work.closure is None:  # nobody is asked about a run that is not known to be closed (FIN-03)
+            if work.closure is None:  # no owner is read before the closure event (FIN-03)
                 endings.append(Finishing(work, work.finish(OutcomeClosureEventNotApplied(), now)))
             else:
                 closed.append(work)
@@ -159,7 +158,7 @@ class Evaluator:
         conflicts: list[tuple[ClaimedWork, Conflict]],
         now: str,
     ) -> list[Ending]:
-        """Read every settlement input of complete works and finalize them; conflicts are added to the list."""
+        """Read the settlement inputs of complete work items and finalize them. Appends to `conflicts`."""
         questions = [_input_question(work, watermarks(work)[place]) for work, places in works for place in places]
         answers = iter(self._reader.call(READ_SETTLEMENT_INPUT_FOR_BILLING, questions))
         endings: list[Ending] = []
@@ -177,7 +176,7 @@ class Evaluator:
         return [*endings, *(_finalize(work, snapshots, prices.get, now) for work, snapshots in inputs)]
 
     def _reconcile(self, conflicts: Sequence[tuple[ClaimedWork, Conflict]], now: str) -> list[Ending]:
-        """Reserve the identities of the cases, then ask for them; with a closed gate nothing happens (AMB-51)."""
+        """Reserve case identities and request the cases. While the gate is closed, retry instead (AMB-51)."""
         if not conflicts:
             return []
         if not self._is_gate_open():
@@ -230,7 +229,7 @@ def _require_inputs(
     complete: list[tuple[ClaimedWork, list[Place]]],
     now: str,
 ) -> list[Ending]:
-    """Sort a work into the complete ones, or end it because inputs are missing."""
+    """Append a work item to `complete` if it has all its inputs; otherwise return its outcome."""
     fact, attempts = found.fact, found.attempt_set_manifest
     question = _run_question(work)
     if (
@@ -255,7 +254,7 @@ def _require_inputs(
 def _snapshots(
     work: ClaimedWork, places: Sequence[Place], answers: Sequence[Any]
 ) -> list[SettlementInputSnapshot] | Later[ClaimedWork] | Conflict:
-    """The settlement inputs of one work, or the first reason why there are not all of them."""
+    """Return a work item's settlement inputs, or the first reason why one is unusable."""
     for one in answers:
         if one.result == "conflicting":
             quad = quad_of(one, "settlement_input_conflict_fact")

@@ -1,7 +1,7 @@
-"""The next generation of a finalization, from the locked state of its fence: pure (FIN-02, FIN-10, CAT-03, AMB-46).
+"""Builds the next generation of a finalization from its locked fence. Pure (FIN-02, FIN-10, CAT-03, AMB-46).
 
-Whoever advances a watermark - the coordinator for closures and resolutions, the catch-up consumer for settlement
-inputs - freezes all watermarks so far into a trigger of the next generation. What it replaces is superseded.
+The coordinator advances the closure and resolution watermarks, and the catch-up consumer the settlement watermarks.
+Each advance records all current watermarks in the trigger of a new generation, which supersedes the previous one.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class Scheduled:
     """The documents of one generation.
 
     Attributes:
-        superseded: the Finish of the work before it, if that work was started and has none.
+        superseded: the Finish of the previous work item, if that was started but not finished.
     """
 
     trigger: BillingFinalizationTriggerSnapshot
@@ -44,7 +44,7 @@ class Scheduled:
 
 @dataclass(frozen=True, slots=True)
 class StartedWork:
-    """The latest work while somebody has leased it."""
+    """The latest work item, once a worker has leased it."""
 
     work: Quad
     operation_id: str
@@ -61,7 +61,7 @@ class FenceState:
         subject: tenant, account, reservation and run, by wire name.
         state: see Annex A.5.
         settlement: the newest known input of each dimension, sorted.
-        generation: of the latest case; 0 when there was none.
+        generation: the generation of the latest case; 0 if there was none.
     """
 
     subject: Json
@@ -82,7 +82,7 @@ class FenceState:
 
     @classmethod
     def of(cls, document: Json) -> Self:
-        """Read the state that PostgreSQL put together."""
+        """Parse the state that SQL returns."""
         case: Json | None = document.get("reconciliation")
         return cls(
             subject=document["subject"],
@@ -110,7 +110,7 @@ class FenceState:
         return replace(self, settlement=tuple(sorted([*others, item], key=dimension)))
 
     def after(self, made: Scheduled) -> Self:
-        """The state once this generation is written: nobody has started its work."""
+        """The state after this generation is written, before a worker starts it."""
         trigger = made.trigger
         return replace(
             self,
@@ -122,12 +122,12 @@ class FenceState:
 
 
 def dimension(item: Any) -> tuple[str, str, str]:  # noqa: ANN401 - every contract with the three fields
-    """What dimensions of one reservation are told apart and sorted by (REF-32)."""
+    """The key that identifies and sorts the dimensions of a reservation (REF-32)."""
     return item.run_step_id, item.execution_attempt_id, item.charge_dimension_key
 
 
 def first_generation(manifest: RunAdmissionManifest, *, created_at: str) -> Scheduled:
-    """What admission orders: generation 1 without a watermark (REF-16)."""
+    """Build generation 1, which admission creates without watermarks (REF-16)."""
     fence_id = finalization_fence_id(manifest.billing_reservation_id, manifest.run_id)
     return _scheduled(fence_id, 1, 1, Absent(), (), Absent(), created_at)
 
@@ -139,10 +139,10 @@ def next_generation(
     closure: ClosureWatermarkApplied | None = None,
     resolution: ResolutionWatermarkApplied | None = None,
 ) -> Scheduled:
-    """What follows on a locked fence.
+    """Build the next generation of a locked fence.
 
     Args:
-        created_at: moment of the transaction.
+        created_at: the time of the transaction.
         closure: the watermark that this transaction applies, if any.
         resolution: likewise.
     """
@@ -163,7 +163,7 @@ def next_generation(
 def superseded_finish(
     started: StartedWork, by_generation: int, finished_at: str
 ) -> BillingFinalizationWorkAttemptFinished:
-    """The Finish of a started work that a newer generation replaces."""
+    """Build the Finish of a started work item that a newer generation replaces."""
     return BillingFinalizationWorkAttemptFinished.assemble(
         billing_finalization_work_attempt_finished_ref=finish_ref(started.work.ref),
         **quad_fields("billing_finalization_work", started.work),
@@ -177,7 +177,7 @@ def superseded_finish(
 
 
 def finish_ref(work_ref: str) -> str:
-    """A work has one Finish, whatever its outcome."""
+    """The reference depends on the work item alone, so each has at most one Finish."""
     return det("billing_finalization_work_attempt_finished", work_ref)
 
 
@@ -248,7 +248,7 @@ def _started(document: Json | None) -> StartedWork | None:
 
 
 def work_quad(work: Json) -> Quad:
-    """The quad of a work read as plain JSON."""
+    """The quad of a work item that was parsed as plain JSON."""
     prefix = "billingFinalizationWork"
     return Quad(
         work[f"{prefix}Ref"],

@@ -1,15 +1,15 @@
-"""The worker of finalizations: leases works, asks the owners in batches, decides, and writes (FIN-03 to FIN-07).
+"""The finalization worker (FIN-03 to FIN-07).
 
-| A work meets | It ends in |
+| The worker finds | Result |
 |---|---|
-| a trigger without a closure watermark | Finish `closure_event_not_applied`; nothing is asked (FIN-03, AMB-34) |
+| no closure watermark in the trigger | Finish `closure_event_not_applied`; no owner is read (FIN-03, AMB-34) |
 | a dimension without a settlement input | Finish `settlement_input_not_applied` (REF-37) |
-| an owner's conflict, gate open | decision, case identity, case requested (TX-26) |
-| an owner's conflict, gate closed | nothing: it stays pending and is tried again (AMB-51) |
-| an owner that cannot say yet | nothing, likewise (AMB-45) |
+| an owner's conflict, gate open | decision, case identity and case request (TX-26) |
+| an owner's conflict, gate closed | retry (AMB-51) |
+| an owner that cannot answer yet | retry (AMB-45) |
 | every input | the finalization (TX-10) |
 
-A work whose fence moved on meanwhile writes nothing either; the newer generation has superseded it.
+A work item that a newer generation has superseded meanwhile writes nothing.
 """
 
 from __future__ import annotations
@@ -141,13 +141,13 @@ class FinalizationRunner(LeaseWorker[ClaimedWork, Outcome]):
 
 
 def _lock_order(ending: Outcome) -> tuple[str, str]:
-    """Accounts are locked in one order by all workers."""
+    """All workers lock accounts in this order."""
     subject = ending.work.subject
     return subject["billingAccountId"], subject["billingReservationId"]
 
 
 def write_endings(connection: Connection[Any], endings: Sequence[Ending]) -> None:
-    """Write what became of works in the caller's transaction; `Later` writes nothing."""
+    """Write the outcomes in the caller's transaction; `Later` writes nothing."""
     finishing = [one for one in endings if isinstance(one, Finishing)]
     if finishing:
         _ = store.finish_works(connection, [_finished(one) for one in finishing])

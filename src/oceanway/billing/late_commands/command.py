@@ -1,9 +1,9 @@
-"""The command that closes an open exposure by hand: charge it, or waive it (TX-12, APP-11, REF-50).
+"""The operator command that closes an open exposure by charging or waiving it (TX-12, APP-11, REF-50).
 
-Order of checks, and why: an operation that was carried out is answered from its result, whatever its grant is worth
-today (CASE-20); else the grant must be authentic, current, for this command and this caller; else the command must be
-about the exposure as it is; then one transaction consumes the grant and writes result, exposure, bookings, audit and
-both events.
+The checks run in this order. An operation that was already applied returns its result, even if its grant has expired
+(CASE-20). The grant must be authentic, unexpired, and issued for this command and caller. The command must match the
+current exposure. One transaction then consumes the grant and writes the result, exposure, ledger entries, audit record
+and both events.
 """
 
 from __future__ import annotations
@@ -47,10 +47,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class LateCommand:
-    """What the admin command gateway presents.
+    """A late command, as the admin command gateway submits it.
 
     Attributes:
-        grant: the signed token; it is in no representation.
+        grant: the signed token; omitted from `repr`.
     """
 
     command: LateSettlementCommand
@@ -69,11 +69,11 @@ def apply_late_command(
 
     Args:
         caller: the workload that presents the command, `sub` of its own verified token (SEC-14).
-        keys: with which operations signs grants.
-        now: an aware moment; the clock by default.
+        keys: the public keys of operations.
+        now: a timezone-aware time; the current time by default.
 
     Raises:
-        InvalidToken: the grant is not authentic, not current, or for something else.
+        InvalidToken: the grant is forged, expired, or issued for another command or caller.
         OwnerConflict: the operation was carried out with another command or grant.
         NotFound: billing never opened this case.
         Stale: the exposure of the case is not open at the expected revision.
@@ -114,7 +114,7 @@ def apply_late_command(
 
 
 def _first(document: bytes, command: LateSettlementCommand, grant: LateSettlementGrant) -> LateSettlementCommandResult:
-    """The first result, if it came from this very command and grant."""
+    """Return the stored result, which must come from the same command and grant."""
     first = LateSettlementCommandResult.decode(document)
     origin = (quad_of(first, "late_settlement_command"), quad_of(first, "late_settlement_grant"), first.grant_jti)
     if origin != (command.quad(), grant.quad(), grant.jti):
@@ -123,7 +123,7 @@ def _first(document: bytes, command: LateSettlementCommand, grant: LateSettlemen
 
 
 def _dimension(command: LateSettlementCommand, state: CommandState) -> Dimension:
-    """The dimension of the case, which must be as the command says."""
+    """Return the case's dimension, which must match the command."""
     if state.dimension is None or state.subject is None or state.economic_identity is None:
         raise NotFound("The case does not exist in billing.")
     identity = {python: state.subject.get(wire) for wire, python in (*SUBJECT.items(), *PLACE.items())}
@@ -162,7 +162,7 @@ def _result(
 
 
 def _closed(dimension: Dimension, result: LateSettlementCommandResult) -> LateSettlementExposure:
-    assert dimension.opening_revision is not None  # noqa: S101 - an open case was opened
+    assert dimension.opening_revision is not None  # noqa: S101 - set while a case is open
     return exposure_fact(
         dimension,
         ExposureResolved(case_ref=result.case_ref),
@@ -173,7 +173,7 @@ def _closed(dimension: Dimension, result: LateSettlementCommandResult) -> LateSe
 
 
 def _envelopes(result: LateSettlementCommandResult, exposure: LateSettlementExposure) -> tuple[bytes, bytes]:
-    """The result's event, and that of the case it ends; identifiers and causes are frozen first (APP-06)."""
+    """Build the events of the result and of the closed case. Event and causation IDs are fixed first (APP-06)."""
     result_id, case_id = new_event_id(), new_event_id()
     quad = quad_fields("late_settlement_command_result", result.quad())
     names = (

@@ -1,9 +1,9 @@
 """The command that resolves a finalization case (TX-27, CASE-15 to CASE-22).
 
-Order of checks, and why: an operation that was applied is answered from its fact, whatever its grant is worth today
-(CASE-20); else the request, candidate and decision must be one chain; else the grant must be authentic, current, and
-for this chain and this caller; then one transaction consumes the grant and writes fact, audit and event. The command
-carries no amount and decides nothing: the coordinator re-evaluates through the owners' reads (CASE-22).
+The checks run in this order. An operation that was already applied returns its fact, even if its grant has expired
+(CASE-20). The request, candidate and decision must form one chain. The grant must be authentic, unexpired, and issued
+for this chain and caller. One transaction then consumes the grant and writes the fact, audit record and event.
+The command carries no amount: the coordinator evaluates the run again from the owners' data (CASE-22).
 """
 
 from __future__ import annotations
@@ -40,15 +40,15 @@ if TYPE_CHECKING:
     from oceanway.contracts.reads_billing import ResolutionByOperation
 
 COMMAND_FIELDS = tuple(CommandFields.model_fields)
-"""What request, candidate, decision and fact say alike."""
+"""The fields that request, candidate, decision and fact share."""
 
 
 @dataclass(frozen=True, slots=True)
 class ResolutionCommand:
-    """What the admin command gateway presents.
+    """A resolution command, as the admin command gateway submits it.
 
     Attributes:
-        grant: the signed token; it is in no representation.
+        grant: the signed token; omitted from `repr`.
     """
 
     request: FinalizationReconciliationRequest
@@ -69,15 +69,15 @@ def apply_resolution(
 
     Args:
         caller: the workload that presents the command, `sub` of its own verified token.
-        grant_keys: with which operations signs grants; two while a key is rotated.
-        now: an aware moment; the clock by default.
+        grant_keys: the public keys of operations; two during a rotation.
+        now: a timezone-aware time; the current time by default.
 
     Raises:
-        InvalidToken: the grant is not authentic, not current, or for something else.
+        InvalidToken: the grant is forged, expired, or issued for another command or caller.
         InvalidArgument: request, candidate and decision are not one granted chain.
         OwnerConflict: the operation was applied with another actor, chain or grant.
         GrantConsumed: another command consumed the grant.
-        NotFound: billing never entered this case with this identity.
+        NotFound: billing never opened this case with this identity.
         Stale: the fence is not in this case.
     """
     moment = datetime.now(UTC) if now is None else now
@@ -108,7 +108,7 @@ def apply_resolution(
 def applied_by_operation(
     connection: Connection[Any], command: ResolutionCommand, grant: FinalizationReconciliationGrant
 ) -> FinalizationReconciliationResolutionApplied | None:
-    """The first fact of this operation, if there is one and it came from this very command (CASE-20)."""
+    """Return the stored fact of this operation, if there is one. It must come from the same command (CASE-20)."""
     [document] = store.read_resolutions(connection, [command.candidate.resolution_operation_id])
     if document is None:
         return None
@@ -129,7 +129,7 @@ def applied_by_operation(
 def origin_of(
     fact: FinalizationReconciliationResolutionApplied | ResolutionByOperation,
 ) -> tuple[str, Quad, Quad, Quad, Quad, str]:
-    """Actor, request, candidate, decision, grant and its identifier: what a repetition must repeat (CASE-20)."""
+    """Return the values that a replay must match: actor, request, candidate, decision, grant and its ID (CASE-20)."""
     return (
         fact.actor_workforce_principal_id,
         quad_of(fact, "finalization_reconciliation_request"),
@@ -161,7 +161,7 @@ def require_chain(command: ResolutionCommand) -> None:
 
 
 def _allowed(command: ResolutionCommand) -> dict[str, object]:
-    """What the grant must repeat, by Python name (REF-42)."""
+    """Return the values that the grant must contain, by Python name (REF-42)."""
     candidate = command.candidate
     return {
         "actor_workforce_principal_id": candidate.actor_workforce_principal_id,

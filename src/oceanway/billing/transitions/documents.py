@@ -1,7 +1,7 @@
-"""The facts and events of one step of a dimension: made together, so that they cannot differ (APP-06, CASE-31).
+"""Builds the facts and events of one revision of a dimension together, so that they agree (APP-06, CASE-31).
 
-All event identifiers are allocated first and the causes frozen with them: the step's own event is caused by the event
-of the revision before, of the finalization for the first; the event of a case by the step's own event.
+Event IDs and causation IDs are fixed first. A transition's event is caused by the previous revision's event, or by the
+finalization's for the first revision. A case's event is caused by the transition's.
 """
 
 from __future__ import annotations
@@ -47,14 +47,14 @@ Json = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class Dimension:
-    """A dimension's state, as a decision reads it.
+    """The settlement state of a dimension.
 
     Attributes:
-        identity: tenant to dimension key, by Python name, with the economic identity.
-        revision: of the state; the next step starts from it.
-        case_ref, opening_revision: of the open case, and the revision that opened it.
-        last_event_id: what causes the next step.
-        last_evaluated: the input behind the amounts, by wire name.
+        identity: the fields from tenant to dimension key, by Python name, and the economic identity.
+        revision: the revision from which the next transition starts.
+        case_ref, opening_revision: the open case, and the revision that opened it.
+        last_event_id: the cause of the next transition's event.
+        last_evaluated: the input from which the amounts were computed, by wire name.
     """
 
     identity: Mapping[str, Any]
@@ -67,7 +67,7 @@ class Dimension:
 
     @classmethod
     def of(cls, document: Json, identity: Mapping[str, Any], economic: SettlementEconomicIdentity) -> Dimension:
-        """Read what PostgreSQL put together; `identity` holds at least the names from tenant to dimension key."""
+        """Parse the state that SQL returns. `identity` holds at least the fields from tenant to dimension key."""
         names = (*SUBJECT.values(), *PLACE.values())
         is_open = document["exposureState"] == "open"
         return cls(
@@ -86,18 +86,18 @@ class Dimension:
 
     @property
     def dimension_id(self) -> str:
-        """The settlement dimension."""
+        """The settlement dimension's ID."""
         economic: SettlementEconomicIdentity = self.identity["settlement_economic_identity"]
         return economic.settlement_dimension_id
 
 
 @dataclass(frozen=True, slots=True)
 class Validation:
-    """The one operation under which metering must confirm an input before this step may book (CASE-32).
+    """The operation under which metering must validate an input before a transition is posted (CASE-32).
 
     Attributes:
-        logical_operation_id: stable: the evaluation of this input, whatever revision it starts from.
-        operation_id: for this revision and basis only; a rebase makes another (CASE-33).
+        logical_operation_id: identifies the evaluation of this input, from any revision.
+        operation_id: valid for this revision and basis only; a rebase creates a new one (CASE-33).
     """
 
     logical_operation_id: str
@@ -107,7 +107,7 @@ class Validation:
 
 
 def validation_for(dimension: Dimension, target: SettlementInputQuint) -> Validation:
-    """The validation of the step that evaluates `target` from the dimension's present revision."""
+    """Return the validation for evaluating `target` from the dimension's current revision."""
     basis = CatchUpBasis(
         settlement_dimension_id=dimension.dimension_id,
         last_evaluated_input=optional(dimension.last_evaluated),
@@ -133,7 +133,7 @@ def validation_for(dimension: Dimension, target: SettlementInputQuint) -> Valida
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """Everything that one transition writes, besides the work's Finish and successor."""
+    """The documents of one transition, except the work item's Finish and successor."""
 
     transition: SettlementTransition
     consumption: SettlementConsumption
@@ -149,7 +149,7 @@ def transition_step(
     *,
     now: str,
 ) -> Step:
-    """The documents of a transition; `now` is the moment of the step."""
+    """Build the documents of a transition, dated `now`."""
     to_revision = dimension.revision + 1
     exposure = _exposure_after(dimension, change, to_revision)
     transition = SettlementTransition.assemble(
@@ -191,7 +191,7 @@ def exposure_fact(
     revision: int,
     now: str,
 ) -> LateSettlementExposure:
-    """The exposure of a case as a step left it."""
+    """Build the exposure fact of a case after a transition or command."""
     return LateSettlementExposure.assemble(
         late_settlement_exposure_ref=det("late_settlement_exposure", dimension.dimension_id, revision),
         **dimension.identity,
@@ -215,7 +215,7 @@ def _exposure_after(dimension: Dimension, change: Change, to_revision: int) -> A
 
 
 def _envelopes(transition: SettlementTransition, exposure: LateSettlementExposure | None) -> tuple[bytes, ...]:
-    """The step's event, and the one of the case that it opens or ends."""
+    """Build the transition's event, and the event of any case that it opens or closes."""
     step_id, case_id = new_event_id(), new_event_id()
     quad = quad_fields("settlement_transition", transition.quad())
     committed = SettlementTransitionCommitted(
@@ -249,7 +249,7 @@ def _envelopes(transition: SettlementTransition, exposure: LateSettlementExposur
 
 
 def shared_fields(step: Any, exposure: Quad, causation_event_id: str) -> dict[str, Any]:  # noqa: ANN401 - either fact
-    """What the event of a case repeats of its step: economic identity, revisions and cause (CASE-28)."""
+    """Return the fields that a case's event copies from its step: economic identity, revisions and cause (CASE-28)."""
     names = (*SUBJECT.values(), *PLACE.values(), "settlement_economic_identity", "from_revision", "to_revision")
     return {
         **{name: getattr(step, name) for name in names},
@@ -259,5 +259,5 @@ def shared_fields(step: Any, exposure: Quad, causation_event_id: str) -> dict[st
 
 
 def _amount(exposure: LateSettlementExposure) -> str:
-    assert isinstance(exposure.exposure, ExposureOpen)  # noqa: S101 - an opening is open
+    assert isinstance(exposure.exposure, ExposureOpen)  # noqa: S101 - called only for a case that is being opened
     return exposure.exposure.amount

@@ -1,9 +1,8 @@
-"""What a newer input means for the money of a finalized dimension: pure arithmetic (REF-50).
+"""Computes how a newer input changes the amounts of a finalized dimension. Pure (REF-50).
 
-Accounted for is what was settled and what was waived; an open exposure is neither. The difference between what the
-input costs and what is accounted for decides. A decrease takes back what was waived before it refunds money, so that
-nothing is forgiven twice; an increase that the account does not cover is not booked but held open, for a person to
-decide.
+The input's cost is compared with the settled and waived amounts together; an open exposure counts as neither.
+A decrease reduces the waived amount before it refunds money, so that nothing is forgiven twice. An increase that the
+account cannot cover is not posted, but becomes an open exposure for an operator to charge or waive.
 """
 
 from __future__ import annotations
@@ -21,11 +20,11 @@ Kind = Literal["adjust", "request_open", "resolve"]
 
 @dataclass(frozen=True, slots=True)
 class Money:
-    """What a dimension has come to.
+    """The amounts of a dimension.
 
     Attributes:
-        settled: booked to the account's debit.
-        waived: given up by command; never negative.
+        settled: charged to the account.
+        waived: waived by an operator's command; never negative.
         exposure: the open exposure; zero when there is none.
     """
 
@@ -36,13 +35,13 @@ class Money:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """What to do about the difference.
+    """The effect of a newer input.
 
     Attributes:
-        booked: moved at once from the account to settled; negative is a refund.
-        waived, exposure: afterwards.
-        covers: the decision rests on the account covering `claim` (True) or not (False); None: on neither.
-        claim: what the account would have to cover.
+        booked: the amount charged to the account now; negative for a refund.
+        waived, exposure: the new values.
+        covers: whether the account covered `claim`; None if the decision does not depend on that.
+        claim: the amount that the account would have to cover.
     """
 
     kind: Kind
@@ -54,11 +53,11 @@ class Change:
 
 
 def evaluate(money: Money, target: Decimal, available: Decimal) -> Change | None:
-    """The change that makes the dimension come to `target`, or None when there is nothing to do.
+    """Return the change that brings the dimension to `target`, or None if none is needed.
 
     Args:
-        target: what the input costs; at least zero.
-        available: what the account has.
+        target: the input's cost; at least zero.
+        available: the account's available funds.
     """
     with exact():
         difference = target - money.settled - money.waived
@@ -74,7 +73,7 @@ def evaluate(money: Money, target: Decimal, available: Decimal) -> Change | None
 
 
 def _decrease(money: Money, decrease: Decimal) -> Change | None:
-    """Take back first what was waived, then refund the rest; an exposure has nothing left to stand for."""
+    """Reduce the waived amount first, refund the rest, and close any exposure."""
     if not decrease and not money.exposure:
         return None
     taken_back = min(money.waived, decrease)

@@ -1,7 +1,7 @@
-"""`oceanway case` and `oceanway late`: the decisions that operators take.
+"""`oceanway case` and `oceanway late`: operators' decisions about cases.
 
-Everything is asked by an exact identifier. The commands decide nothing about money: they write the chain of decisions,
-and its last step leaves a signed grant in a file for the gateway that presents it to billing.
+Every lookup uses an exact identifier. These commands post no money. They record the chain of decisions, whose last step
+writes a signed grant to a file for `oceanway apply`.
 """
 
 from __future__ import annotations
@@ -190,7 +190,7 @@ def late_grant(
 
 @contextmanager
 def _session(config: Path | None) -> Generator[Connection[Any]]:
-    """One transaction of the role that decides and queries."""
+    """Open a transaction with the role for operators' decisions and queries."""
     from seapost.database import (  # noqa: PLC0415 - only for commands that connect
         connect,
         part_dsn,
@@ -220,7 +220,7 @@ def _key(path: Path | None, config: Path | None) -> Any:  # noqa: ANN401 - a pri
 
 
 def _write(path: Path, documents: dict[str, Any]) -> None:
-    """Write a file that did not exist, readable for its owner alone: a grant is a secret while it lasts."""
+    """Create a new file that only its owner can read, because an unexpired grant is a secret."""
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     with os.fdopen(descriptor, "w", encoding="utf-8") as file:
         json.dump(documents, file)

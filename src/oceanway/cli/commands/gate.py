@@ -1,4 +1,4 @@
-"""`oceanway gate` and `oceanway apply`: whether conflicts may become cases, and grants as billing gets them."""
+"""`oceanway gate` switches case creation on and off; `oceanway apply` submits a signed grant to billing."""
 
 from __future__ import annotations
 
@@ -135,7 +135,7 @@ def _apply_late(connection: Connection[Any], documents: dict[str, Any], workload
 
 
 def _documents(file: Path) -> dict[str, Any]:
-    """The documents of a grant file; raise InvalidSetting when it is none."""
+    """Read the documents of a grant file. Raises `InvalidSetting` for any other file."""
     try:
         text = file.read_bytes()
         read: object = json.loads(text) if len(text) <= FILE_BYTES_MAX else None
@@ -152,7 +152,7 @@ def _documents(file: Path) -> dict[str, Any]:
 
 @contextmanager
 def _billing(config: Path | None, *, administrator: bool = False) -> Generator[Connection[Any]]:
-    """One transaction in billing's database: as the driving application, or as who installed it."""
+    """Open a transaction in billing's database, with the application's login or the administrator's."""
     from seapost.database import (  # noqa: PLC0415 - only for commands that connect
         connect,
         part_dsn,

@@ -1,4 +1,4 @@
-"""`oceanway init`: from nothing to five databases, their roles, the active release and a key for each workload."""
+"""`oceanway init`: creates five databases, their roles, the active release and a key for each workload."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from seapost.runtime.cli import Output, Table
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """What `init` did with one thing."""
+    """The result of one step of `init`."""
 
     what: str
     result: str

@@ -1,7 +1,7 @@
 """`oceanway serve`, `dispatch` and `work`: the processes of an installation.
 
-The first SIGTERM or SIGINT stops each of them in order, with exit code 0; a second one ends it at once. What it held is
-leased and lapses by itself.
+The first SIGTERM or SIGINT stops a process gracefully; the exit code is 0 unless running work was abandoned. A second
+signal stops it without waiting, and its leases expire.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from seapost.runtime.cli import LogLevelOption, Output
 
 
 class Owner(StrEnum):
-    """Who has a port."""
+    """The services that have a port."""
 
     EXECUTION = "execution"
     GATEWAY = "gateway"
@@ -30,7 +30,7 @@ class Owner(StrEnum):
 
 
 class Loop(StrEnum):
-    """What works are leased for."""
+    """The background workers."""
 
     METERING = "metering"
     FINALIZATION = "finalization"
@@ -64,7 +64,7 @@ def serve(
     """Run a service's HTTP server for event deliveries and read requests."""
     settings = load_settings(config)
     start_logging(log_level)
-    from oceanway.cli import serving  # noqa: PLC0415 - most of the program's start, for this command alone
+    from oceanway.cli import serving  # noqa: PLC0415 - slow, and needed by this command alone
 
     report = asyncio.run(serving.run(settings, owner.value, wait_seconds=wait))
     return _stopped(report, as_json=as_json)
@@ -85,7 +85,7 @@ def dispatch(
     """Deliver events from one database's outbox to their consumers."""
     settings = load_settings(config)
     start_logging(log_level)
-    from oceanway.cli import dispatching  # noqa: PLC0415 - most of the program's start, for this command alone
+    from oceanway.cli import dispatching  # noqa: PLC0415 - slow, and needed by this command alone
 
     report = asyncio.run(dispatching.run(settings, producer, metrics_port=metrics_port))
     return _stopped(report, as_json=as_json)
@@ -106,7 +106,7 @@ def work(
     """
     settings = load_settings(config)
     start_logging(log_level)
-    from oceanway.cli import working  # noqa: PLC0415 - most of the program's start, for this command alone
+    from oceanway.cli import working  # noqa: PLC0415 - slow, and needed by this command alone
 
     report = working.run(settings, loop.value, wait_seconds=wait, metrics_port=metrics_port)
     Output(as_json=as_json).emit(report, "stopped")

@@ -1,4 +1,4 @@
-"""`oceanway status`: how each destination of each database stands."""
+"""`oceanway status`: the backlog of each database and destination."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from seapost.store.status import DestinationRecord
 
 LOOKING = RoleTimeouts(10.0, 5.0, 10.0)
-"""A command that only looks gives up sooner than any work does (F83)."""
+"""A read-only command has shorter timeouts than any worker (F83)."""
 COLUMNS = ("database", "destination", "pending", "leased", "quarantined", "oldest seconds")
 STUCK_COLUMNS = ("stuck run", "account", "held", "currency", "age seconds", "cause")
 STUCK_KEYS = ("runId", "accountId", "held", "currency", "ageSeconds", "cause")

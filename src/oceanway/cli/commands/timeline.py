@@ -1,4 +1,4 @@
-"""`oceanway timeline`: everything that operations knows of one run, by one exact identifier."""
+"""`oceanway timeline`: the operations record of one run, looked up by an exact identifier."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from seapost.database import RoleTimeouts, SessionOptions, connect, part_dsn
 from seapost.runtime.cli import Block, Fields, Output, Table
 
 LOOKING = RoleTimeouts(10.0, 5.0, 10.0)
-"""A command that only looks gives up sooner than any work does (F83)."""
+"""A read-only command has shorter timeouts than any worker (F83)."""
 
 
 NOTHING = "no operation matches this identifier"
 
 
 class Identifier(StrEnum):
-    """What can be named."""
+    """The kinds of identifier that can be looked up."""
 
     RUN = "run"
     RESERVATION = "reservation"
@@ -36,7 +36,7 @@ class Identifier(StrEnum):
 
 
 class Audience(StrEnum):
-    """For whom it is shown."""
+    """The audiences that a timeline can be shown for."""
 
     OPERATOR = "operator"
     SUPPORT = "support"
