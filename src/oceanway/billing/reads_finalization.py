@@ -78,7 +78,7 @@ class Reads:
         """Read the resolutions that events refer to (SEC-13)."""
         _ = caller
         return self._resolutions(
-            [(one.resolution_operation_id, lambda fact, one=one: _says(fact, one)) for one in asked]
+            [(one.resolution_operation_id, lambda fact, one=one: _matches(fact, one)) for one in asked]
         )
 
     def receipts(self, caller: Caller, asked: Sequence[CoordinatorReceiptQuestion]) -> list[CoordinatorReceiptAnswer]:
@@ -137,7 +137,7 @@ def _decision(asked: DecisionForOperations, stored: store.StoredDecision) -> Dec
     return DecisionAnswer(answer=DecisionFound(decision=decision) if is_same else Conflicting())
 
 
-def _says(fact: FinalizationReconciliationResolutionApplied, asked: ResolutionForOperations) -> bool:
+def _matches(fact: FinalizationReconciliationResolutionApplied, asked: ResolutionForOperations) -> bool:
     """Whether a fact matches every field that its event states."""
     written = fact.to_json()
     return all(written.get(name) == value for name, value in asked.to_json().items()) and (
@@ -161,11 +161,11 @@ def _receipt(
     return CoordinatorReceiptFound(receipt=found) if is_same else Conflicting()
 
 
-class _Nobody:
+class _NoReader:
     """A placeholder reader for an inbox that is only used to read receipts."""
 
     def call(self, operation: ReadOperation[Any, Any], arguments: Sequence[Any]) -> list[Any]:
         raise AssertionError(f"{operation.name} is not asked here, about {len(arguments)} things")
 
 
-NOBODY = _Nobody()
+NOBODY = _NoReader()

@@ -36,9 +36,9 @@ class Health:
     async def _respond(self, path: str) -> Response:
         match path:
             case "/livez":
-                return _fine()
+                return _ok()
             case "/readyz" if await self.is_ready():
-                return _fine()
+                return _ok()
             case "/readyz":
                 return problem(HTTPStatus.SERVICE_UNAVAILABLE, "not-ready")
             case _:
@@ -60,5 +60,5 @@ class Health:
             return False
 
 
-def _fine() -> Response:
+def _ok() -> Response:
     return Response('{"status":"ok"}', media_type="application/json")

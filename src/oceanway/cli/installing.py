@@ -55,12 +55,12 @@ def prepare(
     application, version = release(view), version_of(view)
     dsns = {one: made.get(one) or settings.dsn(one) for one in Database}
 
-    def bring(database: Database) -> Installed:
+    def set_up(database: Database) -> Installed:
         projections = projections_of(OWNERS[database], application)
         return install(dsns[database], trees_of(database), application, projections=projections, version=version)
 
     with ThreadPoolExecutor(len(Database), "oceanway-init") as threads:
-        reports = dict(zip(Database, threads.map(bring, Database), strict=True))
+        reports = dict(zip(Database, threads.map(set_up, Database), strict=True))
     for database, installed in reports.items():
         yield f"database {installed.database}", "installed" if installed.changed else "current"
         if settings.trust.own_logins:

@@ -37,17 +37,17 @@ class Block:
     state: Document
 
 
-def block(task: Task, conflict: Conflict, moment: str) -> Block:
+def block(task: Task, conflict: Conflict, now: str) -> Block:
     """Build the Blocked record for a conflict. The work item stays active."""
     evidence: Sealed | None = None
     if task.work["lane"]["kind"] == COST:
-        evidence = _cost_evidence(task, conflict, moment)
+        evidence = _cost_evidence(task, conflict, now)
         prefix = "providerCostProcessingConflictEvidence"
         cause = {"kind": "provider_cost_processing_conflict", **named(prefix, evidence.quad)}
     elif isinstance(conflict, OwnerConflicting):
         cause = _owner_cause(conflict, _OWNERS)
     else:
-        evidence = _eligibility_evidence(task, conflict, moment)
+        evidence = _eligibility_evidence(task, conflict, now)
         prefix = "eligibilityProcessingConflictEvidence"
         cause = {"kind": "eligibility_processing_conflict", **named(prefix, evidence.quad)}
     work = task.work
@@ -57,7 +57,7 @@ def block(task: Task, conflict: Conflict, moment: str) -> Block:
             "meteringInputWorkAttemptBlockedRef": det("metering_work_blocked", task.ref, task.attempt_number),
             **attempt_fields(work, task.attempt_number, task.token),
             "blockingCause": cause,
-            "blockedAt": moment,
+            "blockedAt": now,
         },
     )
     is_cost = work["lane"]["kind"] == COST
@@ -74,7 +74,7 @@ def _owner_cause(conflict: OwnerConflicting, kinds: dict[str, str]) -> Document:
     return {"kind": kind, **conflict.fact}
 
 
-def _eligibility_evidence(task: Task, conflict: LocalConflict, moment: str) -> Sealed:
+def _eligibility_evidence(task: Task, conflict: LocalConflict, now: str) -> Sealed:
     work, digest = task.work, conflict.digest
     ref = det("eligibility_conflict_evidence", task.ref, conflict.stage, digest, conflict.reason)
     return seal(
@@ -90,12 +90,12 @@ def _eligibility_evidence(task: Task, conflict: LocalConflict, moment: str) -> S
             "conflictingCandidateDigestAlgorithmVersion": ALGORITHM,
             "conflictingCandidateDigest": digest,
             "reasonCode": conflict.reason,
-            "observedAt": moment,
+            "observedAt": now,
         },
     )
 
 
-def _cost_evidence(task: Task, conflict: Conflict, moment: str) -> Sealed:
+def _cost_evidence(task: Task, conflict: Conflict, now: str) -> Sealed:
     cause: Document
     if isinstance(conflict, OwnerConflicting):
         cause = _owner_cause(conflict, _COST_OWNERS)
@@ -120,6 +120,6 @@ def _cost_evidence(task: Task, conflict: Conflict, moment: str) -> Sealed:
             **quad("gatewayRouteSnapshot", payload),
             **quint("costAvailability", payload, "currentAvailability"),
             "cause": cause,
-            "detectedAt": moment,
+            "detectedAt": now,
         },
     )

@@ -26,9 +26,7 @@ _WAITING_STATES = {
 }
 
 
-def commit(
-    connection: Connection[Any], pairs: Sequence[tuple[Task, Outcome]], *, moment: str, backoff: Backoff
-) -> None:
+def commit(connection: Connection[Any], pairs: Sequence[tuple[Task, Outcome]], *, now: str, backoff: Backoff) -> None:
     """Write the outcomes in the caller's transaction.
 
     Raises:
@@ -36,7 +34,7 @@ def commit(
         OwnerConflict: an identity is already stored with other content; the detail names the stage.
     """
     ended = [
-        _waited(task, outcome, moment) if isinstance(outcome, Waiting) else _applied(task, outcome, moment)
+        _waited(task, outcome, now) if isinstance(outcome, Waiting) else _applied(task, outcome, now)
         for task, outcome in pairs
         if isinstance(outcome, Waiting | Applied)
     ]
@@ -47,9 +45,9 @@ def commit(
             case Waiting() | Applied():
                 pass
             case Processed():
-                _process(connection, task, outcome, moment)
+                _process(connection, task, outcome, now)
             case OwnerConflicting() | LocalConflict():
-                made = block(task, outcome, moment)
+                made = block(task, outcome, now)
                 store.block(
                     connection,
                     token=task.token,
@@ -60,9 +58,9 @@ def commit(
                 )
 
 
-def _waited(task: Task, outcome: Waiting, moment: str) -> Ended:
+def _waited(task: Task, outcome: Waiting, now: str) -> Ended:
     body = {"kind": ELIGIBILITY, "state": "waiting_for_counterpart", "waitingFor": outcome.waiting_for}
-    ended = finish(task.work, task.attempt_number, task.token, body, moment)
+    ended = finish(task.work, task.attempt_number, task.token, body, now)
     state = {
         "state": _WAITING_STATES[outcome.waiting_for],
         "activeWork": NO_WORK,
@@ -71,10 +69,10 @@ def _waited(task: Task, outcome: Waiting, moment: str) -> Ended:
     return Ended(task.token, ended.data, encode(state))
 
 
-def _applied(task: Task, outcome: Applied, moment: str) -> Ended:
+def _applied(task: Task, outcome: Applied, now: str) -> Ended:
     listed = {"settlementInputSnapshotCount": len(outcome.items), "settlementInputSnapshots": outcome.items}
     body = {"kind": ELIGIBILITY, "state": "applied", **listed}
-    ended = finish(task.work, task.attempt_number, task.token, body, moment)
+    ended = finish(task.work, task.attempt_number, task.token, body, now)
     finished = _finished(task, ended)
     generation = finished.pop("workGeneration")
     state = {
@@ -96,7 +94,7 @@ def _applied(task: Task, outcome: Applied, moment: str) -> Ended:
     )
 
 
-def _process(connection: Connection[Any], task: Task, outcome: Processed, moment: str) -> None:
+def _process(connection: Connection[Any], task: Task, outcome: Processed, now: str) -> None:
     processing = outcome.processing.document
     anchor = named("providerCostAvailabilityProcessing", outcome.processing.quad)
     ended = finish(
@@ -104,7 +102,7 @@ def _process(connection: Connection[Any], task: Task, outcome: Processed, moment
         task.attempt_number,
         task.token,
         {"kind": COST, "state": "availability_processed", **anchor},
-        moment,
+        now,
     )
     result = processing["outcome"]["state"]
     state: Document = {

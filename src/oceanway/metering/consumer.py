@@ -88,7 +88,7 @@ def accept(_transaction: Connection[Any], _event: Event, context: Deciding) -> R
     row = lane.row
     if outcome == "advanced" or row is None:
         made = lanes.advance(
-            one.source, lane.watermarks, row, lane.active_work, manifest=known.document, moment=context.committed_at
+            one.source, lane.watermarks, row, lane.active_work, manifest=known.document, now=context.committed_at
         )
         row = surrounding.advance(one, made)
     return receipt_of(context.common, one.envelope, one.source, outcome, frozen_lane(one.source, row))

@@ -63,7 +63,9 @@ def is_known(task: Task) -> bool:
     return bool(task.work["laneTrigger"]["eligibility"]["state"] == "present")
 
 
-def judge_fact(task: Task, fact: Document, *, charge_failed: bool = False) -> LocalConflict | Waiting | Basis | None:
+def decide_from_fact(
+    task: Task, fact: Document, *, charge_failed: bool = False
+) -> LocalConflict | Waiting | Basis | None:
     """Decide from the eligibility fact alone. Return None if usage must be read."""
     eligibility = task.work["laneTrigger"]["eligibility"]
     if quad("executionEligibilityFact", fact) != quad("executionEligibilityFact", eligibility):
@@ -92,11 +94,11 @@ def needed(task: Task) -> list[tuple[str, str, str]]:
     return [(USAGE_SOURCE, deployment, key) for key in sorted(keys)]
 
 
-def judge_usage(task: Task, bodies: Sequence[Document]) -> LocalConflict | OwnerConflicting | Waiting | Basis:
+def decide_from_usage(task: Task, bodies: Sequence[Document]) -> LocalConflict | OwnerConflicting | Waiting | Basis:
     """Decide a successful attempt from the bodies of its usage sources."""
     states: list[str] = []
     for place, body in zip(needed(task), bodies, strict=True):
-        problem = _judge_body(task.envelopes[place]["payload"], body)
+        problem = _check_body(task.envelopes[place]["payload"], body)
         if problem is not None:
             return problem
         states.append(body["availabilitySnapshot"]["availability"]["state"])
@@ -111,7 +113,7 @@ def judge_usage(task: Task, bodies: Sequence[Document]) -> LocalConflict | Owner
     return _basis(task, bodies, reason, usage)
 
 
-def _judge_body(payload: Document, body: Document) -> LocalConflict | OwnerConflicting | None:
+def _check_body(payload: Document, body: Document) -> LocalConflict | OwnerConflicting | None:
     snapshot = body["availabilitySnapshot"]
     if not same_identity(payload, snapshot):
         return LocalConflict("eligibility_basis", "identity_differs", snapshot)

@@ -21,7 +21,7 @@ class EligibilityEvaluator:
         self._charge_failed = charge_failed
         self._owners = owners
 
-    def evaluate(self, tasks: Sequence[Task], moment: str) -> list[Outcome | Unavailable]:
+    def evaluate(self, tasks: Sequence[Task], now: str) -> list[Outcome | Unavailable]:
         """Return one outcome for each task, in order."""
         found: dict[int, Any] = {}
         known = [at for at, task in enumerate(tasks) if eligibility.is_known(task)]
@@ -29,7 +29,7 @@ class EligibilityEvaluator:
         facts = _ask(lambda: self._owners.eligibility_facts([tasks[at] for at in known]), len(known))
         for at, fact in zip(known, facts, strict=True):
             found[at] = (
-                eligibility.judge_fact(tasks[at], fact, charge_failed=self._charge_failed)
+                eligibility.decide_from_fact(tasks[at], fact, charge_failed=self._charge_failed)
                 if isinstance(fact, dict)
                 else fact
             )
@@ -40,7 +40,7 @@ class EligibilityEvaluator:
         for at, receipts in zip(based, _validate(self._owners, validations), strict=True):
             if isinstance(receipts, list):
                 data = [receipt.data for receipt in receipts]
-                found[at] = settlement.apply(tasks[at], found[at], data, moment)
+                found[at] = settlement.apply(tasks[at], found[at], data, now)
             else:
                 found[at] = receipts
         return [found[at] for at in range(len(tasks))]
@@ -54,7 +54,7 @@ class EligibilityEvaluator:
         results: list[Any] = []
         for task, several in zip(tasks, wanted, strict=True):
             bodies = _complete([next(answers) for _ in several])
-            results.append(eligibility.judge_usage(task, bodies) if isinstance(bodies, list) else bodies)
+            results.append(eligibility.decide_from_usage(task, bodies) if isinstance(bodies, list) else bodies)
         return results
 
 
@@ -64,19 +64,19 @@ class CostEvaluator:
     def __init__(self, owners: Owners) -> None:
         self._owners = owners
 
-    def evaluate(self, tasks: Sequence[Task], moment: str) -> list[Outcome | Unavailable]:
+    def evaluate(self, tasks: Sequence[Task], now: str) -> list[Outcome | Unavailable]:
         """Return one outcome for each task, in order."""
         events = [provider_cost.source_event(task) for task in tasks]
         bodies = _ask(lambda: self._owners.source_events(events, ("source_schema", "source_identity")), len(tasks))
         found: list[Any] = [
-            provider_cost.judge(task, body, moment) if isinstance(body, dict) else body
+            provider_cost.decide(task, body, now) if isinstance(body, dict) else body
             for task, body in zip(tasks, bodies, strict=True)
         ]
         candidates = [at for at, one in enumerate(found) if isinstance(one, provider_cost.Candidate)]
         validations = [found[at].validations for at in candidates]
         for at, receipts in zip(candidates, _validate(self._owners, validations), strict=True):
             is_current = isinstance(receipts, list)
-            found[at] = provider_cost.process(tasks[at], found[at], receipts, moment) if is_current else receipts
+            found[at] = provider_cost.process(tasks[at], found[at], receipts, now) if is_current else receipts
         return found
 
 

@@ -163,7 +163,7 @@ def advance(
     active_work: bytes | None,
     *,
     manifest: Mapping[str, Any],
-    moment: str,
+    now: str,
 ) -> Advance:
     """Build the next generation of a lane for this event."""
     generation = 1 if lane is None else lane["latest_work_generation"] + 1
@@ -183,12 +183,12 @@ def advance(
             "laneTrigger": trigger,
             "laneTriggerDigestAlgorithmVersion": ALGORITHM,
             "laneTriggerDigest": digest,
-            "createdAt": moment,
+            "createdAt": now,
         },
     )
     replaced = None
     if lane is not None and active_work is not None and lane["attempt_number"] > 0:
-        replaced = superseded(read(active_work), lane["attempt_number"], lane["fencing_token"], moment)
+        replaced = superseded(read(active_work), lane["attempt_number"], lane["fencing_token"], now)
     return Advance(work, pending(work.document), replaced, generation - 1)
 
 
@@ -207,23 +207,23 @@ def pending(work: Mapping[str, Any]) -> Document:
     return {"state": "pending", "activeWork": active(work)}
 
 
-def superseded(work: Mapping[str, Any], attempt_number: int, token: int, moment: str) -> Sealed:
+def superseded(work: Mapping[str, Any], attempt_number: int, token: int, now: str) -> Sealed:
     """Build the Finish of a superseded work item. Consumer and worker build the same one (MTR-11 to MTR-13)."""
     outcome = {
         "kind": work["lane"]["kind"],
         "state": "superseded",
         "supersededByWorkGeneration": work["workGeneration"] + 1,
     }
-    return finish(work, attempt_number, token, outcome, moment)
+    return finish(work, attempt_number, token, outcome, now)
 
 
-def finish(work: Mapping[str, Any], attempt_number: int, token: int, outcome: Document, moment: str) -> Sealed:
+def finish(work: Mapping[str, Any], attempt_number: int, token: int, outcome: Document, now: str) -> Sealed:
     """Build a work item's only Finish (MTR-10)."""
     fields = {
         "meteringInputWorkAttemptFinishedRef": det("metering_work_finish", work["meteringInputWorkRef"]),
         **attempt_fields(work, attempt_number, token),
         "outcome": outcome,
-        "finishedAt": moment,
+        "finishedAt": now,
     }
     return seal(MeteringInputWorkAttemptFinished, fields)
 

@@ -95,7 +95,7 @@ class Owners:
             answer: Any = one.answer
             match answer.result:
                 case "found":
-                    found.append(_proven(answer.fact, "eligibility_basis", "eligibility_basis"))
+                    found.append(_verified(answer.fact, "eligibility_basis", "eligibility_basis"))
                 case "conflicting":
                     found.append(OwnerConflicting(quad("executionEligibilityConflictFact", answer.to_json())))
                 case _:
@@ -193,12 +193,12 @@ def _manifest(answer: Any) -> Document | Retry | Reject:  # noqa: ANN401 - a uni
 
 def _body(answer: Any, stages: tuple[str, str]) -> Document | Refused:  # noqa: ANN401 - the branch `found`
     body: Document = {}
-    snapshot = _proven(answer.availability_snapshot, *stages)
+    snapshot = _verified(answer.availability_snapshot, *stages)
     if not isinstance(snapshot, dict):
         return snapshot
     body["availabilitySnapshot"] = snapshot
     if answer.evidence is not None:
-        evidence = _proven(answer.evidence, *stages)
+        evidence = _verified(answer.evidence, *stages)
         if not isinstance(evidence, dict):
             return evidence
         body["evidence"] = evidence
@@ -207,7 +207,7 @@ def _body(answer: Any, stages: tuple[str, str]) -> Document | Refused:  # noqa: 
     return body
 
 
-def _proven(value: ContentAddressed, schema_stage: str, digest_stage: str) -> Document | LocalConflict:
+def _verified(value: ContentAddressed, schema_stage: str, digest_stage: str) -> Document | LocalConflict:
     """Return an object's document if its schema is known and its digest matches, or else a conflict."""
     document: Document = value.to_json()
     addressing = value.addressing
@@ -231,7 +231,7 @@ def _receipt(asked: Validation, answer: Any) -> Sealed | Refused:  # noqa: ANN40
     """Return the receipt if it matches the request exactly."""
     match answer.result:
         case "current":
-            document = _proven(answer.receipt, asked.stage, asked.stage)
+            document = _verified(answer.receipt, asked.stage, asked.stage)
             if not isinstance(document, dict):
                 return document
             stated = (document["purpose"], document["validationOperationId"], document["subject"])

@@ -42,7 +42,7 @@ def source_event(task: Task) -> Document:
     return envelope
 
 
-def judge(task: Task, body: Document, moment: str) -> LocalConflict | Processed | Candidate:
+def decide(task: Task, body: Document, now: str) -> LocalConflict | Processed | Candidate:
     """Decide from the body of the availability event."""
     event = source_event(task)
     snapshot = body["availabilitySnapshot"]
@@ -54,7 +54,7 @@ def judge(task: Task, body: Document, moment: str) -> LocalConflict | Processed 
         outcome = {"state": _WITHOUT_FACT[state], "availabilityState": state}
         if state == "conflicting":
             outcome["stateReasonCode"] = availability["stateReasonCode"]
-        return Processed(processing_of(task, outcome, moment), None, [])
+        return Processed(processing_of(task, outcome, now), None, [])
     return _candidate(task, body, availability, event)
 
 
@@ -97,13 +97,13 @@ def _validation(purpose: str, event: Document, subject: Document, digest: str, v
     return Validation(purpose, stage, det("validation", purpose, subject, digest), event, subject, validated)
 
 
-def process(task: Task, candidate: Candidate, receipts: Sequence[Sealed], moment: str) -> Processed:
+def process(task: Task, candidate: Candidate, receipts: Sequence[Sealed], now: str) -> Processed:
     """Build the cost fact and its processing fact from the two receipts."""
     evidence = candidate.fields["gatewayEvidenceRef"]
     place = [candidate.fields[name] for name in _PLACE]
     fact = seal(
         ProviderCostFact,
-        {**candidate.fields, "providerCostFactRef": det("provider_cost_fact", *place, evidence), "factedAt": moment},
+        {**candidate.fields, "providerCostFactRef": det("provider_cost_fact", *place, evidence), "factedAt": now},
     )
     availability, route = receipts
     outcome = {
@@ -113,10 +113,10 @@ def process(task: Task, candidate: Candidate, receipts: Sequence[Sealed], moment
         **named("availabilityValidationReceipt", availability.quad),
         **named("routeValidationReceipt", route.quad),
     }
-    return Processed(processing_of(task, outcome, moment), fact, [one.data for one in receipts])
+    return Processed(processing_of(task, outcome, now), fact, [one.data for one in receipts])
 
 
-def processing_of(task: Task, outcome: Mapping[str, Any], moment: str) -> Sealed:
+def processing_of(task: Task, outcome: Mapping[str, Any], now: str) -> Sealed:
     """Build the processing fact, which records the outcome of a work item (MTR-35)."""
     work = task.work
     trigger = work["laneTrigger"]
@@ -128,6 +128,6 @@ def processing_of(task: Task, outcome: Mapping[str, Any], moment: str) -> Sealed
         **quad("costAvailability", trigger),
         "costAvailabilityStateVersion": trigger["costAvailabilityStateVersion"],
         "outcome": dict(outcome),
-        "processedAt": moment,
+        "processedAt": now,
     }
     return seal(ProviderCostAvailabilityProcessingFact, fields)

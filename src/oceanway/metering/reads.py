@@ -92,7 +92,7 @@ def _validations(
         dimensions = [one.settlement_dimension_id for one in arguments]
         with durable_read(pool) as connection:
             standing = store_reads.current(connection, dimensions)
-            found = [_standing(one, *row) for one, row in zip(asked, standing, strict=True)]
+            found = [_refusal(one, *row) for one, row in zip(asked, standing, strict=True)]
             places = [at for at, one in enumerate(found) if one is None]
             made = [_receipt(operation.purpose, asked[at]) for at in places]
             issued = store_reads.issue(
@@ -104,13 +104,13 @@ def _validations(
             if receipt is not None:
                 found[at] = {"result": "current", "receipt": read(receipt)}
             else:  # the input changed between the two statements
-                found[at] = _standing(asked[at], *again[at])
+                found[at] = _refusal(asked[at], *again[at])
         return [encode({"answer": one or _UNKNOWN}) for one in found]
 
     return answer
 
 
-def _standing(asked: Document, document: bytes | None, conflict: bytes | None) -> Document | None:
+def _refusal(asked: Document, document: bytes | None, conflict: bytes | None) -> Document | None:
     """Return the answer that refuses a validation receipt, or None if one can be issued."""
     if document is None:
         return _UNKNOWN

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 ZERO = "0"
 
 
-def apply(task: Task, basis: Basis, receipts: Sequence[bytes], moment: str) -> Applied | LocalConflict:
+def apply(task: Task, basis: Basis, receipts: Sequence[bytes], now: str) -> Applied | LocalConflict:
     """Build the documents of an applied work item, except its Finish and the lane's state."""
     decision = seal(
         EligibilityDecision,
@@ -45,7 +45,7 @@ def apply(task: Task, basis: Basis, receipts: Sequence[bytes], moment: str) -> A
             return metered
         if metered is not None:
             made.meter_events.append(metered)
-        item = _settle(task, basis, dimension, metered, made, moment)
+        item = _settle(task, basis, dimension, metered, made, now)
         made.items.append(item)
     return made
 
@@ -69,7 +69,7 @@ def _meter(task: Task, basis: Basis, decision: Sealed, dimension: Mapping[str, A
 
 
 def _settle(
-    task: Task, basis: Basis, dimension: Mapping[str, Any], metered: Sealed | None, made: Applied, moment: str
+    task: Task, basis: Basis, dimension: Mapping[str, Any], metered: Sealed | None, made: Applied, now: str
 ) -> Document:
     """Return a dimension's current item after the commit, and its new snapshot if it changed."""
     quantity = ZERO if metered is None else str(metered.document["quantity"])
@@ -86,7 +86,7 @@ def _settle(
         **named("eligibilityDecision", made.decision.quad),
         "meterEvents": [] if metered is None else [named("meterEvent", metered.quad)],
         "quantity": quantity,
-        "createdAt": moment,
+        "createdAt": now,
     }
     fields["settlementInputSnapshotRef"] = det(
         "settlement_input_snapshot", economic["settlementDimensionId"], fields["settlementInputStateVersion"]

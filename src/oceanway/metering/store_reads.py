@@ -11,7 +11,7 @@ from seapost.store import ByteaArray, TextArray, call
 if TYPE_CHECKING:
     from psycopg import Connection
 
-Standing = tuple["bytes | None", "bytes | None"]
+SnapshotRow = tuple["bytes | None", "bytes | None"]
 """A snapshot and the open conflict of its dimension."""
 
 _READ: Final = "select * from metering.settlement_read_v1(%b)"
@@ -21,13 +21,13 @@ _DECLARE: Final = "select metering.settlement_declare_conflict_v1(%b, %b)"
 _REPAIR: Final = "select metering.settlement_repair_v1(%b)"
 
 
-def snapshots(connection: Connection[Any], refs: Sequence[str]) -> list[Standing]:
+def snapshots(connection: Connection[Any], refs: Sequence[str]) -> list[SnapshotRow]:
     """Snapshots by reference, in order."""
     with translating():
         return [(document, conflict) for document, conflict in call(connection, _READ, (TextArray(refs),))]
 
 
-def current(connection: Connection[Any], dimensions: Sequence[str]) -> list[Standing]:
+def current(connection: Connection[Any], dimensions: Sequence[str]) -> list[SnapshotRow]:
     """The current snapshots of dimensions, in order."""
     with translating():
         return [(document, conflict) for document, conflict in call(connection, _CURRENT, (TextArray(dimensions),))]

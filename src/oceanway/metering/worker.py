@@ -96,7 +96,7 @@ class Runner(LeaseWorker[Task, Evaluated]):
             connection.pipeline() if len(outcomes) > 1 else nullcontext(),
             connection.transaction(),
         ):
-            commit(connection, outcomes, moment=_now(), backoff=self._backoff)
+            commit(connection, outcomes, now=_now(), backoff=self._backoff)
 
     def write_failed(self, outcome: Evaluated, error: Exception) -> Later[Task] | None:
         """Record an identity conflict, finish a superseded work item, or retry after a database error."""

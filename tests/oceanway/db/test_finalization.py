@@ -16,7 +16,7 @@ from psycopg.types.json import Jsonb
 
 from oceanway.billing import admission
 from oceanway.billing import store_finalization as store
-from oceanway.billing.finalization.evaluator import Closing, Finishing
+from oceanway.billing.finalization.evaluator import AwaitingEvent, Finalized
 from oceanway.billing.finalization.worker import finalization_of
 from oceanway.billing.store_finalization import PriceKey
 from oceanway.contracts.errors import Incomplete, InvalidArgument, OwnerConflict, Stale
@@ -38,14 +38,14 @@ def billing(billing_database: TestDatabase) -> Iterator[Billing]:
         bench.balanced()
 
 
-def closing(billing: Billing, run: Run, lease: timedelta = LEASE) -> Closing:
+def closing(billing: Billing, run: Run, lease: timedelta = LEASE) -> Finalized:
     """What a worker is about to write about a run that can be finalized."""
     ending = billing.decided(run, lease=lease)
-    assert isinstance(ending, Closing)
+    assert isinstance(ending, Finalized)
     return ending
 
 
-def commit(billing: Billing, ending: Closing) -> bytes:
+def commit(billing: Billing, ending: Finalized) -> bytes:
     """Write a finalization as the worker does."""
     with billing.pool.connection() as connection:
         [fact] = store.commit_finalizations(connection, [finalization_of(ending)])
@@ -322,18 +322,18 @@ def test_a_waiting_finish_is_written_once_and_fits_the_watermark(billing: Billin
     """Repeated it is the first one; it is refused once the closure is known."""
     run = billing.admitted()
     ending = billing.decided(run)
-    assert isinstance(ending, Finishing)
+    assert isinstance(ending, AwaitingEvent)
     for _ in range(2):
         assert finish(billing, ending) == ending.finish.canonical()
     billing.accept(run.close())
     later = billing.decided(run)
-    assert isinstance(later, Finishing)
+    assert isinstance(later, AwaitingEvent)
     wrong = later.work.finish(OutcomeClosureEventNotApplied(), MOMENT)
     with pytest.raises(InvalidArgument):
         finish(billing, replace(later, finish=wrong))
 
 
-def finish(billing: Billing, ending: Finishing) -> bytes:
+def finish(billing: Billing, ending: AwaitingEvent) -> bytes:
     """Write a waiting Finish as the worker does; the stored one."""
     with billing.pool.connection() as connection:
         held = store.Finished(ending.finish.canonical(), ending.work.fencing_token, ending.work.fence_revision)

@@ -298,7 +298,7 @@ def test_a_snapshot_without_its_event_or_with_a_wrong_one_is_refused(metering: M
     wrong += [(replace(outcome, items=items), Incomplete) for items in ([], outcome.items[:1])]
     for candidate, error in wrong:
         with metering.database.connect(SERVICE) as connection, pytest.raises(error):
-            commit(connection, [(task, candidate)], moment=MOMENT, backoff=AT_ONCE)
+            commit(connection, [(task, candidate)], now=MOMENT, backoff=AT_ONCE)
     metering.eligibility.settle([(task, outcome)])
     assert len(metering.current(attempt)) == 2
     refused(metering, psycopg.errors.ForeignKeyViolation, NEXT_SNAPSHOT, NO_SUCH_EVENT, attempt.ref)
@@ -344,7 +344,7 @@ def test_a_started_work_is_never_replaced_without_its_finish(metering: Metering)
                 {**lane, "latest_work_generation": expected},
                 work,
                 manifest=attempt.manifest,
-                moment=MOMENT,
+                now=MOMENT,
             )
             moved = store.Advanced(told.envelope, made.work.data, encode(made.state), b"", expected)
             with pytest.raises(error):

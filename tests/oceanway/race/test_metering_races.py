@@ -153,7 +153,7 @@ def test_a_stale_token_writes_nothing(metering: Metering, lost: str) -> None:
             store.release(connection, leases=[(task.ref, task.token)], backoff=AT_ONCE)
     before = metering.facts_digest()
     with metering.database.connect("oceanway_metering_service") as connection, pytest.raises(Stale):
-        commit(connection, [(task, outcome)], moment=MOMENT, backoff=AT_ONCE)
+        commit(connection, [(task, outcome)], now=MOMENT, backoff=AT_ONCE)
     metering.cost.settle([(task, outcome)])
     assert metering.facts_digest() == before
     assert metering.documents("provider_cost_fact", attempt) == []
@@ -192,7 +192,7 @@ def test_an_event_that_comes_while_the_worker_writes_waits_and_then_makes_the_ne
     [(_, outcome)] = metering.cost.evaluate([task], MOMENT)
     told = attempt.report(COST, "spend", "available", "4")
     with metering.database.connect("oceanway_metering_service") as connection, ThreadPoolExecutor(1) as threads:
-        commit(connection, [(task, outcome)], moment=MOMENT, backoff=AT_ONCE)
+        commit(connection, [(task, outcome)], now=MOMENT, backoff=AT_ONCE)
         inbox = threads.submit(metering.consumer.accept, told)
         wait_until_blocking(metering, connection, inbox)
         assert not inbox.done()

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from oceanway.billing.finalization.claimed import ClaimedWork
-from oceanway.billing.finalization.evaluator import Closing, Evaluator
+from oceanway.billing.finalization.evaluator import Evaluator, Finalized
 from oceanway.billing.finalization.schedule import first_generation
 from oceanway.billing.store_finalization import ClaimedRow, PriceKey
 from oceanway.contracts.identity import quad_fields
@@ -126,7 +126,7 @@ def decided(run: Run, change: Callable[[Any], Any], work: ClaimedWork | None = N
 def test_exact_answers_are_settled() -> None:
     """Two inputs of 4 at a quarter cost 2; the event repeats the fact."""
     ending = decided(a_run(), lambda answer: answer)
-    assert isinstance(ending, Closing)
+    assert isinstance(ending, Finalized)
     assert (ending.fact.settled_amount, ending.fact.released_amount) == ("2", "8")
     assert len(ending.opening.works) == len(ending.opening.dimension_states) == 2
 

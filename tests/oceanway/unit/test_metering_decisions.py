@@ -19,7 +19,7 @@ def task_of(attempt: Attempt, *told: Told) -> Task:
     """The task of the lane's last event, when these have arrived."""
     envelopes = [json.loads(one.envelope) for one in told]
     sources = [lanes.source_of(envelope) for envelope in envelopes]
-    made = lanes.advance(sources[-1], sources[:-1], None, None, manifest=attempt.manifest, moment=MOMENT)
+    made = lanes.advance(sources[-1], sources[:-1], None, None, manifest=attempt.manifest, now=MOMENT)
     places = [(one.kind, one.gateway_deployment_id, one.dimension_key) for one in sources]
     return Task(made.work.document, attempt.manifest, dict(zip(places, envelopes, strict=True)), {}, 1, 7)
 
@@ -53,7 +53,7 @@ def test_usage_alone_waits_for_execution() -> None:
 def test_an_attempt_that_was_not_dispatched_or_failed_waits_for_no_usage(result: str, reason: str) -> None:
     """It is not billable, without a question to the gateway."""
     attempt = new_attempt()
-    basis = eligibility.judge_fact(task_of(attempt, attempt.end(result)), fact_of(attempt))
+    basis = eligibility.decide_from_fact(task_of(attempt, attempt.end(result)), fact_of(attempt))
     assert isinstance(basis, Basis)
     assert basis.decision == {"state": "not_billable", "reasonCode": reason}
     assert (basis.document["usage"], list(basis.validations)) == ([], [])
@@ -65,9 +65,9 @@ def test_a_success_waits_until_every_usage_dimension_has_been_told() -> None:
     attempt = new_attempt(charges={"a": "one", "b": "one", "c": "two"})
     assert [place[2] for place in eligibility.needed(task_of(attempt, attempt.end()))] == ["one", "two"]
     partly = task_of(attempt, attempt.end(), attempt.report(USAGE, "one", "available"))
-    assert eligibility.judge_fact(partly, fact_of(attempt)) == Waiting("gateway_usage")
+    assert eligibility.decide_from_fact(partly, fact_of(attempt)) == Waiting("gateway_usage")
     told = (attempt.end(), attempt.report(USAGE, "one", "available"), attempt.report(USAGE, "two", "pending"))
-    assert eligibility.judge_fact(task_of(attempt, *told), fact_of(attempt)) is None
+    assert eligibility.decide_from_fact(task_of(attempt, *told), fact_of(attempt)) is None
 
 
 STATES: list[tuple[tuple[str, str], object]] = [
@@ -91,7 +91,7 @@ def test_usage_states_decide_together(states: tuple[str, str], expected: object)
         *(attempt.report(USAGE, key, state) for key, state in zip(("one", "two"), states, strict=True)),
     ]
     bodies = [body_of(attempt, USAGE, "one"), body_of(attempt, USAGE, "two")]
-    found = eligibility.judge_usage(task_of(attempt, *told), bodies)
+    found = eligibility.decide_from_usage(task_of(attempt, *told), bodies)
     match found:
         case Basis():
             assert found.decision == expected
@@ -117,7 +117,7 @@ def test_bodies_that_do_not_fit_the_event_are_a_local_conflict() -> None:
         ({"evidence": strange["evidence"]}, "identity_differs"),
         ({"evidence": None}, "evidence_missing"),
     ):
-        found = eligibility.judge_usage(task, [{**good, **changes}])
+        found = eligibility.decide_from_usage(task, [{**good, **changes}])
         assert isinstance(found, LocalConflict)
         assert (found.stage, found.reason) == ("eligibility_basis", reason)
         assert len(found.digest) == 64
@@ -136,7 +136,7 @@ def test_a_fact_that_does_not_fit_event_or_manifest_is_a_local_conflict() -> Non
         ({**fact, "billingAccountId": "another"}, "identity_differs"),
         ({**fact, "disposition": bound}, "manifest_differs"),
     ):
-        found = eligibility.judge_fact(task, wrong)
+        found = eligibility.decide_from_fact(task, wrong)
         assert isinstance(found, LocalConflict)
         assert (found.stage, found.reason) == ("eligibility_basis", reason)
 
@@ -149,7 +149,7 @@ def test_a_validation_is_bound_to_purpose_subject_and_basis() -> None:
     operations: set[str] = set()
     for value in ("1", "2"):
         task = task_of(attempt, told, attempt.report(USAGE, "tokens", "available", value))
-        basis = eligibility.judge_usage(task, [body_of(attempt, USAGE, "tokens")])
+        basis = eligibility.decide_from_usage(task, [body_of(attempt, USAGE, "tokens")])
         assert isinstance(basis, Basis)
         operations.update(one.operation_id for one in basis.validations)
     assert len(operations) == 2
@@ -176,7 +176,7 @@ def test_without_available_evidence_there_is_a_processing_and_no_cost(state: str
     """Missing evidence is never a cost of zero."""
     attempt = new_attempt()
     task = task_of(attempt, attempt.report(COST, "spend", state))
-    found = provider_cost.judge(task, body_of(attempt, COST, "spend"), MOMENT)
+    found = provider_cost.decide(task, body_of(attempt, COST, "spend"), MOMENT)
     assert isinstance(found, Processed)
     assert (found.fact, found.receipts, found.processing.document["outcome"]) == (None, [], outcome)
 
@@ -186,7 +186,7 @@ def test_available_evidence_is_a_candidate_that_needs_two_validations() -> None:
     """Availability and route, bound to the digest of the candidate."""
     attempt = new_attempt()
     task = task_of(attempt, attempt.report(COST, "spend", "available", "0.25"))
-    found = provider_cost.judge(task, body_of(attempt, COST, "spend"), MOMENT)
+    found = provider_cost.decide(task, body_of(attempt, COST, "spend"), MOMENT)
     assert isinstance(found, Candidate)
     assert [one.purpose for one in found.validations] == [provider_cost.AVAILABILITY, provider_cost.ROUTE]
     assert (found.fields["amount"], found.fields["currency"]) == ("0.25", "EUR")
@@ -216,7 +216,7 @@ def test_a_proven_contradiction_on_the_available_path_names_its_stage(
     """It never becomes a processing."""
     attempt = new_attempt()
     task = task_of(attempt, attempt.report(COST, "spend", "available"))
-    found = provider_cost.judge(task, body_of(attempt, COST, "spend", **changes), MOMENT)
+    found = provider_cost.decide(task, body_of(attempt, COST, "spend", **changes), MOMENT)
     assert isinstance(found, LocalConflict)
     assert (found.stage, found.reason) == (stage, reason)
 
@@ -226,7 +226,7 @@ def test_a_snapshot_of_another_event_is_no_cost_source() -> None:
     attempt = new_attempt()
     task = task_of(attempt, attempt.report(COST, "spend", "pending"))
     _ = attempt.report(COST, "spend", "available")
-    found = provider_cost.judge(task, body_of(attempt, COST, "spend"), MOMENT)
+    found = provider_cost.decide(task, body_of(attempt, COST, "spend"), MOMENT)
     assert isinstance(found, LocalConflict)
     assert (found.stage, found.reason) == ("source_identity", "identity_differs")
     assert quad("attemptExecutionManifest", found.candidate)

@@ -24,7 +24,7 @@ def advance(
 ) -> lanes.Advance:
     """The next generation because of an event."""
     return lanes.advance(
-        source_of(told), marks, lane, more.get("work"), manifest=attempt.manifest, moment="2026-06-01T10:00:00.000000Z"
+        source_of(told), marks, lane, more.get("work"), manifest=attempt.manifest, now="2026-06-01T10:00:00.000000Z"
     )
 
 

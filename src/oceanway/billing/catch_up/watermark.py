@@ -106,7 +106,7 @@ def decide(event: SettlementInputCurrentChanged, *, fence: Json | None, watermar
         fence: the finalization fence; None while the reservation is not bound.
         watermark: the newest known input of the dimension, with its identity and inbox revision.
     """
-    conflict = _rebound(event, fence, watermark)
+    conflict = _identity_conflict(event, fence, watermark)
     if conflict is not None:
         return conflict
     revision: int = 0 if watermark is None else watermark["inboxRevision"]
@@ -133,7 +133,9 @@ def highest_of(watermark: Json) -> SettlementInputQuint:
     return SettlementInputQuint(**{python: watermark[wire] for wire, python in QUINT.items()})
 
 
-def _rebound(event: SettlementInputCurrentChanged, fence: Json | None, watermark: Json | None) -> Conflict | None:
+def _identity_conflict(
+    event: SettlementInputCurrentChanged, fence: Json | None, watermark: Json | None
+) -> Conflict | None:
     """Return a conflict if the event changes the identity of a reservation or dimension (RCP-54, CASE-28)."""
     if fence is not None:
         if any(getattr(event, python) != fence["subject"].get(wire) for wire, python in SUBJECT.items()):

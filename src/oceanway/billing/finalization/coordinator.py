@@ -95,7 +95,7 @@ def closures_verified(reader: Reader, events: Sequence[RunFinalizationClosed]) -
     """
     questions = list(map(_closure_question, events))
     answers = reader.call(READ_RUN_EXECUTION_FINALIZATION_FOR_BILLING, questions)
-    return [_verdict(event, one.answer) for event, one in zip(events, answers, strict=True)]
+    return [_closure_outcome(event, one.answer) for event, one in zip(events, answers, strict=True)]
 
 
 def _closure_question(event: RunFinalizationClosed) -> RunFinalizationQuestion:
@@ -105,7 +105,7 @@ def _closure_question(event: RunFinalizationClosed) -> RunFinalizationQuestion:
     )
 
 
-def _verdict(event: RunFinalizationClosed, answer: Any) -> Retry | Reject | None:  # noqa: ANN401 - a closed union
+def _closure_outcome(event: RunFinalizationClosed, answer: Any) -> Retry | Reject | None:  # noqa: ANN401 - a closed union
     match answer.result:
         case "found":
             fact, attempts = answer.fact, answer.attempt_set_manifest

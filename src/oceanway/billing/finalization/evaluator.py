@@ -69,7 +69,7 @@ Conflict = ReasonExecutionConflict | ReasonSettlementConflict
 
 
 @dataclass(frozen=True, slots=True)
-class Finishing:
+class AwaitingEvent:
     """The work item finishes, and the fence waits for another event (TX-24)."""
 
     work: ClaimedWork
@@ -77,7 +77,7 @@ class Finishing:
 
 
 @dataclass(frozen=True, slots=True)
-class Closing:
+class Finalized:
     """The reservation is finalized (TX-10)."""
 
     work: ClaimedWork
@@ -89,7 +89,7 @@ class Closing:
 
 
 @dataclass(frozen=True, slots=True)
-class Requiring:
+class CaseRequired:
     """The fence needs reconciliation, and a case is opened (TX-26)."""
 
     work: ClaimedWork
@@ -99,7 +99,7 @@ class Requiring:
     envelope: bytes
 
 
-Outcome = Finishing | Closing | Requiring
+Outcome = AwaitingEvent | Finalized | CaseRequired
 Ending = Outcome | Later[ClaimedWork]
 
 PricesOf = Callable[[Sequence["PriceKey"]], Mapping["PriceKey", Decimal]]
@@ -124,7 +124,7 @@ class Evaluator:
         closed: list[ClaimedWork] = []
         for work in works:
             if work.closure is None:  # no owner is read before the closure event (FIN-03)
-                endings.append(Finishing(work, work.finish(OutcomeClosureEventNotApplied(), now)))
+                endings.append(AwaitingEvent(work, work.finish(OutcomeClosureEventNotApplied(), now)))
             else:
                 closed.append(work)
         try:
@@ -246,7 +246,7 @@ def _require_inputs(
         return [Later(work, error.reason)]
     missing = missing_keys(required, watermarks(work))
     if missing:
-        return [Finishing(work, work.finish(OutcomeSettlementInputNotApplied(missing=missing), now))]
+        return [AwaitingEvent(work, work.finish(OutcomeSettlementInputNotApplied(missing=missing), now))]
     complete.append((work, required))
     return []
 
@@ -278,7 +278,7 @@ def _finalize(
     snapshots: Sequence[SettlementInputSnapshot],
     price: Callable[[PriceKey], Decimal | None],
     now: str,
-) -> Closing | Later[ClaimedWork]:
+) -> Finalized | Later[ClaimedWork]:
     try:
         dimensions = finalized_dimensions(work, snapshots, price)
     except Undecidable as error:
@@ -304,7 +304,7 @@ def _finalize(
         )
         for place, mark in watermarks(work).items()
     ]
-    return Closing(
+    return Finalized(
         work=work,
         decision=decision,
         fact=fact,
@@ -319,7 +319,7 @@ def _require(
     conflict: Conflict,
     identity: FinalizationReconciliationCaseIdentityReservation,
     now: str,
-) -> Requiring:
+) -> CaseRequired:
     decision = decide(work, conflict, now)
     event = envelope_of(
         case_requested_event(work, decision, identity),
@@ -328,4 +328,4 @@ def _require(
         correlation_id=identity.run_id,
     )
     outcome = OutcomeReconciliationRequired(**quad_fields("billing_finalization_decision", decision.quad()))
-    return Requiring(work, decision, identity, work.finish(outcome, now), event.envelope)
+    return CaseRequired(work, decision, identity, work.finish(outcome, now), event.envelope)

@@ -26,12 +26,12 @@ from oceanway.billing import store_finalization as store
 from oceanway.billing.finalization.claimed import ClaimedWork
 from oceanway.billing.finalization.evaluator import (
     CONFLICT_GATE_CLOSED,
-    Closing,
+    AwaitingEvent,
+    CaseRequired,
     Ending,
     Evaluator,
-    Finishing,
+    Finalized,
     Outcome,
-    Requiring,
 )
 from oceanway.billing.store_finalization import PriceKey
 from oceanway.contracts.errors import OceanWayError, OwnerConflict, Stale
@@ -148,14 +148,14 @@ def _lock_order(ending: Outcome) -> tuple[str, str]:
 
 def write_endings(connection: Connection[Any], endings: Sequence[Ending]) -> None:
     """Write the outcomes in the caller's transaction; `Later` writes nothing."""
-    finishing = [one for one in endings if isinstance(one, Finishing)]
-    if finishing:
-        _ = store.finish_works(connection, [_finished(one) for one in finishing])
-    closing = [one for one in endings if isinstance(one, Closing)]
-    if closing:
-        _ = store.commit_finalizations(connection, [finalization_of(one) for one in closing])
+    awaiting = [one for one in endings if isinstance(one, AwaitingEvent)]
+    if awaiting:
+        _ = store.finish_works(connection, [_finished(one) for one in awaiting])
+    finalized = [one for one in endings if isinstance(one, Finalized)]
+    if finalized:
+        _ = store.commit_finalizations(connection, [finalization_of(one) for one in finalized])
     for one in endings:
-        if isinstance(one, Requiring):
+        if isinstance(one, CaseRequired):
             _ = store.require_reconciliation(
                 connection,
                 decision=one.decision.canonical(),
@@ -167,11 +167,11 @@ def write_endings(connection: Connection[Any], endings: Sequence[Ending]) -> Non
             )
 
 
-def _finished(ending: Finishing) -> store.Finished:
+def _finished(ending: AwaitingEvent) -> store.Finished:
     return store.Finished(ending.finish.canonical(), ending.work.fencing_token, ending.work.fence_revision)
 
 
-def finalization_of(ending: Closing) -> store.Finalization:
+def finalization_of(ending: Finalized) -> store.Finalization:
     """The documents and the lease with which a reservation is finalized."""
     return store.Finalization(
         decision=ending.decision.canonical(),

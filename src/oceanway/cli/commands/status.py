@@ -37,7 +37,7 @@ def status(
     """
     settings = load_settings(config)
     output = Output(as_json=as_json)
-    records = asyncio.run(_look(settings))
+    records = asyncio.run(_read_destinations(settings))
     rows = [_row(database, record) for database, found in records.items() for record in found]
     stuck = stuck_runs(settings, limit)
     runs = [astuple(one) for one in stuck.runs]
@@ -56,7 +56,7 @@ def status(
     return ExitCode.CHECK_FAILED if runs or any(row[4] for row in rows) else ExitCode.DONE
 
 
-async def _look(settings: Settings) -> dict[Database, list[DestinationRecord]]:
+async def _read_destinations(settings: Settings) -> dict[Database, list[DestinationRecord]]:
     from seapost.store import status as store  # noqa: PLC0415 - for this command alone
 
     found: dict[Database, list[DestinationRecord]] = {}
