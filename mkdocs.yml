@@ -76,36 +76,27 @@ nav:
   - Guides:
       - guides/append.md
       - guides/routing.md
-      - guides/schema-evolution.md
       - guides/consumers.md
       - guides/ordering.md
       - guides/webhooks.md
       - guides/nats.md
-      - guides/transports.md
       - guides/runtime.md
       - guides/projections.md
       - guides/testing.md
       - guides/migrate-an-outbox.md
   - Operations:
       - operations/production.md
-      - operations/pgbouncer.md
+      - operations/postgresql.md
       - operations/console.md
       - operations/diagnosis.md
       - operations/monitoring.md
-      - operations/quarantine.md
       - operations/redelivery.md
       - operations/upgrades.md
       - operations/backup.md
-      - operations/single-role.md
-      - operations/maintenance.md
       - operations/retention.md
-      - operations/keys.md
   - Concepts:
       - concepts/lifecycle.md
       - concepts/guarantees.md
-      - concepts/delivery-sets.md
-      - concepts/dispatcher.md
-      - concepts/cutover.md
       - concepts/security.md
   - Reference:
       - Python API: reference/python.md
@@ -118,8 +109,6 @@ nav:
       - reference/glossary.md
   - Benchmarks:
       - benchmarks/results.md
-      - benchmarks/handlers.md
-      - benchmarks/comparison.md
       - benchmarks/scaling.md
       - benchmarks/method.md
   - Verification:
@@ -127,18 +116,13 @@ nav:
       - verification/field-cases.md
   - Orbit:
       - orbit/overview.md
-      - how-to/run-orbit.md
+      - orbit/running.md
+      - orbit/sdk.md
       - orbit/operations.md
-      - orbit/console.md
-      - orbit/proxy.md
-      - api/subscriptions.md
-      - HTTP endpoints: reference/orbit-http.md
-      - WebSocket protocol: reference/orbit-events-v1.md
-      - sdk/event-consumer.md
-      - sdk/task-runner.md
-      - examples/result-inbox.md
-      - CLI: reference/orbit-cli.md
-      - reports/phase-3-result-subscription-core.md
+      - orbit/api.md
+      - HTTP endpoints: orbit/endpoints.md
+      - WebSocket protocol: orbit/websocket.md
+      - CLI: orbit/cli.md
   - OceanWay:
       - oceanway/overview.md
       - oceanway/api.md

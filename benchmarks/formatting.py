@@ -18,6 +18,11 @@ def quantity(value: float | None, unit: str = "") -> str:
     return number + unit if unit.startswith("/") else f"{number} {unit}".strip()
 
 
+def ratio(value: float | None, reference: float | None = 1) -> str:
+    """A quotient to two significant digits, because repetitions vary by more than a third digit would show."""
+    return quantity(float(f"{value / reference:.2g}") if value and reference else None, "×")
+
+
 def spread(values: Sequence[float], unit: str = "") -> str:
     """The median and, of several values, the range: `1,200/s (1,100–1,250)`."""
     return quantity(statistics.median(values) if values else None, unit) + extremes(values)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from benchmarks.entrants import APPEND_ONE, LATENCY, PGQUEUER, SEAPOST
-from benchmarks.formatting import quantity, table
+from benchmarks.formatting import quantity, ratio, table
 from benchmarks.handlers import measure
 from benchmarks.results import Results
 
@@ -18,7 +18,7 @@ DRAINS: Final = {
 }
 PRODUCERS: Final = {
     APPEND_ONE: ("Append, 1 per transaction, psycopg", "/s"),
-    LATENCY: ("Append to handler, p50, psycopg", "ms"),
+    LATENCY: ("Latency from append to handler, p50 (lower is better)", "ms"),
 }
 
 
@@ -36,5 +36,4 @@ def summary(results: Results) -> str:
 
 
 def _row(text: str, unit: str, ours: float | None, theirs: float | None) -> tuple[str, ...]:
-    ratio = float(f"{ours / theirs:.2g}") if ours and theirs else None
-    return text, quantity(ours, unit), quantity(theirs, unit), quantity(ratio, "×")
+    return text, quantity(ours, unit), quantity(theirs, unit), ratio(ours, theirs)

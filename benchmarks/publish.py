@@ -1,4 +1,4 @@
-"""`make bench-publish`: generate the benchmark pages, the chart and the README's table from the last full run."""
+"""`make bench WHAT=publish`: generate the figures of the manual and the README from the last full run."""
 
 from __future__ import annotations
 
@@ -10,13 +10,12 @@ from typing import Final
 from benchmarks import capacity, headline, report
 from benchmarks.chart import chart
 from benchmarks.entrants import ROOT
-from benchmarks.handlers import report as handler_report
 from benchmarks.report import CHART
 from benchmarks.results import Results
 
 BUILT: Final = ROOT / "build" / "bench"
-BEGIN: Final = "<!-- begin: make bench-publish -->"
-END: Final = "<!-- end: make bench-publish -->"
+BEGIN: Final = "<!-- begin: make bench WHAT=publish -->"
+END: Final = "<!-- end: make bench WHAT=publish -->"
 
 
 class NothingToPublish(Exception):
@@ -24,7 +23,7 @@ class NothingToPublish(Exception):
 
 
 def write(results: Results, folder: Path) -> None:
-    """Save the raw figures, then the pages made from them."""
+    """Save the raw figures, then the pages made from them. The page of goals is written only here."""
     results.save(folder)
     for name, text in _pages(results).items():
         _ = (folder / name).write_text(text, encoding="utf-8")
@@ -44,9 +43,9 @@ def publish(built: Path, root: Path, *, force: bool = False) -> list[Path]:
     if results.pending and not force:
         raise NothingToPublish(f"the run is incomplete; run `python -m benchmarks {' '.join(results.pending)}` first")
     pages, folder = _pages(results), root / "docs" / "benchmarks"
+    figures = pages["results.md"].replace(f"]({CHART})", f"](../assets/{CHART})")
     files = {
-        folder / "handlers.md": pages["handlers.md"],
-        folder / "comparison.md": pages["comparison.md"].replace(f"]({CHART})", f"](../assets/{CHART})"),
+        folder / "results.md": _filled(folder / "results.md", figures),
         folder / "scaling.md": _filled(folder / "scaling.md", pages["scaling.md"]),
         root / "docs" / "assets" / CHART: pages[CHART],
         root / "README.md": _filled(root / "README.md", headline.summary(results)),
@@ -61,8 +60,8 @@ def _pages(results: Results) -> dict[str, str]:
     if results.components:
         scaling = f"{results.provenance}\n\n{capacity.figures(results.components)}"
     return {
-        "handlers.md": handler_report.page(results),
-        "comparison.md": report.page(results),
+        "results.md": report.page(results),
+        "goals.md": report.goals_page(results),
         "scaling.md": scaling,
         CHART: chart(results),
     }

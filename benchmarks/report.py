@@ -1,4 +1,4 @@
-"""The report of a run, as a page: goals, systems beside each other, where we lose, and everything that was chosen."""
+"""The pages of a run: its results for the manual, and its goals for developers."""
 
 from __future__ import annotations
 
@@ -6,16 +6,26 @@ from collections.abc import Iterable, Sequence
 
 from benchmarks.contest import LESS_IS_BETTER, WORKER_CPU, Measured
 from benchmarks.entrants import APPENDS, ASYNCPG, DRAIN, DRAIN_TWO, LATENCY, SEAPOST
-from benchmarks.formatting import quantity, spread, table
-from benchmarks.goals import Goal, goals
+from benchmarks.formatting import quantity, ratio, spread, table
+from benchmarks.goals import goals
+from benchmarks.handlers import report as handler_report
 from benchmarks.orbit.chapter import chapter
 from benchmarks.results import Results, median
 from seapost.harness.percentiles import percentile
 
 CHART = "bench.svg"
+OPENING = (
+    "Ranges are in parentheses. Absolute rates can vary twofold between runs, so compare within one table, and treat "
+    "figures with overlapping ranges as equal. Seapost's figures include inbox receipts and per-destination delivery "
+    "records, which the other systems do not keep."
+)
 LEGEND = (
-    "Ranges are in parentheses. Handlers are empty and run in the worker; Seapost's consumer shares the outbox "
-    "database. Appends run from building the object to COMMIT, and latency from building the object to the handler."
+    "Handlers are empty and run in an embedded worker; Seapost's consumer shares the outbox database. A second "
+    "destination adds rows to each append, so where its median is higher, the difference is variation between runs."
+)
+DECAY_LEGEND = (
+    "One session claims, receives and acknowledges batches of 100, in slices that alternate with a control database. "
+    "Rates are medians of the slices."
 )
 COLUMNS = (*APPENDS, DRAIN, DRAIN_TWO, WORKER_CPU, LATENCY)
 HEADS = {LATENCY: "latency, p50", WORKER_CPU: "worker CPU per delivery"}
@@ -23,47 +33,39 @@ UNITS = {LATENCY: "ms", WORKER_CPU: "µs"}
 
 
 def page(results: Results) -> str:
-    """The report in Markdown."""
+    """The results in Markdown, without goals."""
     parts = [
-        "# Comparison with other systems",
-        _opening(results),
+        f"{results.provenance} {OPENING}",
         f"![Appends, drains and latency of every system]({CHART})",
-        "## Goals",
-        _goals(goals(results)),
-        "## Throughput and latency",
+        "## Handlers",
+        handler_report.section(results.handlers),
+        "## Other systems",
         LEGEND,
         systems_table(results.systems),
-        "## Where other systems are faster",
         _losses(results),
         "## Large tables and old snapshots",
+        DECAY_LEGEND,
         _decay(results),
+        _snapshot(results),
         "## Concurrent producers",
         _producers(results),
         "## Counters",
         _counters(results),
+        _cost(results),
         "## Orbit",
         "Not measured." if results.orbit is None else chapter(results.orbit),
         "## Versions and settings",
         _entrants(results.systems),
-        "## Machine and server",
-        table(("property", "value"), [*results.machine.items(), *results.server.items()]),
+        table(("machine and server", "value"), [*results.machine.items(), *results.server.items()]),
         _failures(results),
     ]
-    return "\n\n".join(part for part in parts if part) + "\n"
+    return "\n\n".join(part for part in parts if part)
 
 
-def _opening(results: Results) -> str:
-    return (
-        f"{results.provenance} All systems take turns on one server, and all Python systems use the same interpreter. "
-        "Absolute rates can vary twofold between runs, so compare within one table. Seapost's figures include inbox "
-        "receipts and per-destination delivery records, which the other systems do not keep. "
-        "[Handler benchmarks](handlers.md) has the figures for handlers that write, wait and fail, and "
-        "[Benchmark method](method.md) describes the workloads."
-    )
-
-
-def _goals(rows: Sequence[Goal]) -> str:
-    return table(("goal", "target", "measured", "result"), [(one.text, *one.cells) for one in rows])
+def goals_page(results: Results) -> str:
+    """Every goal with its measurement, in Markdown."""
+    others = table(("goal", "target", "measured", "result"), [(one.text, *one.cells) for one in goals(results)])
+    return f"# Goals\n\n{results.provenance}\n\n{handler_report.results_table(results.handlers)}\n\n{others}\n"
 
 
 def systems_table(systems: Sequence[Measured]) -> str:
@@ -101,20 +103,13 @@ def losses(results: Results) -> list[tuple[str, str, float, str, float]]:
 
 
 def _losses(results: Results) -> str:
-    rows = [
-        (
-            workload,
-            rival,
-            quantity(theirs, UNITS.get(workload, "/s")),
-            f"{quantity(ours, UNITS.get(workload, '/s'))} ({form})",
-            f"{max(theirs, ours) / min(theirs, ours):.2f} ×",
-        )
-        for workload, rival, theirs, form, ours in losses(results)
-    ]
-    if not rows:
+    rivals: dict[str, list[str]] = {}
+    for workload, rival, theirs, _, ours in losses(results):
+        rivals.setdefault(workload, []).append(f"{rival} {ratio(max(theirs, ours), min(theirs, ours))}")
+    if not rivals:
         return "No other system beat Seapost in any workload of this run."
-    return "Every median that is better than Seapost's with either producer driver.\n\n" + table(
-        ("workload", "system", "its result", "Seapost", "ratio"), rows
+    return "These systems have a better median than Seapost with either producer driver:\n\n" + table(
+        ("workload", "system and factor"), [(workload, ", ".join(found)) for workload, found in rivals.items()]
     )
 
 
@@ -124,8 +119,28 @@ def _decay(results: Results) -> str:
         f"{results.settings.rows:,} pending events": results.waiting,
         f"snapshot held for {results.settings.churn:,} deliveries": results.old_snapshot,
     }
-    rows = [(name, spread(one.rates, "/s"), spread(one.control_rates, "/s")) for name, one in cases.items() if one]
-    return table(("one session, batch 100, shared database", "deliveries", "control"), rows)
+    rows = [
+        (name, spread(one.rates, "/s"), spread(one.control_rates, "/s"), ratio(one.claim))
+        for name, one in cases.items()
+        if one
+    ]
+    return table(("case", "median rate", "control's median rate", "median claim time, against control"), rows)
+
+
+def _snapshot(results: Results) -> str:
+    found = results.old_snapshot
+    if found is None:
+        return ""
+    return (
+        f"With the snapshot held, the overall rate was {ratio(found.rate)} the control's; unlike the median, it "
+        f"includes slices that stalled. The median settle time was {ratio(found.settle)} the control's."
+    )
+
+
+def _cost(results: Results) -> str:
+    if results.cost is None:
+        return ""
+    return f"Claim and settle take {ratio(results.cost.claim_settle, results.cost.raw)} the server CPU of raw SQL."
 
 
 def _producers(results: Results) -> str:
@@ -133,9 +148,9 @@ def _producers(results: Results) -> str:
     if found is None:
         return "Not measured."
     rows = [
-        ("NOTIFY disabled", f"{found.never:,.0f}", "1.00"),
-        ("default, dispatcher busy", f"{found.shipped:,.0f}", f"{found.shipped / found.never:.2f}"),
-        ("default, dispatcher always idle", f"{found.asleep:,.0f}", f"{found.asleep / found.never:.2f}"),
+        ("NOTIFY disabled", f"{found.never:,.0f}", ratio(1)),
+        ("default, dispatcher busy", f"{found.shipped:,.0f}", ratio(found.shipped, found.never)),
+        ("default, dispatcher always idle", f"{found.asleep:,.0f}", ratio(found.asleep, found.never)),
     ]
     return table(("32 clients, 1 event per transaction", "events/s", "ratio"), rows)
 

@@ -1,4 +1,4 @@
-"""The goals of the handler workloads, and their page."""
+"""The tables of the handler workloads, with and without their goals."""
 
 from __future__ import annotations
 
@@ -6,10 +6,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from benchmarks.formatting import quantity, spread, table
+from benchmarks.formatting import quantity, ratio, spread, table
 from benchmarks.goals import Goal, compared
 from benchmarks.handlers.measure import PGQUEUER, SEAPOST, Comparison
-from benchmarks.results import Results
 
 CONNECTIONS: Final = 16
 """The inbox's default pool size; stated here so that a smaller default cannot lower the goal."""
@@ -17,31 +16,18 @@ POOL_SHARE_MIN: Final = 0.75
 MEMORY_MIB_MAX: Final = 300
 
 OPENING: Final = (
-    "Each backlog is drained by one `seapost dispatch` process at default settings, and by one "
-    "PgQueuer process running the same handler on the same server. Ranges are in parentheses. See "
-    "[Benchmark method](method.md) and the [versions](comparison.md#versions-and-settings)."
+    "One `seapost dispatch` process at default settings drains each backlog, and so does one PgQueuer process with "
+    "the same handler. The ratio is Seapost's rate divided by PgQueuer's."
 )
 LEGEND: Final = (
-    "A Seapost handler that waits inside its transaction holds a connection, so its rate cannot exceed the pool limit: "
-    f"{CONNECTIONS} connections ÷ wait. PgQueuer holds no connection while it waits and writes no receipt. It runs on "
-    "uvloop with asyncpg's default pool and batches of 100 (500 for the no-op). By default it does not retry a failed "
-    "job; Seapost does. Memory is the dispatcher's peak resident set. Runs per event counts Seapost's handler calls "
-    "that returned, including those that were rolled back. PgQueuer always runs its handler in the worker, one job per "
-    "call, in the queue's database; rows that differ only for Seapost share its measurement."
+    "A Seapost handler that waits inside its transaction holds a connection, so its rate cannot exceed "
+    f"{CONNECTIONS} connections ÷ wait. PgQueuer holds no connection while it waits. It runs with asyncpg's default "
+    "pool and batches of 100 (500 for an empty handler), and by default does not retry a failed job; Seapost does. "
+    "It always runs its handler in the worker, one job per call, in the queue's database, so rows that differ only "
+    "for Seapost share its measurement. Runs per event counts Seapost's handler calls that returned, including those "
+    "that were rolled back."
 )
-HEADS: Final = (
-    "workload",
-    "handler",
-    "transport",
-    "consumer database",
-    "events",
-    SEAPOST,
-    PGQUEUER,
-    "runs per event",
-    "target",
-    "measured",
-    "result",
-)
+HEADS: Final = ("workload", "handler", "transport", "consumer database", "events", SEAPOST, PGQUEUER, "runs per event")
 
 
 def goal(comparison: Comparison) -> Goal:
@@ -59,13 +45,23 @@ def goal(comparison: Comparison) -> Goal:
 
 
 def results_table(comparisons: Sequence[Comparison]) -> str:
-    """One row for each workload."""
-    return table(HEADS, map(_row, comparisons))
+    """One row for each workload, with its goal."""
+    return table((*HEADS, "target", "measured", "result"), [(*_row(one), *goal(one).cells) for one in comparisons])
 
 
-def page(results: Results) -> str:
-    """The page in Markdown."""
-    return f"# Handler benchmarks\n\n{results.provenance} {OPENING}\n\n{results_table(results.handlers)}\n\n{LEGEND}\n"
+def section(comparisons: Sequence[Comparison]) -> str:
+    """The manual's section, without goals. It leaves the empty in-process drain to the table of all systems."""
+    rows = [(*_row(one), _outcome(one)) for one in comparisons if one.workload.name != "no-op"]
+    return f"{OPENING}\n\n{table((*HEADS, 'ratio, or peak memory'), rows)}\n\n{LEGEND}"
+
+
+def _outcome(comparison: Comparison) -> str:
+    result = goal(comparison)
+    if result.failed:
+        return "did not finish"
+    if comparison.workload.is_memory:
+        return quantity(result.measured, result.unit)
+    return ratio(comparison.rate(SEAPOST), comparison.rate(PGQUEUER))
 
 
 def _row(comparison: Comparison) -> tuple[str, ...]:
@@ -80,7 +76,6 @@ def _row(comparison: Comparison) -> tuple[str, ...]:
         _cell(comparison, SEAPOST),
         _cell(comparison, PGQUEUER),
         quantity(sum(one.returns for one in drains) / done if done else None),
-        *goal(comparison).cells,
     )
 
 

@@ -1,7 +1,7 @@
-"""Writes the reference pages from the code: Python API, commands, settings, errors, metrics, SQL functions.
+"""Generates the reference pages from the code: Python API, commands, settings, errors, metrics, SQL functions.
 
-MkDocs calls `on_pre_build`; `python docs/.hooks/reference.py` does the same without it. The pages are committed, so
-that they can be read where the code is read, and a test says when they are not current.
+MkDocs calls `on_pre_build`; `python docs/.hooks/reference.py` does the same without MkDocs. The pages are committed so
+that they can be read in the repository, and a test fails when they are stale.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from seapost.telemetry import catalog
 from seapost.telemetry.catalog import LogEvent, Metric
 
 Parsed = Any
-"""Commands and parameters as typer's parser, whose classes are private, holds them."""
+"""A command or parameter of typer's parser, whose classes are private."""
 
 ROOT: Final = Path(__file__).resolve().parents[2]
 PAGES: Final = ROOT / "docs" / "reference"
@@ -49,12 +49,12 @@ OUTPUT: Final = (
 
 
 def pages() -> dict[str, str]:
-    """The pages by file name."""
+    """The pages by path, relative to `docs/reference`."""
     writers: dict[str, Callable[[], Iterator[str]]] = {
         "python.md": python_api,
         "cli.md": _cli,
         "oceanway-cli.md": _oceanway_cli,
-        "orbit-cli.md": _orbit_cli,
+        "../orbit/cli.md": _orbit_cli,
         "settings.md": _settings,
         "errors.md": _errors,
         "metrics.md": _metrics,
@@ -64,7 +64,7 @@ def pages() -> dict[str, str]:
 
 
 def on_pre_build(**_: object) -> None:
-    """Write what changed, before MkDocs looks for pages; what did not is left alone, or `serve` would never rest."""
+    """Write only the pages that changed, because `mkdocs serve` rebuilds after every write."""
     for name, text in pages().items():
         path = PAGES / name
         if not path.is_file() or path.read_text(encoding="utf-8") != text:
@@ -354,7 +354,7 @@ def _table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> Iterator[st
 
 
 def _cell(text: str) -> str:
-    """Table text: no bar ends the cell, and what looks like a tag is only shown; code spans show it by themselves."""
+    """Escape bars and HTML tags for a table cell. Tags in code spans need no escaping."""
     escaped = text.replace("|", "\\|")
     return escaped if "`" in text else escaped.replace("<", "&lt;")
 

@@ -35,6 +35,12 @@ FOREIGN_FLAGS = {"--no-deps", "--no-owner", "--seapost-dsn"}  # of pip, pg_resto
 each_page = pytest.mark.parametrize("page", PAGES, ids=relative)
 
 
+def test_the_manual_has_at_most_60_pages():
+    """Decisions and specifications do not count. At the limit, merge pages before adding one."""
+    pages = [page.relative_to(ROOT / "docs") for page in ROOT.glob("docs/**/*.md")]
+    assert 0 < len([page for page in pages if page.parts[0] not in {"decisions", "spec"}]) <= 60
+
+
 @cache
 def _programs():
     return {"seapost": get_command(program()), "orbit": get_command(orbit), "oceanway": get_command(oceanway)}

@@ -1,4 +1,4 @@
-"""The code of the documentation, run as it stands: a page that lies fails here."""
+"""Runs the marked code blocks of the manual as printed."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def test_a_page_runs_against_a_producers_database(page: Path, folder: Path, data
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("page", TUTORIALS, ids=_name)
 def test_a_tutorial_runs_from_nothing(page: Path, folder: Path) -> None:
-    """A reader with an empty folder who types what the tutorial says gets where it says."""
+    """Starting in an empty folder, the tutorial's commands give the results that it describes."""
     with PageRun(page, folder) as run:
         run.run()
 

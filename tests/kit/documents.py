@@ -1,4 +1,4 @@
-"""Pages whose code is run as it stands: what to do with a block says the HTML comment before it.
+"""Runs the code blocks of a page. The HTML comment before a block says what to do with it.
 
 | Comment | The block |
 |---|---|
@@ -68,7 +68,7 @@ class Block:
 
 
 def blocks_of(page: Path) -> list[Block]:
-    """The blocks of a page that carry an order, from top to bottom."""
+    """The blocks of a page that have such a comment, from top to bottom."""
     content = page.read_text(encoding="utf-8")
     found: list[Block] = []
     for match in _BLOCK.finditer(content):
@@ -216,7 +216,7 @@ class PageRun:
 
 
 class _Process:
-    """A command in the background; ended as a person would, with the signal that lets it finish."""
+    """A background command, stopped with SIGTERM."""
 
     def __init__(self, process: subprocess.Popen[str]) -> None:
         self._process = process

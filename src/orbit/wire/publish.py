@@ -13,7 +13,7 @@ from orbit.wire.schema import frame_schema_text
 DOCUMENTS: Final[Mapping[str, Callable[[], str]]] = {
     "schemas/orbit.events.v1.schema.json": frame_schema_text,
     "schemas/orbit.events.v1.asyncapi.json": asyncapi_text,
-    "reference/orbit-events-v1.md": reference_page,
+    "orbit/websocket.md": reference_page,
 }
 """Maps each path below `docs` to the function that generates its text."""
 

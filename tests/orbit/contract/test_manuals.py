@@ -12,12 +12,12 @@ from orbit.server.http.operations import OPERATIONS
 from tests.kit.tree import ROOT
 
 DOCS: Final = ROOT / "docs"
-MANUAL: Final = "api/subscriptions.md"
-SDK: Final = "sdk/event-consumer.md"
-INBOX: Final = "examples/result-inbox.md"
+MANUAL: Final = "orbit/api.md"
+SDK: Final = "orbit/sdk.md"
+RUNNING: Final = "orbit/running.md"
 OPERATING: Final = "orbit/operations.md"
-REPORT: Final = "reports/phase-3-result-subscription-core.md"
-OURS: Final = (MANUAL, SDK, INBOX, OPERATING, REPORT, "orbit/overview.md")
+REPORT: Final = "orbit/overview.md"
+OURS: Final = (MANUAL, SDK, RUNNING, OPERATING, REPORT)
 
 # Requirement, page, and what the page must say, as patterns over its text on one line.
 STATEMENTS: Final = (
@@ -27,9 +27,9 @@ STATEMENTS: Final = (
     ("orbit:MAT-10", MANUAL, (r"deleted only by", r"keeps using database space")),
     ("orbit:MAT-11", OPERATING, (r"deletes nothing until you set a policy", r"never skips results silently")),
     ("orbit:MIG-11", MANUAL, (r"beginning of the result journal, not of the system", r"are not backfilled")),
-    ("orbit:MIG-11", OPERATING, (r"does not cover tasks that finished before the migration",)),
-    ("orbit:MIG-05", OPERATING, (r"Stop the write nodes.*Apply the migration.*Start the new version",)),
-    ("orbit:MIG-07", OPERATING, (r"Old and new writers must not run at the same time",)),
+    ("orbit:MIG-11", RUNNING, (r"does not cover tasks that finished before the migration",)),
+    ("orbit:MIG-05", RUNNING, (r"Stop the write nodes.*Apply the migration.*Start the new version",)),
+    ("orbit:MIG-07", RUNNING, (r"Old and new writers must not run at the same time",)),
     ("orbit:LSE-15", MANUAL, (r"may look `LEASED` past its deadline", r"no sweeper", r"next claim")),
     ("orbit:LSE-16", MANUAL, (r"durably stored or processed the result", r"grants no right")),
     (
@@ -55,7 +55,7 @@ STATEMENTS: Final = (
     ("orbit:SRC-03", SDK, (r"needs_review", r"neither|not (?:a )?success")),
     ("orbit:SDK-16", SDK, (r"at least once", r"exactly.once", r"(?i)inbox", r"LEASED", r"cursor", r"needs_review")),
     ("orbit:LSE-37", SDK, (r"(?i)long(?:er)? work|longer than",)),
-    ("orbit:EXM-02", INBOX, (r"one local transaction", r"only then does the consumer send the ACK")),
+    ("orbit:EXM-02", SDK, (r"one local transaction", r"only then does the consumer send the ACK")),
 )
 
 
@@ -94,7 +94,7 @@ def test_no_manual_promises_what_cannot_be_kept(page: str) -> None:
 @pytest.mark.req("orbit:ERR-03")
 def test_the_manual_names_every_code_of_http() -> None:
     """Each code with its status, so that a client can decide on it."""
-    text = (DOCS / MANUAL).read_text(encoding="utf-8")
+    text = (DOCS / "orbit/endpoints.md").read_text(encoding="utf-8")
     for code, facts in CODES.items():
         assert facts.status is None or f"| `{code}` | {facts.status} |" in text
 

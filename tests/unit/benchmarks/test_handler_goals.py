@@ -39,3 +39,10 @@ def test_a_missing_broker_is_skipped_and_a_failure_stops_no_other_row(monkeypatc
     http, nats = measure.compare("malformed", [WORKLOADS["http"], WORKLOADS["nats"]], print, scale=1, repetitions=2)
     assert (report.goal(http).met, report.goal(nats).met) == (False, None)
     assert "| NATS | separate | 30,000 | not run: nats-server is not installed |" in report.results_table([nats])
+
+
+def test_the_manual_compares_with_pgqueuer_instead_of_a_goal():
+    """A waiting handler is not measured against the pool limit there, and an unfinished backlog gets no ratio."""
+    text = report.section([_comparison("wait-20ms"), _comparison("memory"), _comparison("http", done=599)])
+    last_cells = [line.split(" | ")[-1] for line in text.splitlines() if line.startswith("| `")]
+    assert last_cells == ["1.2 × |", "150 MiB |", "did not finish |"]

@@ -1,4 +1,4 @@
-"""The report hides nothing: who did not run, what was missed, and where a rival leads."""
+"""The report names absent systems, missed goals and the workloads where a rival leads."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def test_a_goal_says_what_was_measured_and_by_how_much() -> None:
 def test_every_row_where_a_rival_leads_is_listed() -> None:
     """Only the append is lost, to our best form of that workload."""
     assert report.losses(_results()) == [(APPEND_ONE, "pgqueuer", 700.0, SEAPOST.name, 600.0)]
-    assert "| append 1/tx | pgqueuer | 700/s | 600/s (" in report.page(_results())
+    assert "| append 1/tx | pgqueuer 1.2 × |" in report.page(_results())
 
 
 def test_the_page_names_who_did_not_run() -> None:
@@ -75,7 +75,8 @@ def test_only_a_complete_full_run_is_published(tmp_path: Path) -> None:
     built, pages, readme = tmp_path / "built", tmp_path / "docs/benchmarks", tmp_path / "README.md"
     pages.mkdir(parents=True)
     (tmp_path / "docs/assets").mkdir()
-    (pages / "scaling.md").write_text(BEGIN + END)
+    for name in ("results.md", "scaling.md"):
+        (pages / name).write_text(BEGIN + END)
     readme.write_text("no markers")
     for results, reason in (
         (None, "there is no report"),
@@ -87,11 +88,13 @@ def test_only_a_complete_full_run_is_published(tmp_path: Path) -> None:
             write(results, built)
         with pytest.raises(NothingToPublish, match=reason):
             publish(built, tmp_path)
-    assert not (pages / "comparison.md").exists()
+    assert (pages / "results.md").read_text() == BEGIN + END
     readme.write_text(f"above{BEGIN}stale{END}below")
     files = {path.name: path.read_text(encoding="utf-8") for path in publish(built, tmp_path)}
-    assert "](../assets/bench.svg)" in files["comparison.md"]
-    assert "| 16,000/s (4,000–20,000) |" in files["comparison.md"]
+    assert "](../assets/bench.svg)" in files["results.md"]
+    assert "| 16,000/s (4,000–20,000) |" in files["results.md"]
+    assert "**missed**" in (built / "goals.md").read_text(encoding="utf-8")
+    assert not any("missed" in text for text in files.values())
     assert files["bench.svg"].startswith("<svg")
     assert "| 600/s | 700/s | 0.86 × |" in files["README.md"]
     assert re.findall("above|stale|below", files["README.md"]) == ["above", "below"]

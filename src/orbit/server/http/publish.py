@@ -12,7 +12,7 @@ from orbit.server.http.reference import reference_page
 
 DOCUMENTS: Final[Mapping[str, Callable[[], str]]] = {
     "schemas/orbit.openapi.json": published_text,
-    "reference/orbit-http.md": reference_page,
+    "orbit/endpoints.md": reference_page,
 }
 """Maps each path below `docs` to the function that generates its text."""
 
