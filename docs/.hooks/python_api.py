@@ -40,7 +40,22 @@ MODULES: Final[dict[str, tuple[str, ...] | None]] = {
     "orbit.sdk": None,
     "oceanway.client": None,
 }
-"""The documented names of each module; None stands for its `__all__`."""
+"""The documented names of each module; None stands for its `__all__`, without `INTERNAL`."""
+
+INTERNAL: Final = frozenset(
+    {
+        "ActionsOption",
+        "AllowHostOption",
+        "HostOption",
+        "PayloadsOption",
+        "PortOption",
+        "PrefixOption",
+        "audit_findings",
+        "require_extra",
+        "serving_in_background",
+    }
+)
+"""Names that are exported only for the commands of Orbit and OceanWay."""
 
 LINE_CHARACTERS_MAX: Final = 88
 _SECTION: Final = re.compile(r"^(Args|Attributes|Raises|Returns|Yields):\n((?: {4}.*\n?)+)", re.MULTILINE)
@@ -54,8 +69,8 @@ def python_api() -> Iterator[str]:
     yield "# Python API"
     yield ""
     yield "Generated from docstrings. [Errors](errors.md) lists every Seapost exception with its SQLSTATE."
-    yield "Import exceptions from `seapost.errors`. Each package directly below `seapost` declares its public names in"
-    yield "`__all__`. Those not described here are lower-level parts for services such as Orbit and OceanWay."
+    yield "Import exceptions from `seapost.errors`. Other exported names stay importable for compatibility,"
+    yield "but applications do not need them unless a guide uses them."
     yield "\n<!-- fmt:off -->"  # ruff formats code blocks in Markdown
     for path in MODULES:
         yield f"\n## {path}"
@@ -69,7 +84,7 @@ def python_api() -> Iterator[str]:
 
 def _members(path: str) -> dict[str, type]:
     module = importlib.import_module(path)
-    return {name: getattr(module, name) for name in MODULES[path] or module.__all__}
+    return {name: getattr(module, name) for name in MODULES[path] or module.__all__ if name not in INTERNAL}
 
 
 def _member(member: type) -> Iterator[str]:
