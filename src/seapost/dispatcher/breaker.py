@@ -100,7 +100,7 @@ class Breaker:
         return self._epoch
 
     def succeeded(self, epoch: int) -> None:
-        """The consumer answered."""
+        """Record a call that the consumer answered."""
         if epoch != self._epoch:
             return
         self.last_call_failed = False
@@ -113,9 +113,9 @@ class Breaker:
         self._answered()
 
     def failed(self, epoch: int, *, lone_retry: bool = False) -> None:
-        """The call as a whole failed.
+        """Record a call that failed as a whole.
 
-        A delivery that fails again, alone, accuses itself: while the breaker is closed it does not count.
+        While the breaker is closed, a failed retry of a single delivery is not counted: its event is the likely cause.
         """
         if epoch != self._epoch:
             return

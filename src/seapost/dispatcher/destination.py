@@ -1,4 +1,4 @@
-"""One destination of a dispatcher: its settings, its transport, and the lanes that serve it apart from all others."""
+"""One destination of a dispatcher: its settings, its transport and its dedicated delivery loops."""
 
 from __future__ import annotations
 
@@ -71,10 +71,10 @@ class DestinationLoops:
         context.metrics.declare_destination(settings.name)
 
     def nudge(self) -> None:
-        """Something may be due, or the order to stop has come."""
+        """Wake the claim loop, because a delivery may be due or shutdown has begun."""
         self._wake.nudge()
 
     def sweep(self) -> None:
-        """Look everywhere, now: notifications may have been lost (F72)."""
+        """Scan the whole queue now, because notifications may have been lost (F72)."""
         self._claimer.sweep()
         self._wake.nudge()

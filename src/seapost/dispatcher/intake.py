@@ -1,9 +1,8 @@
-"""The claim turn of one destination: its lanes come here for the next batch, one at a time.
+"""Claims batches for the lanes of one destination, one lane at a time.
 
-Authority: who holds the turn claims, sleeps and wakes for all lanes; so hint, breaker, rate limit and declaration
-have one user.
-States: turn free → held (claim, or rest until something is due) → a batch is handed out and the turn is free again.
-Failures: what a claim raises is logged and tried again after a jittered backoff; the order to stop ends the wait.
+The lane that holds the lock claims, or sleeps until a delivery is due, and releases the lock when it has a batch. So
+only one lane at a time uses the claim hint, the breaker, the rate limit and the sleep registration.
+A failed claim is logged and retried after a backoff with jitter. Shutdown interrupts the wait.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ _LOG: Final = get_logger("seapost.dispatcher")
 
 
 class Intake:
-    """Hands out batches of one destination until the order to stop."""
+    """Provides the batches of one destination until shutdown."""
 
     def __init__(
         self,
@@ -79,14 +78,14 @@ class Intake:
             return None
 
     def finished(self, batch: Batch) -> None:
-        """A batch is settled; its lane is free again."""
+        """Record that a batch is settled and its lane is free."""
         self._working -= 1
         self._claimer.finished(batch)
         if batch.suspects:
-            self._wake.nudge()  # the next suspects may go out, and another lane may be resting with the turn
+            self._wake.nudge()  # more suspects can be claimed now, and the lane with the lock may be asleep
 
     async def _try(self) -> Batch | None:
-        """One claim, or one wait for a reason to claim."""
+        """Claim once, or wait until a claim may succeed."""
         if self._was_partial:
             self._was_partial = False
             await self._wake.caught_up()
@@ -101,7 +100,7 @@ class Intake:
             with self._context.watching(f"claim {self._settings.name}"):
                 claiming = self._claimer.run_once(limit, probing=self._breaker.state is BreakerState.HALF_OPEN)
                 batch = await spans.claim(self._settings.name, claiming)
-        except Exception as error:  # noqa: BLE001 - whatever it is, the destination goes on
+        except Exception as error:  # noqa: BLE001 - no error may stop the destination
             self._breaker.abandoned(epoch)
             self._failures += 1
             _LOG.warning(LogEvent.CLAIM_FAILED, destination=self._settings.name, exc_info=error)

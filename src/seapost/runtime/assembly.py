@@ -1,11 +1,10 @@
-"""What `dispatch` and `serve` put together: pools, inboxes and transports, each opened and closed in order.
+"""Opens and closes the pools, inboxes and transports of `dispatch` and `serve`.
 
-Connections of one process (F79). `dispatch`: one for each lane of each destination, one to renew, one to recover, one
-that listens and, with a monitor, one for its figures; with `--app`, those of `serve` besides. `serve`:
-`consumer.pool_size` (16 by default) for the registry, reads and async handlers, and as many again for plain functions.
-Several inboxes of a process divide that evenly, with at least two each: one whose handlers hang waits for its own
-connections and never for another's (F23). `pool_size` of a section lowers what its process may use; work then waits for
-a free connection.
+Connections per process (F79): `dispatch` uses one per lane of each destination, one each for lease renewal, recovery
+and LISTEN, and one for metrics if the monitor is on. With `--app`, it also uses those of `serve`. `serve` uses
+`consumer.pool_size` (16 by default) for the registry, reads and async handlers, and as many again for sync handlers.
+Inboxes share these evenly, with at least two each, so a hung inbox cannot exhaust another's connections (F23).
+A section's `pool_size` lowers the process's limit; work then waits for a free connection.
 """
 
 from __future__ import annotations
@@ -48,14 +47,13 @@ BACKOFF_MAX_SECONDS: Final = 5.0
 
 
 async def wait_for_database(database: DatabaseSettings, section: str, *, wait_seconds: float) -> str:
-    """Return the connection string once the database answers and holds this release's schema.
+    """Return the connection string once the database is reachable and has this release's schema.
 
-    A database that refuses is asked again after a growing, jittered delay, so that many processes that start together
-    do not come back together (F79).
+    Retries use backoff with jitter, so that processes that start together do not reconnect together (F79).
 
     Raises:
-        psycopg.OperationalError: it did not answer within `wait_seconds`; what it said last.
-        SchemaMissing, SchemaNewer, MigrationChanged: it holds another schema.
+        psycopg.OperationalError: the last connection error, after `wait_seconds`.
+        SchemaMissing, SchemaNewer, MigrationChanged: the schema does not match this release.
     """
     dsn = dsn_of(database, section)
     deadline = asyncio.get_running_loop().time() + wait_seconds
@@ -84,7 +82,7 @@ async def wait_for_database(database: DatabaseSettings, section: str, *, wait_se
 async def opened_inboxes(
     inboxes: Sequence[Inbox], database: DatabaseSettings, dsn: str
 ) -> AsyncGenerator[list[Receiving]]:
-    """The inboxes, each with pools of its own to their database."""
+    """Open the inboxes, each with its own connection pools."""
     size = database.pool_size or CONSUMER_POOL_SIZE
     if len(inboxes) > 1:
         size = max(INBOX_POOL_SIZE_MIN, size // len(inboxes))
@@ -124,10 +122,10 @@ async def _opened_inbox(
 def chosen_destinations(
     settings: Settings, names: Sequence[str], inboxes: Sequence[Inbox]
 ) -> dict[str, DestinationEntry]:
-    """The destinations to serve: those named, else every one that the settings or the inboxes know.
+    """The named destinations, or by default all those of the settings and inboxes.
 
     Raises:
-        InvalidSetting: there is none, or one that nothing says how to reach.
+        InvalidSetting: there is no destination, or one has neither a URL nor an inbox.
     """
     local = {inbox.destination for inbox in inboxes}
     wanted = list(dict.fromkeys(names)) or sorted({*settings.destinations, *local})
@@ -225,7 +223,7 @@ def _signer(settings: Settings) -> TokenSigner:
 
 
 def read_file(setting: str, path: Path) -> bytes:
-    """The bytes of a file that a setting names."""
+    """Read the file that a setting names."""
     try:
         return path.read_bytes()
     except OSError as error:

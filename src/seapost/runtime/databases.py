@@ -1,7 +1,7 @@
-"""Connections for commands: from the settings to an open, checked session, with an embedded server started when needed.
+"""Opens connections from the settings, checks the schema, and starts an embedded server if needed.
 
-Connections of one process (F79): a command that looks or changes something uses one; `dispatch` its pool and one that
-listens; `serve` its pool. An embedded server belongs to nobody: the last process that leaves stops it.
+Connections per process (F79): an operator command uses one, `dispatch` its pool and one for LISTEN, `serve` its pool.
+Processes share an embedded server, and the last one to exit stops it.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def database_url(scheme: str = "postgresql", *, settings: Settings | None = None
 
 
 def dsn_of(database: DatabaseSettings, section: str = "database") -> str:
-    """The connection string of a database; starts its embedded server when it has one and none runs.
+    """The connection string of a database. Starts its embedded server, if it has one that is not running.
 
     Raises:
         InvalidSetting: the settings name no database, or a malformed one.
@@ -59,14 +59,14 @@ def dsn_of(database: DatabaseSettings, section: str = "database") -> str:
 
 
 def direct_dsn_of(database: DatabaseSettings, section: str = "database") -> str:
-    """The connection string for what needs the server itself; `dsn` where no other is given. Errors as `dsn_of`."""
+    """The connection string that bypasses a pooler: `direct_dsn`, or else `dsn`. Raises as `dsn_of` does."""
     if database.direct_dsn is not None:
         return check_dsn(database.direct_dsn.get_secret_value())
     return dsn_of(database, section)
 
 
 def _embedded_dsn(database: DatabaseSettings) -> str:
-    assert database.embedded is not None  # noqa: S101 - asked just before
+    assert database.embedded is not None  # noqa: S101 - checked by the caller
     key = database.embedded.absolute(), database.name
     server = _SERVERS.get(key)
     if server is None or server.process_id is None:
@@ -85,7 +85,7 @@ def _ensure_database(server: EmbeddedServer, name: str) -> None:
 
 
 def database_name(dsn: str) -> str:
-    """The database as a message may show it: without secrets."""
+    """A name for the database in messages, without secrets."""
     return redact_dsn(dsn)
 
 
@@ -99,14 +99,14 @@ async def connected(
     behind_pooler: bool = False,
     check: bool = True,
 ) -> AsyncGenerator[Session]:
-    """One session in autocommit mode on a database that holds this release's schema.
+    """Open an autocommit session on a database that has this release's schema.
 
     Args:
-        check: False leaves out what it holds: that is for the caller to find out.
+        check: False skips the schema check.
 
     Raises:
         psycopg.OperationalError: the server cannot be reached.
-        SchemaMissing, SchemaNewer, MigrationChanged: it holds another schema.
+        SchemaMissing, SchemaNewer, MigrationChanged: the schema does not match this release.
     """
     options = SessionOptions(timeouts, role, behind_pooler)
     async with await connect_async(part_dsn(dsn, part), options, autocommit=True) as connection:
@@ -116,17 +116,17 @@ async def connected(
 
 
 def looking(database: DatabaseSettings, section: str = "database") -> AbstractAsyncContextManager[Session]:
-    """A session for a command that only looks: short time limits (F83)."""
+    """A session for a read-only command, with short timeouts (F83)."""
     return _session(database, section, "status", database.read_timeouts)
 
 
 def acting(database: DatabaseSettings, section: str = "database") -> AbstractAsyncContextManager[Session]:
-    """A session for a command that changes something."""
+    """A session for a command that writes."""
     return _session(database, section, "operator", database.timeouts)
 
 
 def examining(database: DatabaseSettings, section: str = "database") -> AbstractAsyncContextManager[Session]:
-    """A session for the command that finds out what the database holds; it may take as long as work may."""
+    """A session for inspecting a database, with the normal timeouts and no schema check."""
     return _session(database, section, "doctor", database.timeouts, check=False)
 
 

@@ -30,7 +30,7 @@ class Loop(StrEnum):
 
 
 def run_worker(main: Coroutine[Any, Any, ResultT], loop: Loop) -> ResultT:
-    """Like `asyncio.run`, which would wait for ever for a task or executor thread that a handler left behind."""
+    """Like `asyncio.run`, but does not wait forever for a task or executor thread that a handler left running."""
     if current_thread() is not main_thread():
         main.close()
         raise RuntimeError("run() handles signals and must be called in the main thread; use `async with` instead.")

@@ -7,7 +7,7 @@ import os
 
 
 def actor_name(given: str | None) -> str:
-    """Who acts: the name given, else the system user; only ever written into the audit."""
+    """The actor for audit records: the given name, or else the operating system user."""
     if given is not None:
         return given
     try:

@@ -1,4 +1,4 @@
-"""The workload key pair: the private half signs the dispatcher's tokens, the public half is given to consumers."""
+"""The workload key pair. The private key signs the dispatcher's tokens; consumers verify them with the public key."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from seapost.transport.token import load_private_key
 
 
 def ensure_pair(private: Path, public: Path) -> list[Path]:
-    """Make what is missing of the pair; returns the files written.
+    """Create the missing files of the key pair, and return their paths.
 
-    An interrupted run is completed: a missing public half comes from the private one. A public half that lies alone
-    belongs to a lost private one and is replaced.
+    A missing public key is derived from the private key, which completes an interrupted run. A public key without a
+    private key is replaced.
 
     Raises:
-        InvalidSetting: the private key that is there cannot be read.
+        InvalidSetting: the existing private key cannot be read.
     """
     written: list[Path] = []
     if private.exists():
@@ -39,6 +39,6 @@ def ensure_pair(private: Path, public: Path) -> list[Path]:
 
 
 def _write_new(path: Path, content: bytes, mode: int) -> None:
-    """Write a file that did not exist, with its mode from its first moment on."""
+    """Write a new file, which has `mode` from its creation."""
     with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
         _ = file.write(content)

@@ -1,9 +1,9 @@
-"""Health and metrics of a dispatcher, answered from a thread of their own.
+"""Serves a dispatcher's health checks and metrics, read-only, from a separate thread.
 
-Authority: none; it only tells. `/livez` is progress: 200 while every loop turns, 503 when one is overdue. Because the
-thread does not belong to the event loop, a loop that hangs is told as well, instead of hanging the probe.
-`/readyz` is 200 while the process can do work, and 503 with the obstacles otherwise.
-`/metrics` is the Prometheus text format. Nothing else answers; no input is read beyond the request line and headers.
+`/livez` returns 200 while every loop makes progress, and 503 when a heartbeat is overdue. The thread is independent of
+the event loop, so a blocked event loop fails the probe instead of hanging it.
+`/readyz` returns 200 while the process can do work, and otherwise 503 with the reasons.
+`/metrics` returns the Prometheus text format. There are no other routes, and request bodies are not read.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class _Server(ThreadingMixIn, WSGIServer):
         self.setup_environ()
 
     def handle_error(self, request: object, client_address: object) -> None:
-        """A client that goes away is nobody's concern."""
+        """Ignore errors such as client disconnects."""
 
 
 class _Handler(WSGIRequestHandler):
@@ -59,7 +59,7 @@ def monitoring(
     obstacles: Callable[[], Sequence[str]] = tuple,
     exposition: Callable[[], bytes] = metrics.exposition,
 ) -> Generator[int]:
-    """Answer while the block runs; gives the port.
+    """Serve while the block runs, and yield the port.
 
     Raises:
         InvalidSetting: the address cannot be listened on.
@@ -99,7 +99,7 @@ def monitoring(
 
 
 def liveness(turns: Sequence[LoopStatus]) -> tuple[bool, bytes]:
-    """Whether every loop turns, and the same as a document."""
+    """Whether no loop is overdue, and the response body."""
     hanging = [turn.name for turn in turns if turn.overdue]
     document = {
         "status": "hanging" if hanging else "ok",

@@ -110,7 +110,7 @@ class Receiver:
 
 
 def _verifier(receiver: ReceiverSettings) -> TokenVerifier | None:
-    """Who may call; a receiver without keys must be asked for in so many words."""
+    """The verifier of callers' tokens. Running without keys requires an explicit setting."""
     if receiver.public_key_files:
         keys = [load_public_key(read_file("receiver.public_key_files", path)) for path in receiver.public_key_files]
         return TokenVerifier(keys, issuer=receiver.issuer, workloads=receiver.workloads or None)
@@ -122,7 +122,7 @@ def _verifier(receiver: ReceiverSettings) -> TokenVerifier | None:
 
 
 async def run(settings: Settings, inboxes: Sequence[Inbox], *, wait_seconds: float) -> dict[str, object]:
-    """Serve until told to stop; the report.
+    """Serve until a stop signal arrives, and return the report.
 
     Raises:
         InvalidSetting: a key is missing or malformed, or the address cannot be listened on.

@@ -1,8 +1,7 @@
-"""The order to stop, from outside the process (F16).
+"""Handles stop signals (F16).
 
-States: running → asked (the first SIGTERM or SIGINT: stop in order) → urged (the second: give everything back now) →
-given up (the third: leave at once; leases lapse by themselves). Before there is anything to stop in order, the first
-signal simply ends the process, with nothing held.
+The first SIGTERM or SIGINT starts a graceful shutdown, the second releases all leases immediately, and the third exits
+and leaves the leases to expire. During startup, when no leases are held, the first signal ends the process.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ BLOCKED_SECONDS: Final = 20.0
 
 
 class StopOrders:
-    """Counts the orders and passes each on."""
+    """Counts stop signals and forwards them to a callback."""
 
     def __init__(self, task: asyncio.Task[object]) -> None:
         self._task = task
@@ -33,13 +32,13 @@ class StopOrders:
         self.gave_up = False
 
     def passed_to(self, stop: Callable[[], None]) -> None:
-        """From now on the first order and the second call `stop`; an order that already came calls it now."""
+        """Call `stop` for each of the first two signals, including those that have already arrived."""
         self._stop = stop
         for _ in range(min(self.count, URGENT_ORDERS)):
             stop()
 
     def order(self) -> None:
-        """One more signal."""
+        """Handle one signal."""
         self.count += 1
         if self._stop is None or self.count > URGENT_ORDERS:
             self.gave_up = self._stop is not None
@@ -50,14 +49,14 @@ class StopOrders:
 
 @contextmanager
 def stop_orders() -> Generator[StopOrders]:
-    """Handle the signals of the running loop's process while the block runs."""
+    """Handle stop signals in the running event loop while the block runs."""
     task = asyncio.current_task()
-    assert task is not None  # noqa: S101 - only coroutines of a task come here
+    assert task is not None  # noqa: S101 - always called from a task
     loop = asyncio.get_running_loop()
     orders = StopOrders(task)
 
     def watch_loop(_number: int, _frame: FrameType | None) -> None:
-        """Runs even while a handler blocks the loop, which learns of the signal through its wakeup descriptor."""
+        """Runs even while a handler blocks the loop. The loop receives the signal through its wakeup descriptor."""
         loop.call_soon_threadsafe(exit_after(BLOCKED_SECONDS, "a handler is blocking the event loop").cancel)
 
     for number in STOP_SIGNALS:
@@ -72,7 +71,7 @@ def stop_orders() -> Generator[StopOrders]:
 
 @contextmanager
 def stopping() -> Generator[Event]:
-    """An event that SIGINT and SIGTERM set: what is under way ends with its transaction."""
+    """Yield an event that SIGINT and SIGTERM set, so that the caller can stop after its current transaction."""
     stop = Event()
     former: dict[int, Callable[..., object] | int | None] = {}
 
@@ -97,9 +96,9 @@ def interruptible() -> Generator[None]:
     """
 
     def interrupt(_number: int, _frame: FrameType | None) -> None:
-        if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:  # a shell without job control starts `... &` so
+        if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:  # as for `... &` in a shell without job control
             raise KeyboardInterrupt
-        signal.raise_signal(signal.SIGINT)  # a running event loop has its own way to take it
+        signal.raise_signal(signal.SIGINT)  # a running event loop has its own SIGINT handler
 
     former = {number: signal.getsignal(number) for number in ENDING_SIGNALS}
     heard = {number: handler for number, handler in former.items() if handler is not signal.SIG_IGN}

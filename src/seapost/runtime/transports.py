@@ -32,7 +32,7 @@ KeyT = TypeVar("KeyT")
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """What a transport or listener is built from: a destination, its address and the settings of the process.
+    """The input of a transport or listener factory: a destination, its address and the process's settings.
 
     Attributes:
         read_receipt: for a listener, answers a dispatcher's request to read a receipt.
@@ -97,7 +97,7 @@ ListenerFactory = Callable[[Endpoint, Receiver, Callable[[], Awaitable[bool]]], 
 
 
 class Factories(NamedTuple):
-    """Both sides of one URL scheme."""
+    """The transport and listener factories of one URL scheme."""
 
     transport: TransportFactory
     listener: ListenerFactory | None

@@ -1,4 +1,4 @@
-"""Finds what a command works on in the user's own code: `module:attribute`, and says exactly what it found."""
+"""Imports the user's objects from `module:attribute` targets, and checks their types."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ from seapost.upkeep.bootstrap.legacy import LegacyOutbox
 
 @dataclass(frozen=True, slots=True)
 class Loaded:
-    """What stands behind `module:attribute`.
+    """The object at `module:attribute`.
 
     Attributes:
-        application: the routes, when it is an application.
-        inboxes: the consumers, when it is one or several.
+        application: set if the object is an application.
+        inboxes: set if it is an inbox or a list of inboxes.
     """
 
     name: str
@@ -33,10 +33,10 @@ class Loaded:
 
 
 def load(name: str) -> Loaded:
-    """Import `module:attribute`; the current folder is searched first, as Python itself would.
+    """Import `module:attribute`, searching the current directory first.
 
     Raises:
-        InvalidSetting: the name has another form, the module cannot be imported, or it holds something else there.
+        InvalidSetting: the name is malformed, the module cannot be imported, or the attribute has the wrong type.
     """
     return classify(name, _attribute(name))
 
@@ -77,7 +77,7 @@ def _module_name(file: Path) -> str:
 
 
 def load_application(name: str) -> Application:
-    """The application behind `module:attribute`; anything else is refused."""
+    """Import the application at `module:attribute`, or raise `InvalidSetting`."""
     loaded = load(name)
     if loaded.application is None:
         raise InvalidSetting(
@@ -87,7 +87,7 @@ def load_application(name: str) -> Application:
 
 
 def load_inboxes(name: str) -> tuple[Inbox, ...]:
-    """The inboxes behind `module:attribute`; anything else is refused."""
+    """Import the inboxes at `module:attribute`, or raise `InvalidSetting`."""
     loaded = load(name)
     if not loaded.inboxes:
         raise InvalidSetting(f"{name} must be an Inbox, which receives events, not an Application.")
@@ -95,7 +95,7 @@ def load_inboxes(name: str) -> tuple[Inbox, ...]:
 
 
 def load_projection(name: str) -> Projection:
-    """The projection behind `module:attribute`; anything else is refused."""
+    """Import the projection at `module:attribute`, or raise `InvalidSetting`."""
     found = _attribute(name)
     if not isinstance(found, Projection):
         raise InvalidSetting(f"{name} must be a Projection, not {_kind(found)}.")
@@ -103,7 +103,7 @@ def load_projection(name: str) -> Projection:
 
 
 def load_legacy_outbox(name: str) -> LegacyOutbox:
-    """The old outbox behind `module:attribute`, a subclass of `LegacyOutbox` or one of its objects."""
+    """Import the `LegacyOutbox` subclass or instance at `module:attribute`."""
     found = _attribute(name)
     if isinstance(found, LegacyOutbox):
         return found
@@ -123,8 +123,8 @@ def _inboxes(name: str, items: Iterable[object]) -> tuple[Inbox, ...]:
     return tuple(inboxes)
 
 
-def _attribute(name: str) -> Any:  # noqa: ANN401 - whatever the user's module holds there
-    """What stands behind `module:attribute`."""
+def _attribute(name: str) -> Any:  # noqa: ANN401 - the attribute can have any type
+    """Import the object at `module:attribute`."""
     module_name, colon, attribute = name.partition(":")
     if not (colon and module_name and attribute):
         raise InvalidSetting(f"{name!r} must have the form module:attribute, such as shop.events:application.")
@@ -153,7 +153,7 @@ def _import(module_name: str) -> ModuleType:
 
 
 def _place(error: BaseException) -> str:
-    """Where in the user's code it went wrong; import machinery is of no interest."""
+    """The error's location in the user's code, skipping the frames of the import machinery."""
     frames = [
         frame
         for frame in traceback.extract_tb(error.__traceback__)

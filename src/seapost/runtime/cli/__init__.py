@@ -1,4 +1,4 @@
-"""What the three command-line programs share: options, output, error reports and exit codes."""
+"""Options, output, error reports and exit codes shared by the three command-line programs."""
 
 import lazy_loader
 

@@ -1,4 +1,4 @@
-"""The exit codes of every command: 0 only when everything that was asked is done (F85)."""
+"""The exit codes of every command. 0 means that all requested work is complete (F85)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""From an exception to one line for a person and an exit code for a program; never a traceback (F85)."""
+"""Converts an exception to a one-line message and an exit code, without a traceback (F85)."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.output import OutputLost
 
 DEBUG_VARIABLE: Final = "SEAPOST_DEBUG"
-"""Set to 1, an unexpected error also shows where it came from: for a report, never for daily use."""
+"""If this variable is 1, an unexpected error also shows its source location, for bug reports."""
 
 _CODES: Final[tuple[tuple[type[SeapostError], ExitCode], ...]] = (
     (OutputLost, ExitCode.OUTPUT_LOST),
@@ -38,14 +38,14 @@ _CODES: Final[tuple[tuple[type[SeapostError], ExitCode], ...]] = (
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """How a command failed: `kind` is the error's class, which the errors page of the reference explains."""
+    """A command's failure. `kind` is the error's class name, as listed in the error reference."""
 
     code: IntEnum
     kind: str
     message: str
 
     def to_json(self) -> dict[str, object]:
-        """The failure for a program."""
+        """The failure as a JSON object."""
         return {"error": {"kind": self.kind, "message": self.message, "exitCode": int(self.code)}}
 
 
@@ -58,7 +58,7 @@ class ChildFailed(Exception):
 
 
 def failure_of(error: BaseException) -> Failure:
-    """What to tell about an exception; messages of unexpected ones are told too, for nobody else will see them."""
+    """Describe an exception. Unexpected ones include their message, which is not logged elsewhere."""
     match error:
         case ChildFailed():
             return error.failure
@@ -69,7 +69,7 @@ def failure_of(error: BaseException) -> Failure:
         case psycopg.Error():
             return _database_failure(error)
         case BaseExceptionGroup():
-            return failure_of(error.exceptions[0])  # a group exists only around its first cause
+            return failure_of(error.exceptions[0])  # the first exception is the cause
         case OSError():
             name = f"{error.filename}: " if error.filename else ""
             text = error.strerror or str(error) or type(error).__name__
@@ -114,7 +114,7 @@ def _place(error: BaseException) -> str:
 
 
 def debugging() -> bool:
-    """Whether somebody looks for the place of an unexpected error."""
+    """Whether unexpected errors show their source location."""
     return os.environ.get(DEBUG_VARIABLE) == "1"
 
 

@@ -33,7 +33,7 @@ def examination_blocks(examination: Examination, *, guard_level: bool = False) -
 
 
 def _sides(finding: Finding) -> tuple[str, str]:
-    """Both sides of a difference on one line each; long ones from shortly before where they part."""
+    """The expected and actual values, on one line each. Long values start shortly before their first difference."""
     expected, found = (" ".join(spoken(side).split()) for side in (finding.expected, finding.found))
     if max(len(expected), len(found)) > CHARACTERS_SHOWN:
         alike = sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(expected, found, strict=False)))

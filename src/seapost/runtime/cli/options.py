@@ -1,4 +1,4 @@
-"""Options and arguments that several commands share, so that they are called and explained alike."""
+"""Options and arguments shared by several commands, for consistent names and help texts."""
 
 from __future__ import annotations
 

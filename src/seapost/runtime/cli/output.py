@@ -1,8 +1,8 @@
-"""What a command shows: tables and lines for people, one JSON document per answer for machines.
+"""Command output: tables and lines of text, or one JSON document per result.
 
-Results go to standard output, everything else (errors, notes, progress, logs) to standard error, so that `--json`
-leaves pure JSON behind. Whatever comes from a database or a peer is printed inert: control characters, terminal
-sequences and direction marks are escaped, so that a producer's data cannot act in an operator's terminal (F88).
+Results go to standard output, and errors, notes, progress and logs to standard error, so `--json` output is pure JSON.
+Control characters, terminal sequences and direction marks in text from a database or peer are escaped, so that a
+producer's data cannot control an operator's terminal (F88).
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ NOTHING: Final = "-"
 
 
 class StdoutClosed(Exception):
-    """Whoever read our standard output has had enough."""
+    """The reader of standard output closed the pipe."""
 
 
 class OutputLost(SeapostError):
@@ -38,7 +38,7 @@ class OutputLost(SeapostError):
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """Rows under headings, for people."""
+    """A table for text output."""
 
     columns: tuple[str, ...]
     rows: Sequence[Sequence[object]]
@@ -47,7 +47,7 @@ class Table:
 
 @dataclass(frozen=True, slots=True)
 class Fields:
-    """One record, a name and a value per line, for people."""
+    """One record for text output, with a name and a value per line."""
 
     values: Mapping[str, object]
 
@@ -56,33 +56,33 @@ Block = str | Table | Fields
 
 
 class Advance(Protocol):
-    """Moves a progress bar on."""
+    """Advances a progress bar."""
 
     def __call__(self, steps: int = 1) -> None:
-        """Count some steps as done."""
+        """Add completed steps."""
         ...
 
 
 class Bar(Advance, Protocol):
-    """A progress bar whose end may be told later."""
+    """A progress bar whose total can be set later."""
 
     def total(self, steps: int) -> None:
-        """Say how many steps there are."""
+        """Set the total number of steps."""
         ...
 
 
 class _NoBar:
-    """Where nobody looks."""
+    """A progress bar that shows nothing."""
 
     def __call__(self, steps: int = 1) -> None:
-        """Count nothing."""
+        """Do nothing."""
 
     def total(self, steps: int) -> None:
-        """Note nothing."""
+        """Do nothing."""
 
 
 def inert(text: str) -> str:
-    """The text with everything escaped that is not simply seen, as JSON would: ESC, line ends, direction marks."""
+    """Escape non-printing characters, such as ESC, line breaks and direction marks, in JSON style."""
     if text.isascii() and text.isprintable():
         return text
     return "".join(
@@ -99,7 +99,7 @@ def _escaped(character: str) -> str:
 
 
 def spoken(value: object) -> str:
-    """One value as a person reads it, inert and on one line."""
+    """Format a value as one line of escaped text."""
     match value:
         case None:
             return NOTHING
@@ -118,12 +118,12 @@ def spoken(value: object) -> str:
 
 
 def to_json(document: object) -> str:
-    """The document as one line of ASCII JSON: nothing in it can act on a terminal either."""
+    """The document as one line of ASCII JSON, which is safe to print to a terminal."""
     return json.dumps(document, default=_plain, allow_nan=False)
 
 
 def _plain(value: object) -> object:
-    """A value of ours as a JSON value."""
+    """Convert a value that `json` cannot serialize."""
     match value:
         case datetime():
             return value.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
@@ -142,10 +142,10 @@ def _plain(value: object) -> object:
 
 
 class Output:
-    """Where one command writes.
+    """Writes the output of one command.
 
     Args:
-        as_json: machine form; set by `--json`.
+        as_json: write JSON instead of text; set by `--json`.
     """
 
     def __init__(self, *, as_json: bool) -> None:
@@ -153,25 +153,25 @@ class Output:
 
     @property
     def is_terminal(self) -> bool:
-        """Whether a person looks at standard output."""
+        """Whether standard output is a terminal."""
         return sys.stdout.isatty()
 
     def emit(self, document: object, *blocks: Block) -> None:
-        """Write one answer: the document for a machine, the blocks for a person.
+        """Write one result: the document in JSON mode, otherwise the blocks.
 
         Raises:
-            StdoutClosed: nobody reads any more.
-            OutputLost: the answer could not be written.
+            StdoutClosed: the reader closed the pipe.
+            OutputLost: the result could not be written.
         """
         text = to_json(document) + "\n" if self.as_json else "".join(rendered(block) for block in blocks)
         write_stdout(text)
 
     def note(self, text: str) -> None:
-        """Write a remark to standard error; in machine form as well, where it disturbs nobody."""
+        """Write a note to standard error, also in JSON mode."""
         write_stderr(text)
 
     def quiet(self) -> AbstractContextManager[Advance]:
-        """No progress, for work too short to watch."""
+        """A progress callback that shows nothing, for short operations."""
         return nullcontext(_NoBar())
 
     @contextmanager
@@ -180,22 +180,22 @@ class Output:
         if not sys.stderr.isatty():
             yield _NoBar()
             return
-        from seapost.runtime.cli import terminal  # noqa: PLC0415 - only where a person looks
+        from seapost.runtime.cli import terminal  # noqa: PLC0415 - slow to import
 
         with terminal.bar(inert(description), total) as shown:
             yield shown
 
     @contextmanager
     def picture(self) -> Generator[Callable[[str], None]]:
-        """Give a function that shows a text in the place of the last one; for a terminal."""
-        from seapost.runtime.cli import terminal  # noqa: PLC0415 - as above
+        """Yield a function that replaces the text on the terminal."""
+        from seapost.runtime.cli import terminal  # noqa: PLC0415 - slow to import
 
         with terminal.picture() as show:
             yield show
 
 
 def write_stdout(text: str) -> None:
-    """Write and flush, so that a failure is known before the command says it is done."""
+    """Write and flush, so that a write error is raised before the command reports success."""
     try:
         _ = sys.stdout.write(text)
         sys.stdout.flush()
@@ -208,13 +208,13 @@ def write_stdout(text: str) -> None:
 
 
 def write_stderr(text: str) -> None:
-    """Write one remark, inert and on one line; a closed standard error is nobody's concern."""
+    """Write one escaped line to standard error, unless it is closed."""
     SINK.write(sys.stderr, inert(text))
     SINK.flush()
 
 
 def rendered(block: Block) -> str:
-    """A block as text, with its line ends."""
+    """Render a block as text, including line breaks."""
     match block:
         case str():
             return "".join(f"{inert(line)}\n" for line in block.splitlines() or [""])
@@ -227,7 +227,7 @@ def rendered(block: Block) -> str:
 
 
 def _for_pipe(table: Table, rows: list[list[str]]) -> str:
-    """Aligned columns that are never cut or folded: for grep and awk."""
+    """Aligned columns without truncation or wrapping, for grep and awk."""
     lines = [list(table.columns), *rows]
     widths = [max(len(line[place]) for line in lines) for place in range(len(table.columns))]
     text = "" if table.title is None else f"{inert(table.title)}\n"
@@ -238,6 +238,6 @@ def _for_pipe(table: Table, rows: list[list[str]]) -> str:
 
 
 def _for_terminal(table: Table, rows: list[list[str]]) -> str:
-    from seapost.runtime.cli import terminal  # noqa: PLC0415 - only where a person looks
+    from seapost.runtime.cli import terminal  # noqa: PLC0415 - slow to import
 
     return terminal.table(table.columns, rows, None if table.title is None else inert(table.title))

@@ -1,6 +1,6 @@
-"""What is drawn on a terminal: tables, bars, pictures that change. Texts come here inert.
+"""Draws tables, progress bars and live displays on a terminal. The caller escapes all text.
 
-`output` loads this only where a person looks: most commands are run by programs, and drawing is slow to load.
+This module is slow to import, so `output` loads it only for a terminal.
 """
 
 from __future__ import annotations
@@ -25,18 +25,18 @@ from rich.text import Text
 
 
 class ShownBar:
-    """A bar on a terminal; `total` says later how much there is to do."""
+    """A progress bar on a terminal, whose total can be set later."""
 
     def __init__(self, progress: Progress, task: TaskID) -> None:
         self._progress = progress
         self._task = task
 
     def __call__(self, steps: int = 1) -> None:
-        """Count some steps as done."""
+        """Add completed steps."""
         self._progress.advance(self._task, steps)
 
     def total(self, steps: int) -> None:
-        """Say how many steps there are."""
+        """Set the total number of steps."""
         self._progress.update(self._task, total=steps)
 
 
@@ -51,7 +51,7 @@ def bar(description: str, total: int | None) -> Generator[ShownBar]:
 
 @contextmanager
 def picture() -> Generator[Callable[[str], None]]:
-    """Give a function that puts a text in the place of the last one."""
+    """Yield a function that replaces the displayed text."""
     with Live(auto_refresh=False) as live:
         yield lambda text: live.update(Text.from_ansi(text), refresh=True)
 

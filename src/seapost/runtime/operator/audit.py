@@ -12,7 +12,7 @@ DEFECTS_SHOWN = 100
 
 
 async def audit_findings(connection: Session) -> list[Finding]:
-    """What `audit_places` finds; a view that is missing or another is told as drift already."""
+    """The defects that `audit_places` finds. A missing or changed view is already reported as drift."""
     try:
         defects = await store.audit(connection, limit=DEFECTS_SHOWN)
     except (psycopg.errors.UndefinedTable, psycopg.errors.UndefinedColumn):

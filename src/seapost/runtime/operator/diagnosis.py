@@ -1,4 +1,4 @@
-"""Says in one sentence why a destination is not moving. Of several causes, it names the one to fix first."""
+"""Explains in one sentence why a destination makes no progress. Of several causes, it names the one to fix first."""
 
 from __future__ import annotations
 

@@ -61,7 +61,7 @@ async def read_history(readers: Readers, event_id: UUID, attempts_max: int) -> E
 
 
 async def _stored_receipts(readers: Readers, deliveries: list[DeliveryRecord]) -> dict[str, StoredReceipt | str]:
-    """By destination, what the consumer database holds, or why it was not read."""
+    """By destination, the receipt in the consumer database, or why it was not read."""
     found: dict[str, StoredReceipt | str] = {one.destination: "this route stores no receipt" for one in deliveries}
     if wanted := [one for one in deliveries if one.expected_receipt_type not in DISPATCHER_RECEIPTS]:
         try:

@@ -1,4 +1,4 @@
-"""What the supervisor and its children send each other, and each child's share of the limits."""
+"""Messages between the supervisor and its children, and each child's share of the limits."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Job:
 
     @property
     def stop_seconds_max(self) -> float:
-        """How long a child may take to exit once it was told to stop."""
+        """How long a child may take to exit after a stop request."""
         dispatcher = self.settings.dispatcher
         return dispatcher.drain_seconds + dispatcher.give_back_seconds + 2 * CLEANUP_SECONDS
 

@@ -1,7 +1,7 @@
 """All settings of a process, as one typed and immutable object that is validated once (REF-13, CLM-11).
 
-A setting comes from a flag, an environment variable `SEAPOST_…` or a TOML file, in this order. Defaults stand in the
-classes that own the setting and nowhere else; the reference page of the documentation is made from them.
+A setting comes from a flag, an environment variable `SEAPOST_…` or a TOML file, in this order. Each default is defined
+only in the class that owns the setting. The settings reference is generated from these classes.
 """
 
 from __future__ import annotations
@@ -85,14 +85,14 @@ class DatabaseSettings(_Section):
 
     @property
     def timeouts(self) -> RoleTimeouts:
-        """The time limits of working sessions."""
+        """The timeouts of sessions that write."""
         return RoleTimeouts(
             self.statement_timeout_seconds, self.lock_timeout_seconds, self.idle_in_transaction_timeout_seconds
         )
 
     @property
     def read_timeouts(self) -> RoleTimeouts:
-        """The time limits of sessions that only look (F83)."""
+        """The timeouts of read-only sessions (F83)."""
         return RoleTimeouts(self.read_timeout_seconds, self.lock_timeout_seconds, self.read_timeout_seconds)
 
 
@@ -210,7 +210,7 @@ class MonitorSettings(_Section):
 
 @dataclass(frozen=True, slots=True)
 class DestinationEntry:
-    """One destination: how it is served and where it is."""
+    """A destination's delivery settings and address."""
 
     worker: DestinationSettings
     address: AddressSettings
@@ -260,7 +260,7 @@ _DESTINATIONS: Final[Place] = ("destinations", MANY)
 
 @cache
 def known_fields() -> tuple[SettingField, ...]:
-    """Every setting there is."""
+    """All known settings."""
     return tuple(_known_fields())
 
 
@@ -291,7 +291,7 @@ def load_settings(
         destinations: further destination names that variables may configure.
 
     Raises:
-        InvalidSetting: a setting is unknown or breaks its rule; the message names it, its rule and where it stands.
+        InvalidSetting: a setting is unknown or invalid; the message names the setting, its rule and its source.
     """
     variables = os.environ if environment is None else environment
     path = find_file(file, variables.get(FILE_VARIABLE), DEFAULT_FILE)
@@ -365,7 +365,7 @@ def _drop_foreign_direct_dsn(layer: Layer, fallback: str | None) -> None:
 
 
 def _refuse_two_databases(layer: Layer) -> None:
-    """A connection string from a stronger layer replaces an embedded server of a weaker one; in one layer it cannot."""
+    """A higher-priority connection string overrides an embedded server. Setting both at one priority is an error."""
     for section in ("database", "consumer"):
         dsn, embedded = layer.get((section, "dsn")), layer.get((section, "embedded"))
         if dsn is None or embedded is None:
@@ -393,6 +393,6 @@ def _destination(name: str, layer: Layer) -> DestinationEntry:
             validate_section(AddressSettings, place, address),
         )
     except InvalidSetting as error:
-        if "(" not in error.message:  # the name of the table itself is the mistake
+        if "(" not in error.message:  # the destination's name is invalid
             raise InvalidSetting(f"{error.message} ({next(iter(mine.values())).source})") from None
         raise

@@ -1,4 +1,4 @@
-"""Describes settings: their place, type, default and environment variable, and where a given value came from."""
+"""Describes settings: their path, type, default and environment variable, and the source of a given value."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from pydantic import BaseModel
 
 PREFIX: Final = "SEAPOST_"
 MANY: Final = "*"
-"""Stands for the name of one of many, as in `destinations.*.url`."""
+"""The wildcard for a user-chosen name, as in `destinations.*.url`."""
 
 Place = tuple[str, ...]
 
 
 class Shape(Enum):
-    """How a setting is written where everything is text."""
+    """How a setting is parsed from text, such as an environment variable."""
 
     ONE = "one value"
     LIST = "values with commas between them"
@@ -29,12 +29,12 @@ class Shape(Enum):
 
 @dataclass(frozen=True, slots=True)
 class SettingField:
-    """One setting: what a flag, a variable or a line of the file can name.
+    """One setting, which a flag, a variable or the file can set.
 
     Attributes:
         place: section and field; `destinations.*.url` is `("destinations", "*", "url")`.
-        kind: the type as a person reads it.
-        default: the default as a person reads it; None where there is none.
+        kind: the type, as shown in the reference.
+        default: the default, as shown in the reference; None if there is none.
     """
 
     place: Place
@@ -46,17 +46,17 @@ class SettingField:
 
     @property
     def variable(self) -> str:
-        """The environment variable; `<NAME>` stands for the name of one of many."""
+        """The environment variable, with `<NAME>` for the wildcard."""
         return self.prefix + "_".join("<NAME>" if part == MANY else _shouted(part) for part in self.place)
 
     def named(self, name: str) -> SettingField:
-        """This setting for one of many, such as one destination."""
+        """This setting with the wildcard replaced by a name, such as a destination's."""
         return dataclasses.replace(self, place=tuple(name if part == MANY else part for part in self.place))
 
 
 @dataclass(frozen=True, slots=True)
 class Given:
-    """A value somebody gave, and where."""
+    """A configured value and its source."""
 
     value: object
     source: str
@@ -67,7 +67,7 @@ Layer = dict[Place, Given]
 
 
 def fields_of(section: Place, model: type[Any]) -> Iterator[SettingField]:
-    """The settings that a pydantic model or a dataclass holds, described by the class itself."""
+    """The settings of a pydantic model or dataclass, with the descriptions that the class gives."""
     hints = get_type_hints(model)
     if issubclass(model, BaseModel):
         for name, field in model.model_fields.items():
@@ -77,7 +77,7 @@ def fields_of(section: Place, model: type[Any]) -> Iterator[SettingField]:
     descriptions = attribute_descriptions(model)
     for field in dataclasses.fields(model):
         if section[-1] == MANY and field.name == "name":
-            continue  # the name of the table says it
+            continue  # taken from the name of the TOML table
         default = None if field.default is dataclasses.MISSING else _shown(field.default)
         yield _field((*section, field.name), hints[field.name], default, descriptions.get(field.name, ""))
 

@@ -82,7 +82,7 @@ def read_layers(
 
 
 class _Merged(BaseSettings):
-    """Takes its sources from the `layers` argument, strongest first."""
+    """Takes its sources from the `layers` argument, highest priority first."""
 
     model_config = SettingsConfigDict(case_sensitive=True)
 
