@@ -1,5 +1,5 @@
--- Purpose: the installer's own tables, made before the first migration can be recorded. Idempotent. The schema name is
--- replaced when another application is installed. A finished migration is a fact.
+-- Purpose: the installer's own tables, created before the first migration can be recorded. Idempotent. The schema name
+-- is replaced when another application is installed. The row of a finished migration is immutable.
 -- Locks: none on existing objects.
 -- Errors: SP020 on an attempt to rewrite history.
 
@@ -10,7 +10,7 @@ create table if not exists seapost.schema_migration (
     checksum text collate "C" not null check (checksum ~ '^[0-9a-f]{64}$'),
     release text collate "C" not null,
     applied_at timestamptz not null default clock_timestamp(),
-    finished_at timestamptz,  -- null is the dirty marker: it began outside a transaction and did not end
+    finished_at timestamptz,  -- null marks it dirty: it began outside a transaction and did not finish
     primary key (number, phase)
 );
 
@@ -39,6 +39,6 @@ end $$;
 create or replace trigger keep before update or delete on seapost.schema_migration
     for each row execute function seapost.schema_migration_keep();
 
--- What this owner creates from now on is executable by nobody but whom the privilege files name.
+-- Functions that this owner creates are executable only by the roles named in the privilege files.
 alter default privileges revoke execute on functions from public;
 revoke all on function seapost.schema_migration_keep() from public;

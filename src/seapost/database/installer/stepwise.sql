@@ -1,5 +1,6 @@
--- Purpose: what a stepwise tree keeps beside the tables of bootstrap.sql: what an operator decided about a migration that
--- stopped half-way, and why. Idempotent. Such a row is a fact; with `reverted`, the dirty marker that it names may go.
+-- Purpose: additional installer tables for schemas that are migrated step by step: an operator's resolution of an
+-- interrupted migration, with the reason. Idempotent. A resolution is immutable; `reverted` allows the dirty migration
+-- row to be deleted.
 -- Locks: none on existing objects.
 -- Errors: SP020 on an attempt to rewrite history.
 

@@ -1,12 +1,12 @@
--- Purpose: who may do what, current truth. Runtime roles hold EXECUTE on functions and SELECT on views, never a right on
--- a table; PUBLIC holds nothing. Run after every change of functions or views.
+-- Purpose: the current privileges of all roles. Runtime roles get EXECUTE on functions and SELECT on views, never
+-- privileges on tables; PUBLIC gets none. Runs after every change to functions or views.
 revoke all on schema seapost from public;
 revoke all on all tables in schema seapost from public, seapost_producer, seapost_dispatcher, seapost_consumer, seapost_operator, seapost_auditor, seapost_verifier, seapost_keeper;
 revoke all on all sequences in schema seapost from public, seapost_producer, seapost_dispatcher, seapost_consumer, seapost_operator, seapost_auditor, seapost_verifier, seapost_keeper;
 revoke all on all functions in schema seapost from public, seapost_producer, seapost_dispatcher, seapost_consumer, seapost_operator, seapost_auditor, seapost_verifier, seapost_keeper;
 grant usage on schema seapost to seapost_producer, seapost_dispatcher, seapost_consumer, seapost_operator, seapost_auditor, seapost_verifier, seapost_keeper;
 grant execute on function seapost.clock_now, seapost.destination_waiting
-    to seapost_dispatcher, seapost_operator, seapost_auditor;  -- views call them as their reader
+    to seapost_dispatcher, seapost_operator, seapost_auditor;  -- functions in a view run with the querying role's privileges
 
 grant execute on function seapost.outbox_append_v1, seapost.outbox_append_prepared_v1, seapost.canonical_json_v1 to seapost_producer;
 grant select on seapost.delivery_set_versions, seapost.delivery_set_members, seapost.schema_versions to seapost_producer;
@@ -42,7 +42,7 @@ grant select on seapost.audit_places, seapost.guard_levels, seapost.inbox_receip
 grant select on seapost.projection_versions, seapost.projection_rebuilds to seapost_consumer;
 grant execute on function seapost.projection_count_gaps_v1 to seapost_consumer;
 
--- Projections side by side. Whoever registers a version owns the tables of its view, so the watch on them is his to set up.
+-- Projection versions. The role that registers a version owns its tables, so it also creates their checksum triggers.
 grant execute on function
     seapost.projection_cutover_begin_v1, seapost.projection_cutover_freeze_v1, seapost.projection_cutover_stop_active_v1,
     seapost.projection_cutover_switch_v1, seapost.projection_cutover_activated_v1, seapost.projection_cutover_finish_v1,
@@ -59,7 +59,7 @@ grant select on seapost.projection_versions, seapost.projection_switches, seapos
     to seapost_verifier;
 grant select on seapost.schema_versions to seapost_verifier, seapost_keeper;
 
--- Retention. The keeper moves old facts out; an operator says what has to stay, and both may look first.
+-- Retention. The maintenance role purges, operators set policies and legal holds, and both can preview a purge.
 grant execute on function
     seapost.retention_lead_v1, seapost.retention_extend_v1, seapost.retention_begin_v1, seapost.retention_examine_v1,
     seapost.retention_leave_v1, seapost.retention_drop_v1, seapost.retention_receipts_v1
@@ -74,7 +74,7 @@ grant select on seapost.legal_holds, seapost.retention_settings, seapost.retenti
     to seapost_operator, seapost_auditor, seapost_keeper;
 grant select on seapost.projection_switches to seapost_consumer;
 
--- Taking over an old outbox. Whoever runs it reads the old table with rights of his own.
+-- Legacy outbox import. The login role needs its own privileges on the legacy table.
 grant execute on function seapost.bootstrap_begin_v1, seapost.bootstrap_take_v1, seapost.bootstrap_set_aside_v1, seapost.bootstrap_move_v1,
     seapost.bootstrap_compare_v1, seapost.bootstrap_stored_v1, seapost.bootstrap_finish_v1 to seapost_keeper;
 grant select on seapost.delivery_set_versions, seapost.delivery_set_members to seapost_keeper;
@@ -82,7 +82,7 @@ grant select on seapost.bootstrap_migrations, seapost.bootstrap_rows, seapost.ou
     to seapost_keeper, seapost_operator, seapost_auditor;
 grant select on seapost.bootstrap_status to seapost_dispatcher, seapost_operator, seapost_auditor;
 
--- The restore archive.
+-- Archives.
 grant execute on function seapost.archive_begin_v1, seapost.archive_restart_v1, seapost.archive_choose_v1, seapost.archive_read_v1,
     seapost.archive_add_v1, seapost.archive_approve_v1, seapost.archive_view_v1, seapost.archive_definitions_v1, seapost.archive_files_v1, seapost.archive_seal_v1 to seapost_keeper;
 grant select on seapost.archives to seapost_keeper, seapost_operator, seapost_auditor, seapost_consumer;

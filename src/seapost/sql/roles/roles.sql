@@ -1,6 +1,5 @@
--- Purpose: the cluster-wide roles of Seapost. Idempotent; a DBA may run it where the installer may not create roles.
--- None can log in: grant them to your own login roles. Time limits belong to sessions, so the pools set them; the
--- settings below serve whoever lets a login role inherit one of these names.
+-- Purpose: the cluster-wide roles of Seapost. Idempotent; a DBA can run it if the installer may not create roles. None
+-- can log in: grant them to your own login roles. The connection pools set timeouts per session.
 do $$
 declare
     v_role text;
@@ -13,7 +12,7 @@ begin
             begin
                 execute format('create role %I nologin', v_role);
             exception when duplicate_object or unique_violation then
-                null;  -- another installer on this server made it a moment ago
+                null;  -- a concurrent installer created it
             end;
         end if;
     end loop;

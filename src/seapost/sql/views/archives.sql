@@ -1,5 +1,5 @@
--- Purpose: non-empty archives, and whether each allows purging: it must be sealed, test-restored and approved with the same
--- manifest, and not be written off. `lost_count` events had been purged when it was written off.
+-- Purpose: non-empty archives, and whether each allows purging: it must be sealed, test-restored and approved with the
+-- same manifest, and not be written off. `lost_count` events had been purged when it was written off.
 create view seapost.archives as
 select a.archive_id, a.source_kind, a.source_id, a.location, a.started_at, a.archived_before, a.sealed_at, a.registered_count,
        a.member_count, encode(a.source_digest, 'hex') as source_sha256, encode(a.manifest_digest, 'hex') as manifest_sha256,

@@ -1,7 +1,7 @@
--- Purpose: integrity violations that no foreign key prevents, one per row, from one snapshot. Scans all data; meant for tests,
--- `seapost doctor` and restore drills.
+-- Purpose: integrity violations that no foreign key prevents, one per row, from one snapshot. Scans all data; meant for
+-- tests, `seapost doctor` and restore drills.
 create view seapost.audit_places as
-with latest as (  -- audit_generations checks where these deliveries are
+with latest as (  -- audit_generations checks the state of these deliveries
     select distinct on (g.event_id, g.destination) g.* from seapost.delivery_generation as g
     order by g.event_id, g.destination, g.generation desc),
 places as (

@@ -1,4 +1,5 @@
--- Purpose: the number of quarantined rows per legacy outbox, capped at 100,000, for metrics and `seapost status` (MET-02).
+-- Purpose: the number of quarantined rows per legacy outbox, capped at 100,000, for metrics and `seapost status`
+-- (MET-02).
 create view seapost.bootstrap_status as
 select b.source_name, q.quarantined
 from seapost.bootstrap as b

@@ -1,8 +1,9 @@
--- Purpose: queue statistics per registered destination, for metrics and `seapost status`. Counts are capped at 100,000 to keep
--- the query cheap. `starved_since` is the oldest due time among tenant shards with at most an equal share of the backlog, so it
--- shows the wait of tenants that did not cause it. With one shard it is the oldest due time overall. Shard counts have a lower,
--- constant cap, because a computed LIMIT lets the planner sort the whole backlog. `pending` includes `blocked` deliveries, which
--- wait for their key, but not `scheduled` ones, which wait for their not-before time (MET-01, F23).
+-- Purpose: queue statistics per registered destination, for metrics and `seapost status`. Counts are capped at 100,000
+-- to keep the query cheap. `starved_since` is the oldest due time among tenant shards with at most an equal share of
+-- the backlog, so it shows the wait of tenants that did not cause it. With one shard it is the oldest due time overall.
+-- Shard counts have a lower, constant cap, because a computed LIMIT lets the planner sort the whole backlog. `pending`
+-- includes `blocked` deliveries, which wait for their key, but not `scheduled` ones, which wait for their not-before
+-- time (MET-01, F23).
 create view seapost.destination_status as
 select n.destination, least(r.pending + h.blocked + h.matured, 100000) as pending, least(r.due + h.matured, 100000) as due,
        least(r.oldest_created_at, h.oldest_created_at) as oldest_created_at,

@@ -1,6 +1,6 @@
--- Purpose: all deliveries, with the same columns in every state. The status comes from the table that holds the delivery;
--- counts and last errors come from its attempts. A replay does not change the status of an acknowledged delivery; see
--- outbox_redeliveries (STO-08, AMB-01, AMB-32).
+-- Purpose: all deliveries, with the same columns in every state. The status comes from the table that holds the
+-- delivery; counts and last errors come from its attempts. A replay does not change the status of an acknowledged
+-- delivery; see outbox_redeliveries (STO-08, AMB-01, AMB-32).
 create view seapost.outbox_deliveries as
 select d.event_id, v.delivery_set_version, d.destination, m.consumer_name,
        m.expected_receipt_type, m.expected_receipt_schema_version,

@@ -1,5 +1,6 @@
--- Purpose: each active route with the earlier routes that took its events to the same consumer under another destination name.
--- The consumer keeps one receipt per event, so it can acknowledge an event under only one of the names.
+-- Purpose: each active route with the earlier routes that took its events to the same consumer under another
+-- destination name. The consumer keeps one receipt per event, so it can acknowledge an event under only one of the
+-- names.
 create view seapost.renamed_routes as
 select n.destination, n.event_type, n.schema_version, o.destination as former_destination, o.member_id as former_member_id,
        o.delivery_set_definition_digest as former_definition_digest

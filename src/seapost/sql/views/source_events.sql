@@ -1,5 +1,5 @@
--- Purpose: all input events of projections, without envelopes: those appended here and those accepted from other databases,
--- including events that were purged after archiving (AMB-39, RET-05, RET-12).
+-- Purpose: all input events of projections, without envelopes: those appended here and those accepted from other
+-- databases, including events that were purged after archiving (AMB-39, RET-05, RET-12).
 create view seapost.source_events as
 select e.event_id, e.event_type, e.schema_version, e.aggregate_kind, e.aggregate_id, e.aggregate_revision, e.digest,
        'event' as source_kind

@@ -1,6 +1,6 @@
--- Purpose: the rule for the name of who asks.
+-- Purpose: validates the actor name for an audit record.
 -- Locks: none.
--- Errors: SP013 argument.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.audit_check_actor(p_actor text)
 returns void
 language plpgsql

@@ -1,8 +1,8 @@
--- Purpose: lets deliveries to a destination be appended, or refuses them because too many wait. Each delivery takes one
--- unit of the gate's credit; who finds too little left counts (backpressure_probe). With action slow it first waits for
--- room, for a bounded time and never longer than half of a timeout of the session.
--- Locks: none of its own while it waits; the caller's transaction keeps what it holds.
--- Errors: SP024 back-pressure.
+-- Purpose: admits deliveries to a destination, or rejects them because its backlog is too large. Each delivery consumes
+-- one credit from the destination's gate sequence; when too few are left, backpressure_probe recounts the backlog. With
+-- action `slow`, it first waits for capacity for as long as backpressure_wait allows.
+-- Locks: none while it waits; the caller's transaction keeps its own.
+-- Errors: SP024 backpressure.
 create or replace function seapost.backpressure_admit(p_destination text, p_count int)
 returns void
 language plpgsql

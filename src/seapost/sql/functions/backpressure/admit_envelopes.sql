@@ -1,6 +1,6 @@
--- Purpose: asks the gates of all destinations that these envelopes would go to, in one order, before anything is written.
+-- Purpose: applies backpressure for every destination of these envelopes, in name order, before anything is written.
 -- Locks: see backpressure_admit.
--- Errors: SP006 invalid envelope, SP024 back-pressure.
+-- Errors: SP006 invalid envelope, SP024 backpressure.
 create or replace function seapost.backpressure_admit_envelopes(p_envelopes bytea[], p_definition_id int)
 returns void
 language plpgsql

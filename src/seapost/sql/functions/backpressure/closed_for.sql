@@ -1,5 +1,5 @@
--- Purpose: how long a gate with this value stays closed; zero when it is open. An end that is more than 10 s away was
--- written before the clock was set back, and does not hold.
+-- Purpose: the remaining backpressure time encoded in a gate sequence's value, or zero. An end time more than 10 s away
+-- is ignored, because it was written before the clock was set back.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.backpressure_closed_for(p_value bigint)

@@ -1,11 +1,12 @@
--- Purpose: counts what waits for a destination, at most up to its watermark, and sets its gate: to new credit, or closed.
--- Null means the deliveries are admitted; a number is how many wait, and they are refused. One session counts at a time:
--- the others wait for it and use what it found. New credit is a twentieth of the watermark at most and always ends below
--- it, so counting costs twenty index entries per delivery, whatever the watermark. A closed gate stays so for twenty
--- times what the count took, at least 50 ms and at most 10 s: refusing costs no count.
--- The gate is a sequence: its value is the credit left, or minus (end of the closure in ms since 1970, shifted by 21
--- bits, plus how many waited). No transaction takes a value of a sequence back, which a refusal needs.
--- Locks: an advisory lock on the destination, for this call: the block is a subtransaction that is always rolled back.
+-- Purpose: counts a destination's backlog up to its watermark, then issues new credit or starts backpressure. Returns
+-- null if the deliveries are admitted, otherwise the backlog. One session counts at a time; the others wait and use its
+-- result. New credit is at most a twentieth of the watermark and never takes the backlog above it, so counting costs
+-- twenty index entries per delivery for any watermark. Backpressure lasts twenty times as long as the count took,
+-- between 50 ms and 10 s, and rejections in that time need no count.
+-- The state is kept in a sequence (the gate), because it must survive the rollback of a rejected append. The value is
+-- either the remaining credit or -((end of backpressure in ms since 1970 << 21) + backlog).
+-- Locks: an advisory lock on the destination, for this call only: it is taken in a subtransaction that always rolls
+-- back.
 -- Errors: none.
 create or replace function seapost.backpressure_probe(p_limit seapost.backpressure_limit, p_count int)
 returns int
@@ -24,7 +25,7 @@ begin
     begin
         perform pg_advisory_xact_lock(hashtextextended('seapost.backpressure/' || p_limit.destination, 0));
         v_value := pg_sequence_last_value(p_limit.gate);
-        if v_value >= p_count then  -- somebody has counted while this session waited
+        if v_value >= p_count then  -- another session counted while this one waited
             for v_unit in 1..p_count loop
                 v_value := nextval(p_limit.gate);
             end loop;
@@ -49,7 +50,7 @@ begin
         end if;
         raise raise_exception;
     exception when raise_exception then
-        null;  -- variables and sequences keep their values, the lock is gone
+        null;  -- the rollback releases the lock; variables and sequences keep their values
     end;
     return case when not v_admitted then v_waiting end;
 end $$;

@@ -1,4 +1,4 @@
--- Purpose: how many deliveries waited when a gate was closed with this value.
+-- Purpose: the backlog at the start of backpressure, decoded from a gate sequence's value.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.backpressure_seen(p_value bigint)

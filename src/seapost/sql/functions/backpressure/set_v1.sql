@@ -1,6 +1,6 @@
--- Purpose: sets a destination's backlog limit and what append does at the limit: fail (`refuse`), wait up to `p_wait_seconds`
--- and then fail (`slow`), or continue (`off`, the default). Running appends keep the previous setting. Changes are audited and
--- do not affect delivery sets or stored events.
+-- Purpose: sets a destination's backlog limit and what append does at the limit: fail (`refuse`), wait up to
+-- `p_wait_seconds` and then fail (`slow`), or continue (`off`, the default). Running appends keep the previous setting.
+-- Changes are audited and do not affect delivery sets or stored events.
 -- Locks: the advisory lock "backpressure" to the end of the transaction; the backpressure_limit row.
 -- Errors: SP013 invalid argument or unknown destination.
 create or replace function seapost.backpressure_set_v1(
@@ -37,7 +37,7 @@ begin
         insert into seapost.backpressure_limit (destination, watermark, action, wait_seconds, gate, changed_at)
         values (p_destination, p_watermark, p_action, p_wait_seconds, ('seapost.' || v_gate)::regclass, seapost.clock_now());
     end if;
-    perform setval(b.gate, 0) from seapost.backpressure_limit as b where b.destination = p_destination;  -- the next append counts
+    perform setval(b.gate, 0) from seapost.backpressure_limit as b where b.destination = p_destination;  -- zero credit makes the next append recount the backlog
     perform seapost.audit_append(p_actor, 'backpressure.set',
         format('%s=%s at %s, wait %s s', p_destination, p_action, p_watermark, p_wait_seconds), null);
 end $$;

@@ -1,6 +1,6 @@
--- Purpose: returns each destination's backlog limit and state. `closed_for` is the remaining backpressure time, or zero.
--- `credit` is how many deliveries can be appended before the backlog is recounted. `waiting` is the backlog when backpressure
--- began, or null without backpressure.
+-- Purpose: returns each destination's backlog limit and state. `closed_for` is the remaining backpressure time, or
+-- zero. `credit` is how many deliveries can be appended before the backlog is recounted. `waiting` is the backlog when
+-- backpressure began, or null without backpressure.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.backpressure_show_v1()

@@ -1,5 +1,6 @@
--- Purpose: how long append may wait for room: what the limit says, but at most half of a timeout of this session, so that
--- the refusal comes before the timeout; and not at all above READ COMMITTED, where the count would never change.
+-- Purpose: how long append may wait for capacity: `p_seconds`, but at most half of the session's statement or
+-- transaction timeout, so that the rejection comes first. Zero above READ COMMITTED, where the count would never
+-- change.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.backpressure_wait(p_seconds int)

@@ -1,6 +1,6 @@
--- Purpose: starts the import of a legacy outbox. Registers its delivery set and retires it immediately, so that new events
--- cannot use it. A resumed import keeps its original delivery set (BOOT-01, AMB-40).
--- Locks: the advisory lock of registrations, to the end of the transaction; the rows inserted.
+-- Purpose: starts the import of a legacy outbox. Registers its delivery set and retires it immediately, so that new
+-- events cannot use it. A resumed import keeps its original delivery set (BOOT-01, AMB-40).
+-- Locks: the advisory lock "bootstrap begin", to the end of the transaction; the rows inserted.
 -- Errors: SP004 the version is in use; SP005 invalid definition or new destination; SP013 invalid argument.
 create or replace function seapost.bootstrap_begin_v1(
     p_source_name text, p_source_table text, p_candidate bytea, p_source_release text, p_actor text)

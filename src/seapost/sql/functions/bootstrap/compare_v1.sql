@@ -1,6 +1,6 @@
--- Purpose: verifies an import by comparing digests recomputed from legacy rows with the stored events. An empty digest means
--- that the row could not be converted. Returns the number of matches and the keys of rows that are not imported yet or have
--- changed (BOOT-04, TST-36).
+-- Purpose: verifies an import by comparing digests recomputed from legacy rows with the stored events. An empty digest
+-- means that the row could not be converted. Returns the number of matches and the keys of rows that are not imported
+-- yet or have changed (BOOT-04, TST-36).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.bootstrap_compare_v1(p_migration_id int, p_keys text[], p_digests bytea[])

@@ -1,4 +1,5 @@
--- Purpose: how many old rows ended in each class, all classes named, and how many former publications were kept (BOOT-08, AMB-40).
+-- Purpose: counts an import's legacy rows by outcome, including zero counts, and the publication times that it
+-- preserved (BOOT-08, AMB-40).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.bootstrap_counts(p_migration_id int)

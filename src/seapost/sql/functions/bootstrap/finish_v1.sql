@@ -1,5 +1,5 @@
--- Purpose: stores the evidence of a verified import and returns it as canonical JSON. If nothing was imported since the last
--- call, returns the existing evidence (BOOT-04, BOOT-08, REF-56).
+-- Purpose: stores the evidence of a verified import and returns it as canonical JSON. If nothing was imported since the
+-- last call, returns the existing evidence (BOOT-04, BOOT-08, REF-56).
 -- Locks: the bootstrap_cursor row, to the end of the transaction.
 -- Errors: SP013 invalid argument, or not every event passed verification.
 create or replace function seapost.bootstrap_finish_v1(

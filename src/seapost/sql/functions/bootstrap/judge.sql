@@ -1,5 +1,5 @@
--- Purpose: says of each historical event whether it is new (taken), stands here already with these very bytes (repeated), or
--- cannot be an event: another one has its identifier or its revision, or its pair is not in the bootstrap definition (BOOT-06).
+-- Purpose: classifies each legacy event as new (`taken`), already stored with the same bytes (`repeated`), or rejected:
+-- another event has its ID or revision, or its type and schema version are not in the import's delivery set (BOOT-06).
 -- Locks: none.
 -- Errors: SP006 invalid envelope.
 create or replace function seapost.bootstrap_judge(

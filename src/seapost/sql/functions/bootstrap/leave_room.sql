@@ -1,6 +1,6 @@
--- Purpose: history must not crowd out what happens now: it stops at half of a destination's watermark.
+-- Purpose: stops an import at half of a destination's watermark, to reserve capacity for new events.
 -- Locks: none.
--- Errors: SP024 back-pressure.
+-- Errors: SP024 backpressure.
 create or replace function seapost.bootstrap_leave_room(p_definition_id int)
 returns void
 language plpgsql

@@ -1,5 +1,5 @@
--- Purpose: saves the position at which an import resumes; null is the start. This is only a hint, because each imported row is
--- recorded separately.
+-- Purpose: saves the position at which an import resumes; null is the start. This is only a hint, because each imported
+-- row is recorded separately.
 -- Locks: the bootstrap_cursor row.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.bootstrap_move_v1(p_migration_id int, p_legacy_key text)

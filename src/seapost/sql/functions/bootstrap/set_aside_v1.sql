@@ -1,6 +1,7 @@
--- Purpose: quarantines a legacy row that cannot be converted, with its raw bytes, classification and reason. No event or
--- envelope digest is stored, and new events cannot reuse its ID. Idempotent (BOOT-06, BOOT-07, AMB-02).
--- Locks: the rows inserted; the guard_level row, to the end of the transaction, where the identifier is the highest so far.
+-- Purpose: quarantines a legacy row that cannot be converted, with its raw bytes, classification and reason. No event
+-- or envelope digest is stored, and new events cannot reuse its ID. Idempotent (BOOT-06, BOOT-07, AMB-02).
+-- Locks: the rows inserted; the guard_level row, to the end of the transaction, if the ID is the highest reserved so
+-- far.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.bootstrap_set_aside_v1(
     p_migration_id int, p_legacy_key text, p_event_id uuid, p_classification text, p_reason text, p_event_type text,

@@ -1,5 +1,5 @@
--- Purpose: one digest for the set of events that a bootstrap took, in hexadecimal. In the order of their identifiers, 4096 members
--- at a time (16 bytes identifier, 32 bytes digest) are hashed with SHA-256, and then these hashes in a row.
+-- Purpose: the hexadecimal digest of an import's events. Blocks of 4096 events in ID order (16 bytes of ID and 32 bytes
+-- of digest each) are hashed with SHA-256, and then the concatenated block hashes.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.bootstrap_set_digest(p_migration_id int)

@@ -1,4 +1,5 @@
--- Purpose: returns the stored envelopes of legacy rows, to verify rows that were deleted from the legacy outbox after import.
+-- Purpose: returns the stored envelopes of legacy rows, to verify rows that were deleted from the legacy outbox after
+-- import.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.bootstrap_stored_v1(p_migration_id int, p_keys text[])

@@ -1,7 +1,7 @@
--- Purpose: imports legacy events, or compares them if already stored. Each gets pending deliveries from the import's delivery
--- set and keeps any original publication time. Returns the rejected rows with their classification; the caller must quarantine
--- them in the same transaction. Rows in one call must not share an event, legacy ID or aggregate revision (BOOT-02, BOOT-03,
--- AMB-40).
+-- Purpose: imports legacy events, or compares them if already stored. Each gets pending deliveries from the import's
+-- delivery set and keeps any original publication time. Returns the rejected rows with their classification; the caller
+-- must quarantine them in the same transaction. Rows in one call must not share an event, legacy ID or aggregate
+-- revision (BOOT-02, BOOT-03, AMB-40).
 -- Locks: the rows inserted.
 -- Errors: SP006 invalid envelope, SP007 incomplete set, SP013 invalid argument, SP024 backpressure; 23505 or 40001 on a
 -- concurrent write to the same rows.
@@ -31,7 +31,7 @@ begin
             '10000 items';
     end if;
     perform seapost.bootstrap_leave_room(v_definition_id);
-    v_moment := seapost.clock_now();  -- as append does: a late commit must not land far below the dispatchers' low-water hint
+    v_moment := seapost.clock_now();  -- not now(): see outbox_append_many
 
     with judged as materialized (
         select * from seapost.bootstrap_judge(p_migration_id, v_definition_id, p_keys, p_legacy_ids, p_envelopes, p_published_at)),

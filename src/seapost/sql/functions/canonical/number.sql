@@ -1,6 +1,6 @@
--- Purpose: a number as ECMAScript prints it, which RFC 8785 prescribes; the shortest digits come from PostgreSQL. From
--- 2^53 on PostgreSQL prints one digit more than ECMAScript where the shorter decimal lies exactly half-way to the next
--- double (1e23): there the shorter one is taken if it reads back as the same number.
+-- Purpose: formats a number as ECMAScript does, as RFC 8785 requires, from PostgreSQL's shortest representation. From
+-- 2^53 on, PostgreSQL prints one digit more than ECMAScript when the shorter decimal lies exactly halfway to the next
+-- double (1e23). The shorter one is used if it parses to the same number.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.canonical_number(p_value float8)

@@ -1,4 +1,4 @@
--- Purpose: the one clock of leases and due times; only test databases replace it.
+-- Purpose: the clock for all leases and due times. Only test databases replace it.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.clock_now()

@@ -1,5 +1,5 @@
--- Purpose: the aggregates of a version: how many, the digest of their set, and how many revisions they passed. `places` is the sum
--- that completeness_source has, were the events of each aggregate exactly the revisions 1 to its own.
+-- Purpose: returns the count, set digest and total revisions of a projection version's aggregates. `places` equals the
+-- checksum from completeness_source if each aggregate's events are exactly revisions 1 to its current one.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_aggregates(p_name text, p_version text)

@@ -1,4 +1,5 @@
--- Purpose: how many events a version has to fold and has no receipt of (ORD-05 b); asked only where the two sets differ.
+-- Purpose: counts the events that a projection version must apply and has no receipt for (ORD-05 b). Called only if the
+-- set digests differ.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_anti_join(p_name text, p_version text, p_key text)

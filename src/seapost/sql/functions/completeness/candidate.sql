@@ -1,4 +1,4 @@
--- Purpose: the frozen candidate that a proof of this version speaks of, while a switch to it is under way; else null.
+-- Purpose: returns the cutover snapshot (the candidate) while a cutover to this version is in progress, otherwise null.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_candidate(p_name text, p_version text)

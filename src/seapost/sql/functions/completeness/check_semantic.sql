@@ -1,6 +1,6 @@
--- Purpose: the rule for what a semantic check says of itself.
+-- Purpose: validates the result document of a semantic check.
 -- Locks: none.
--- Errors: SP013 argument.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.completeness_check_semantic(p_semantic jsonb)
 returns void
 language plpgsql

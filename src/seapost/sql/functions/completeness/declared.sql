@@ -1,5 +1,5 @@
--- Purpose: the digest of what a version folds, keeps and is received under, as its rows say it now. The one of its registration
--- stands beside the version, so a line that is struck or added later is noticed.
+-- Purpose: the digest of a projection version's current event types, tables and receipt key. A proof compares it with
+-- the digest stored at registration to detect later changes.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_declared(p_name text, p_version text)

@@ -1,5 +1,6 @@
--- Purpose: names exactly what a proof asks and how: the events and tables of the version, the semantic check, and the hashes of
--- this server. Two proofs are comparable only under the same one (ORD-11).
+-- Purpose: the digest of a proof's definition: the version's event types and tables, the semantic check, and the
+-- server's major version, which determines the hash functions. Only proofs with the same digest are comparable
+-- (ORD-11).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_definition_digest(p_name text, p_version text, p_semantic jsonb)

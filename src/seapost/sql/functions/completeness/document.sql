@@ -1,4 +1,5 @@
--- Purpose: stored bytes as a JSON document; null where they are none, so that a fault is counted and does not end the proof.
+-- Purpose: parses stored bytes as JSON. Returns null if they are invalid, so that a proof counts the corruption instead
+-- of failing.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_document(p_bytes bytea)

@@ -1,5 +1,5 @@
--- Purpose: what the inputs of a proof say (ORD-05, ORD-13): the completeness of the projection, and the integrity of what was
--- looked at. A gap is certain where a revision is awaited or an event cannot be folded.
+-- Purpose: derives the completeness and integrity results from a proof's inputs (ORD-05, ORD-13). It reports a gap if a
+-- revision is missing, or an event is quarantined or unsupported.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_judged(p_inputs jsonb, out completeness text, out integrity text)

@@ -1,4 +1,5 @@
--- Purpose: how many aggregates of a version have a last event in the source that is of this very aggregate and revision.
+-- Purpose: counts a projection version's aggregates whose last event exists in the source with the same aggregate and
+-- revision.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_last_events(p_name text, p_version text)
@@ -8,7 +9,7 @@ stable
 set search_path = pg_catalog, pg_temp
 as $$
 begin
-    return query  -- the one form in which a function's query may use parallel workers
+    return query  -- RETURN QUERY allows a parallel plan
     select count(*)
     from seapost.source_events as s
     join seapost.projection_aggregate as a on a.last_event_id = s.event_id and a.revision = s.aggregate_revision

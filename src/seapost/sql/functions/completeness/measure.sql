@@ -1,5 +1,6 @@
--- Purpose: every input of a proof (ORD-05): both sources, unfinished mandatory deliveries, both anti-joins, gaps, affecting
--- quarantine, unsupported schemas, aggregates and the view's own tables. The caller holds one snapshot for all of it.
+-- Purpose: collects the inputs of a proof (ORD-05): both sources, unfinished mandatory deliveries, both anti-joins,
+-- gaps, relevant quarantined deliveries, unsupported schemas, aggregates and the projection's tables. The caller
+-- provides one snapshot for all of them.
 -- Locks: none.
 -- Errors: SP012 the transaction is not REPEATABLE READ; SP013 the version is not known.
 create or replace function seapost.completeness_measure(p_name text, p_version text)

@@ -1,5 +1,5 @@
--- Purpose: the second source of a version (REF-52): the observations accepted for its projection and its receipts of them, each
--- with number, set digest and whether they are as they were written; and how many have no receipt.
+-- Purpose: returns the count, set digest and checksum state of a projection's accepted observations and of this
+-- version's receipts for them, and the number of observations without a receipt (REF-52).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_observations(p_name text, p_version text)

@@ -1,6 +1,7 @@
--- Purpose: checks the completeness of a projection version in the caller's snapshot and stores the proof. `p_semantic` is the
--- semantic check's result from the same snapshot: {id, version, digest, state, resultDigest}. `p_rehash` recomputes all digests
--- from the data. During a cutover, the proof covers exactly the cutover snapshot (ORD-05, ORD-10, SEC-19).
+-- Purpose: checks the completeness of a projection version in the caller's snapshot and stores the proof. `p_semantic`
+-- is the semantic check's result from the same snapshot: {id, version, digest, state, resultDigest}. `p_rehash`
+-- recomputes all digests from the data. During a cutover, the proof covers exactly the cutover snapshot (ORD-05,
+-- ORD-10, SEC-19).
 -- Locks: none.
 -- Errors: SP012 not REPEATABLE READ; SP013 invalid argument.
 create or replace function seapost.completeness_prove_v1(p_name text, p_version text, p_semantic jsonb, p_rehash boolean)

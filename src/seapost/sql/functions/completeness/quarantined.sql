@@ -1,5 +1,6 @@
--- Purpose: events quarantined or retired on the way to a projection that the version with these receipts did not fold either (ORD-05 d),
--- and old rows that a bootstrap set aside and that may have been for it: those whose event is not known, or is one that it folds.
+-- Purpose: counts quarantined or retired deliveries to a projection whose events have no receipt under `p_key` (ORD-05
+-- d). Adds the quarantined legacy rows that may affect the projection: those whose event type is unknown, routed to it
+-- or handled by it.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_quarantined(p_name text, p_key text)

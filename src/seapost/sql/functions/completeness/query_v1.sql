@@ -1,5 +1,5 @@
--- Purpose: checks whether a projection version's last completeness proof still holds in the caller's snapshot. Read-only.
--- Reports complete only if no input of the proof has changed (ORD-11..14).
+-- Purpose: checks whether a projection version's last completeness proof still holds in the caller's snapshot.
+-- Read-only. Reports complete only if no input of the proof has changed (ORD-11..14).
 -- Locks: none.
 -- Errors: SP012 not REPEATABLE READ; SP013 invalid argument.
 create or replace function seapost.completeness_query_v1(p_name text, p_version text, p_semantic jsonb)
@@ -22,7 +22,7 @@ begin
     v_manifest := seapost.completeness_document(v_snapshot.manifest);
     if v_manifest is null or (v_manifest ->> 'snapshotId', v_manifest ->> 'result', v_manifest ->> 'projectionName', v_manifest ->> 'projectionVersion')
        is distinct from (v_snapshot.snapshot_id::text, v_snapshot.result, p_name, p_version) then
-        v_reason := 'no_completed_snapshot';  -- nor is one that is not as it was written
+        v_reason := 'no_completed_snapshot';  -- an altered proof counts as missing
     elsif p_semantic is null then
         v_reason := 'guard_unavailable';
     else
@@ -42,7 +42,7 @@ begin
         'completenessAsOf', jsonb_build_object('snapshotId', v_snapshot.snapshot_id, 'evaluatedAt', v_manifest -> 'evaluatedAt'),
         'integrity', v_manifest -> 'integrity', 'verificationReason', null)
         || case when v_manifest @> v_inputs and v_inputs -> 'viewTables' = v_manifest -> 'viewTables'
-            and v_judged.completeness in (v_manifest ->> 'result', 'complete_for_supported_scope') then  -- a proof that read more may say less
+            and v_judged.completeness in (v_manifest ->> 'result', 'complete_for_supported_scope') then  -- the stored result may be weaker, because a proof with p_rehash checks more
             jsonb_build_object('snapshotCurrency', 'verified_current', 'projectionCompleteness', v_manifest -> 'result')
         else jsonb_build_object('snapshotCurrency', 'stale',
             'projectionCompleteness', case when v_judged.completeness = 'partial_source_gap' then 'partial_source_gap' else 'unknown' end) end;

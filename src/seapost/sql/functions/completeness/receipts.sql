@@ -1,6 +1,6 @@
--- Purpose: the receipts of a version: how many, the digest of the set of events they are about, and whether they are as they were
--- written. Equal to the source's digest, both anti-joins between them are empty. A version whose first receipts are older than the
--- sums of what was written has none of these: it is `not_counted`.
+-- Purpose: returns the count of a projection version's receipts, the set digest of their events, and whether they match
+-- the checksums recorded on insert. If the digest equals the source's, both anti-joins are empty. The state is
+-- `not_counted` for a version whose first receipts predate those checksums.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_receipts(p_key text)
@@ -12,7 +12,7 @@ as $$
 declare
     v_is_counted constant boolean := (select bool_and(v.counts_receipts) from seapost.projection_version as v where v.receipt_key = p_key);
 begin
-    return query  -- the one form in which a function's query may use parallel workers
+    return query  -- RETURN QUERY allows a parallel plan
     select count(*), seapost.completeness_set_digest(count(*), sum(hash_record_extended(row (i.event_id, i.event_digest), 1)),
             sum(hash_record_extended(row (i.event_id, i.event_digest), 2))),
         seapost.completeness_written('receipt', p_key, v_is_counted, count(*),

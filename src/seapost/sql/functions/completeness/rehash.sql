@@ -1,5 +1,5 @@
--- Purpose: the slow half of a proof from scratch: how many rows do not say what the bytes beside them, or other rows, say. Only
--- bytes that are still in this database are read; events that left it for an archive are members of the source all the same.
+-- Purpose: the expensive part of a full proof: counts the rows that disagree with their stored bytes or with related
+-- rows. Purged events have no bytes here and are not checked, although they remain part of the source.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_rehash(p_name text, p_version text, p_key text)

@@ -1,5 +1,5 @@
--- Purpose: how many events that a version folds are not what their own deliveries say they were at the append; and how many
--- deliveries to the projection are of an event that the source does not have any more.
+-- Purpose: counts the events of a projection version that disagree with their delivery rows, plus the deliveries to the
+-- projection whose event is missing from the source.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_rehash_deliveries(p_name text, p_version text)

@@ -1,4 +1,4 @@
--- Purpose: how many events have columns that differ from their envelopes, or an envelope that is no document any more.
+-- Purpose: counts the events whose columns differ from their envelope, or whose envelope is not valid JSON.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_rehash_events()
@@ -15,10 +15,10 @@ as $$
           select a.event_id, a.event_type, a.schema_version, a.aggregate_kind, a.aggregate_id, a.aggregate_revision, a.envelope,
               a.producer, null
           from seapost.accepted_event as a) as s
-    cross join lateral (select seapost.completeness_document(s.envelope) as document offset 0) as d  -- offset: parsed once
+    cross join lateral (select seapost.completeness_document(s.envelope) as document offset 0) as d  -- OFFSET 0 parses each envelope only once
     where (d.document ->> 'eventId', d.document ->> 'eventType', d.document ->> 'eventSchemaVersion', d.document #>> '{aggregate,kind}',
            d.document #>> '{aggregate,id}', d.document #>> '{aggregate,revision}')
           is distinct from (s.event_id::text, s.event_type, s.schema_version, s.aggregate_kind, s.aggregate_id, s.aggregate_revision::text)
        or d.document ->> 'producer' <> s.producer
-       or (d.document ->> 'occurredAt' <> s.occurred_at and seapost.outbox_is_timestamp(d.document ->> 'occurredAt'))  -- not second 60
+       or (d.document ->> 'occurredAt' <> s.occurred_at and seapost.outbox_is_timestamp(d.document ->> 'occurredAt'))  -- skips leap seconds, which timestamptz normalizes
 $$;

@@ -1,4 +1,4 @@
--- Purpose: how many aggregates of a version name another producer than their last event does.
+-- Purpose: counts a projection version's aggregates whose producer differs from that of their last event.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_rehash_producers(p_name text, p_version text)

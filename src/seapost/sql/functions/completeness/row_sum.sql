@@ -1,4 +1,4 @@
--- Purpose: the rows of a view's table as they stand: count and two sums over the hashes of their texts; nulls when it is gone.
+-- Purpose: returns a projection table's row count and two sums of row hashes, or nulls if the table does not exist.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_row_sum(p_schema text, p_table text)

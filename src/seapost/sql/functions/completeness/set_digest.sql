@@ -1,6 +1,5 @@
--- Purpose: the digest of a set from its count and two sums over its members' hashes, modulo 2^64 each: the same for every order,
--- and different for any member that is missing, doubled or altered. It detects faults; it is no defence against somebody who
--- computes collisions.
+-- Purpose: an order-independent digest of a set, from its count and two sums of member hashes modulo 2^64. It detects
+-- missing, duplicated and altered members, but not deliberate collisions.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_set_digest(p_count numeric, p_sum_a numeric, p_sum_b numeric)

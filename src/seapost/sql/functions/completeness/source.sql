@@ -1,6 +1,6 @@
--- Purpose: the events that a version has to fold: how many, the digest of the set of their identifiers and digests, and a sum
--- over their places, which are aggregate and revision; completeness_aggregates has the same from the other side. While a switch
--- has frozen a candidate for the version, these are the candidate's members, whose places nobody kept (ORD-16).
+-- Purpose: returns the count and set digest of the events that a projection version must apply, and a checksum of their
+-- aggregates and revisions (`places`) to compare with completeness_aggregates. During a cutover to the version, returns
+-- the values of the cutover snapshot, which has no such checksum (ORD-16).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_source(p_name text, p_version text)
@@ -16,7 +16,7 @@ begin
         return query select (v_candidate #>> '{members,count}')::bigint, v_candidate #>> '{members,setDigest}', null::numeric;
         return;
     end if;
-    return query  -- the one form in which a function's query may use parallel workers
+    return query  -- RETURN QUERY allows a parallel plan
     select count(*), seapost.completeness_set_digest(count(*), sum(hash_record_extended(row (s.event_id, s.digest), 1)),
             sum(hash_record_extended(row (s.event_id, s.digest), 2))),
         coalesce(sum(hash_record_extended(row (s.aggregate_kind, s.aggregate_id), 1)::numeric * s.aggregate_revision), 0)

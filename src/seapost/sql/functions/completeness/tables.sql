@@ -1,4 +1,5 @@
--- Purpose: the tables of a version's view: for each the digest of its rows now, and whether that is what the folds left. A table that is gone is altered.
+-- Purpose: returns the digest of each of a projection version's tables, and whether it matches what the handlers wrote.
+-- A dropped table is reported as altered.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_tables(p_name text, p_version text)

@@ -1,4 +1,4 @@
--- Purpose: deliveries to a version of a projection that are neither acknowledged nor in quarantine (ORD-05 a).
+-- Purpose: counts the pending and leased deliveries to a projection version (ORD-05 a).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_unfinished(p_name text, p_version text)

@@ -1,5 +1,5 @@
--- Purpose: events of the source that some registered definition routes to the projection and that this version does not fold
--- (ORD-05 d).
+-- Purpose: counts the source events that a registered delivery set routes to the projection but this version does not
+-- handle (ORD-05 d).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_unsupported(p_name text, p_version text)

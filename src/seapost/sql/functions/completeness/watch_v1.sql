@@ -1,5 +1,5 @@
--- Purpose: starts maintaining checksums of a projection version's tables and grants the schema owner read access. The tables
--- should be empty: existing rows become the baseline for later proofs. Idempotent.
+-- Purpose: starts maintaining checksums of a projection version's tables and grants the schema owner read access. The
+-- tables should be empty: existing rows become the baseline for later proofs. Idempotent.
 -- Locks: SHARE ROW EXCLUSIVE on each table, to the end of the transaction.
 -- Errors: SP013 the version has no such table.
 create or replace function seapost.completeness_watch_v1(p_name text, p_version text)

@@ -1,6 +1,6 @@
--- Purpose: the trigger that keeps the sums of a view's table: every statement of a fold adds what it wrote and takes away what it
--- replaced. What is changed outside a fold of this very version is not counted, so the proof sees it.
--- Locks: the sum row of this session's slot.
+-- Purpose: the statement trigger that maintains a projection table's checksums: it adds new rows and subtracts old
+-- ones. Changes made outside this version's handlers are not counted, so a proof detects them.
+-- Locks: this session's checksum row.
 -- Errors: none.
 create or replace function seapost.completeness_watched()
 returns trigger

@@ -1,5 +1,5 @@
--- Purpose: whether facts that were written once are all there and as they were: their number and the sum of their hashes are
--- those that were kept while they were written. Facts that are older than these sums are not counted, and have none.
+-- Purpose: checks append-only rows against the count and hash sum recorded when they were inserted. Returns
+-- `not_counted` for rows that predate those checksums.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_written(p_fact text, p_key text, p_is_counted boolean, p_count bigint, p_sum numeric)

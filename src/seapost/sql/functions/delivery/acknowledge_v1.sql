@@ -1,12 +1,12 @@
--- Purpose: acknowledges leased deliveries of one destination. Finishes the attempt, records the receipt, and marks the event
--- published after its last mandatory delivery. The attempt, fencing token, event digest, route and receipt contents must all
--- match; the function computes the receipt digest itself. Returns only rejected deliveries: 'stale' if the caller no longer
--- holds the lease, or 'invalid' if the receipt does not match, which leaves the delivery unchanged (AMB-52) (DLV-07, DLV-12,
--- AMB-47).
+-- Purpose: acknowledges leased deliveries of one destination. Finishes the attempt, records the receipt, and marks the
+-- event published after its last mandatory delivery. The attempt, fencing token, event digest, route and receipt
+-- contents must all match; the function computes the receipt digest itself. Returns only rejected deliveries: 'stale'
+-- if the caller no longer holds the lease, or 'invalid' if the receipt does not match, which leaves the delivery
+-- unchanged (AMB-52, DLV-07, DLV-12, AMB-47).
 -- Locks: an advisory lock per event with several mandatory destinations, in key order, so that concurrent final
 -- acknowledgements see each other; then the delivery_lease rows in event order.
--- Errors: SP011 a lease was settled twice, SP012 wrong isolation level, SP013 invalid argument, 23505 duplicate delivery in the
--- call, 22P02 the receipt of a leased delivery is not JSON; each rolls back the whole call.
+-- Errors: SP011 a lease was settled twice, SP012 wrong isolation level, SP013 invalid argument, 23505 duplicate
+-- delivery in the call, 22P02 the receipt of a leased delivery is not JSON; each rolls back the whole call.
 create or replace function seapost.delivery_acknowledge_v1(
     p_destination text, p_event_ids uuid[], p_attempt_ids bigint[], p_tokens uuid[], p_event_digests bytea[],
     p_receipt_type text, p_receipt_schema_version text, p_receipt_algorithm text,
@@ -17,7 +17,7 @@ language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
-set plan_cache_mode = force_generic_plan  -- short arrays would have each call planned anew
+set plan_cache_mode = force_generic_plan  -- otherwise calls with short arrays are replanned every time
 as $$
 #variable_conflict use_column
 declare
@@ -37,8 +37,9 @@ begin
     end if;
     perform seapost.delivery_check_arguments(p_destination, p_event_ids, cardinality(p_attempt_ids),
         cardinality(p_tokens), cardinality(p_event_digests), cardinality(p_receipt_refs), cardinality(p_receipt_candidates));
-    -- The members this receipt may satisfy, looked up once, so that the statement below joins nothing but the lease. Alone is a
-    -- member whose acknowledgement publishes the event; one that an old outbox had published keeps that time (AMB-40).
+    -- Looks up the routes that accept this receipt type once, so that the main statement joins only the lease. On a
+    -- route that is the event's only mandatory one, that statement also publishes the event. Imported events use
+    -- delivery_publish instead, which keeps their original publication time (AMB-40).
     select array_agg(m.member_id), array_agg(m.member_id) filter (where m.siblings = 1 and m.definition_id <> all (v_taken_over)),
            array_agg(m.member_id) filter (where m.siblings > 1 or m.definition_id = any (v_taken_over)), array_agg(m.consumer_name),
            array_agg(m.projection_name), array_agg(m.projection_version),
@@ -55,7 +56,7 @@ begin
         select g.*
         from unnest(p_event_ids, p_attempt_ids, p_tokens, p_event_digests, p_receipt_refs, p_receipt_candidates) with ordinality
             as g (event_id, attempt_id, token, event_digest, receipt_ref, receipt_candidate, place) order by event_id),
-    held as materialized (  -- lateral: one index probe per argument, whatever the statistics of an often empty table say
+    held as materialized (  -- LATERAL forces one index probe per argument, even if the statistics show an empty table
         select g.event_id, g.attempt_id, g.receipt_ref, sha256(g.receipt_candidate) as receipt_digest, l.member_id,
             g.place, g.event_digest, l.attempt_count, g.event_id = any (v_again) as is_again
         from given as g
@@ -64,7 +65,7 @@ begin
             where l.event_id = g.event_id and l.destination = p_destination and l.attempt_id = g.attempt_id
               and l.token = g.token and l.event_digest = g.event_digest and l.member_id = any (v_members)
             for update) as l
-        cross join lateral (  -- the usual receipt in its one spelling says all that is asked; only another one is read
+        cross join lateral (  -- fast path: a receipt with exactly the expected bytes is not parsed
             select g.receipt_candidate = convert_to(v_usual[l.line][1] || encode(g.event_digest, 'hex')
                 || '","eventId":"' || g.event_id || v_usual[l.line][2], 'UTF8') as is_usual offset 0) as u
         cross join lateral (

@@ -1,6 +1,7 @@
--- Purpose: the arrays of a settle call are parallel, not null and bounded.
+-- Purpose: checks that a batch call's arrays have the same length, at most 10,000, and that its destination and event
+-- IDs are not null.
 -- Locks: none.
--- Errors: SP013.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.delivery_check_arguments(p_destination text, p_event_ids uuid[], variadic p_lengths int[])
 returns void
 language plpgsql

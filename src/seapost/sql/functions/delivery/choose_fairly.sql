@@ -1,7 +1,7 @@
--- Purpose: chooses and locks due deliveries of a destination that has fair lanes, at most p_limit (F23). Each lane with
--- something due gets an equal share first, oldest first; what is left goes to the lanes that hold more, in further rounds
--- that go on where the last one ended, so that no row is read twice. With less to give than lanes have something due,
--- those from p_first_lane on come first, and the caller moves that on.
+-- Purpose: chooses and locks up to `p_limit` due deliveries of a destination that has tenant shards (F23). Each shard
+-- with due deliveries gets an equal share, oldest first. Further rounds divide the remainder among the shards that have
+-- more, and resume where the previous round ended, so no row is read twice. If the limit is too small for all shards,
+-- they are served starting at `p_first_lane`, which the caller rotates.
 -- Locks: the chosen delivery_ready rows, SKIP LOCKED.
 -- Errors: none.
 create or replace function seapost.delivery_choose_fairly(
@@ -11,14 +11,14 @@ returns tid[]
 language plpgsql
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
-set plan_cache_mode = force_generic_plan  -- arrays of any length would have each call planned anew
+set plan_cache_mode = force_generic_plan  -- otherwise every call is replanned for its array lengths
 as $$
 declare
     v_left int := p_limit;
     v_share int;
     v_places tid[] := '{}';
     v_round tid[];
-    -- The lanes that may hold more, in their order, and the key after which each is read on.
+    -- The shards that may have more rows, in serving order, and the index key at which each scan resumes.
     v_lanes int[] := array(select (s.step + p_first_lane) % p_lanes from generate_series(0, p_lanes - 1) as s (step) order by s.step);
     v_available timestamptz[] := array(
         select coalesce(p_low[l.lane + 1], '-infinity') from unnest(v_lanes) with ordinality as l (lane, line) order by l.line);
@@ -55,6 +55,6 @@ begin
         v_places := v_places || v_round;
         v_left := p_limit - cardinality(v_places);
     end loop;
-    -- In the order of their pages, which is nearly that of time: lane by lane, each index below would be entered all over.
+    -- Page order is nearly time order, which gives the caller's index writes better locality than shard order.
     return array(select u.place from unnest(v_places) as u (place) order by u.place);
 end $$;

@@ -1,11 +1,13 @@
--- Purpose: leases due deliveries of one destination, oldest first, and starts an attempt for each. Commit before calling the
--- consumer. Each tenant shard (fair lane) with due deliveries gets an equal share; `p_first_lane` goes first if the limit is
--- too small for all. `p_low` has one timestamp per shard, from shard 0, at which the last claim ended. It only skips dead index
--- entries: claim without it periodically to find rows that committed late. `p_suspects` claims deliveries whose last attempts
--- got no response. `p_bytes_max` limits the total envelope size (null: no limit); the first delivery is claimed whatever its
--- size. A paused or held destination returns nothing, and an ordered one at most one delivery per key (CLM-01..03, CLM-04, F23, AMB-48).
--- Locks: the advisory lock "destination", shared; those of delivery_prepare_claim; for suspects, the advisory lock "suspects"
--- of the destination; up to p_limit delivery_ready rows, SKIP LOCKED.
+-- Purpose: leases due deliveries of one destination, oldest first, and starts an attempt for each. Commit before
+-- calling the consumer. Each tenant shard (fair lane) with due deliveries gets an equal share; `p_first_lane` goes
+-- first if the limit is too small for all. `p_low` has one timestamp per shard, from shard 0, at which the last claim
+-- ended. It only skips dead index entries: claim without it periodically to find rows that committed late. `p_suspects`
+-- claims deliveries whose last attempts got no response. `p_bytes_max` limits the total envelope size (null: no limit);
+-- the first delivery is claimed regardless of its size. A destination returns nothing while it is paused, or ordered
+-- with lost receipts to reconcile. An ordered one returns at most one delivery per key (CLM-01..03, CLM-04, F23,
+-- AMB-48).
+-- Locks: the advisory lock "destination", shared; those of delivery_prepare_claim; for suspects, the advisory lock
+-- "suspects" of the destination; up to p_limit delivery_ready rows, SKIP LOCKED.
 -- Errors: SP012 wrong isolation level (suspects, ordered destinations), SP013 invalid argument.
 create or replace function seapost.delivery_claim_v2(
     p_destination text, p_limit int, p_owner text, p_lease interval,
@@ -19,8 +21,8 @@ language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
-set plan_cache_mode = force_generic_plan  -- arrays of any length would have each call planned anew
-set timezone = 'UTC'  -- so that an interval of a day is 24 hours, whatever zone the session lives in
+set plan_cache_mode = force_generic_plan  -- otherwise every call is replanned for its array lengths
+set timezone = 'UTC'  -- makes an interval of one day 24 hours in any session time zone
 as $$
 #variable_conflict use_column
 declare
@@ -67,24 +69,24 @@ begin
               order by r.available_at, r.created_at, r.event_id
               limit v_limit
               for update skip locked) as c
-        union all (  -- fair lanes take turns, so that the byte limit cuts them equally
+        union all (  -- interleaves the shards, so that the byte limit affects them equally
             select u.place, r.event_id
             from unnest(v_places) as u (place)
             cross join lateral (select * from seapost.delivery_ready as r where r.ctid = u.place limit 1) as r
             order by row_number() over (partition by r.lane order by r.available_at, r.created_at, r.event_id),
                 r.lane < p_first_lane % v_lanes, r.lane)),
-    chosen as materialized (  -- materialized: the limits are applied once, whatever the plan; octet_length does not read a TOASTed envelope
+    chosen as materialized (  -- MATERIALIZED applies the limits once under any plan; octet_length does not detoast the envelope
         select s.place, s.envelope
         from (select c.place, e.envelope, sum(octet_length(e.envelope)) over (rows unbounded preceding) as bytes
               from candidates as c
-              left join lateral (  -- limit: keeps one probe per row, where a join planned on an empty table would read every event
+              left join lateral (  -- LIMIT forces one probe per row; a join planned on an empty table would read every event
                   select e.envelope from seapost.event as e where e.event_id = c.event_id
                   union all  -- reached only for a purged event that is replayed from an archive
                   select x.envelope from seapost.redelivery_envelope as x where x.event_id = c.event_id and x.destination = p_destination
                   limit 1) as e on true) as s
         where (s.bytes > p_bytes_max and s.bytes > octet_length(s.envelope)) is not true
-        order by case when v_lanes > 1 then s.place end),  -- back in the page order of delivery_choose_fairly
-    taken as (  -- by ctid: we hold these rows' locks; one updated since our snapshot is left for the next claim
+        order by case when v_lanes > 1 then s.place end),  -- restores the page order of delivery_choose_fairly
+    taken as (  -- by ctid, since the rows are locked; one updated after the snapshot is left for the next claim
         delete from seapost.delivery_ready as r using chosen as c where r.ctid = c.place
         returning r.event_id, r.available_at, r.created_at, r.member_id, r.attempt_count + 1 as attempt_number,
             r.failure_count, r.lost_count, r.event_digest, r.lane, c.envelope, nextval('seapost.attempt_id') as attempt_id),

@@ -1,5 +1,5 @@
--- Purpose: takes the publication locks of those events that are leased to the destination by one of these routes, and returns
--- their IDs, or null if there are none (AMB-47).
+-- Purpose: takes the publication locks of those events that are leased to the destination by one of these routes, and
+-- returns their IDs, or null if there are none (AMB-47).
 -- Locks: an advisory lock per event, in key order.
 -- Errors: none.
 create or replace function seapost.delivery_lock_publications(p_destination text, p_event_ids uuid[], p_member_ids int[])

@@ -1,5 +1,5 @@
--- Purpose: adds to the claim index up to 10,000 delayed deliveries whose time has come, and the heads of signalled keys.
--- Returns the low-water hints for the claim (DLY-01, KEY-01).
+-- Purpose: adds to the claim index up to 10,000 delayed deliveries that are now due, and the heads of signalled keys.
+-- Returns the timestamps at which the claim starts scanning (DLY-01, KEY-01).
 -- Locks: the delayed delivery_ready rows, SKIP LOCKED; those of ordering_admit.
 -- Errors: those of ordering_admit.
 create or replace function seapost.delivery_prepare_claim(
@@ -18,13 +18,14 @@ declare
         where r.destination = p_destination and r.scheduled and r.available_at <= p_moment
         order by r.available_at limit 10000 for update skip locked);
 begin
-    if cardinality(v_matured) > 0 then  -- due from now, which is above every hint
+    if cardinality(v_matured) > 0 then  -- due from now, so that a scan starting at p_low finds them
         update seapost.delivery_ready as r set scheduled = false, available_at = p_moment where r.ctid = any (v_matured);
     end if;
     if p_ordered is not true then
         return p_low;
     end if;
     perform seapost.ordering_admit(p_destination, p_moment);
-    -- Concurrent acknowledgements commit new heads slightly out of time order; those should not wait for a sweep.
+    -- Concurrent acknowledgements commit new heads slightly out of time order. Starting earlier finds them without
+    -- waiting for a full scan.
     return array(select l.low - interval '250 milliseconds' from unnest(p_low) as l (low));
 end $$;

@@ -1,6 +1,6 @@
--- Purpose: publishes the events whose mandatory deliveries are all acknowledged (PUB-01, PUB-05). Its own statement, with
--- a snapshot taken after the caller's advisory locks, so it sees what committed while it waited (AMB-47).
--- offset 0 keeps each question a probe of one index entry, where a join planned on empty tables would read them whole.
+-- Purpose: publishes the events whose mandatory deliveries are all acknowledged (PUB-01, PUB-05). As a separate
+-- statement it takes its snapshot after the caller's advisory locks, and so sees what committed during the wait
+-- (AMB-47). OFFSET 0 forces one index probe per check; a join planned on empty tables would scan them.
 -- Locks: none beyond the rows it inserts; the caller holds the publication lock of each event.
 -- Errors: none.
 create or replace function seapost.delivery_publish(p_event_ids uuid[])

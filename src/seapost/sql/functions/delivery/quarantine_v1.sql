@@ -1,8 +1,8 @@
--- Purpose: finishes attempts as non_retryable and quarantines the current generation. Returns only the deliveries that it
--- could not settle (DLV-05, DLV-13, STO-16).
+-- Purpose: finishes attempts as non_retryable and quarantines the current generation. Returns only the deliveries that
+-- it could not settle (DLV-05, DLV-13, STO-16).
 -- Locks: the delivery_lease rows in event order.
--- Errors: SP011 a lease was settled twice, SP013 invalid argument, 23505 duplicate delivery in the call, 23514 a reference does
--- not match [A-Za-z0-9_-]{1,64}; each rolls back the whole call.
+-- Errors: SP011 a lease was settled twice, SP013 invalid argument, 23505 duplicate delivery in the call, 23514 a
+-- reference does not match [A-Za-z0-9_-]{1,64}; each rolls back the whole call.
 create or replace function seapost.delivery_quarantine_v1(
     p_destination text, p_event_ids uuid[], p_attempt_ids bigint[], p_tokens uuid[], p_codes text[], p_refs text[]
 )

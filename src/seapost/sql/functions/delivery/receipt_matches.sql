@@ -1,6 +1,6 @@
--- Purpose: whether a receipt speaks of exactly this event, destination, consumer and projection (PUB-06, DLV-07, SET-11).
--- What is expected comes from the event and the frozen member, never from the receipt.
--- One expression without a search_path setting, every name qualified: only so does the planner fold it into its caller.
+-- Purpose: whether a receipt is for exactly this event, destination, consumer and projection (PUB-06, DLV-07, SET-11).
+-- The expected values come from the event and its stored route, never from the receipt. To let the planner inline it,
+-- the function is one expression with qualified names and no search_path setting.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.delivery_receipt_matches(

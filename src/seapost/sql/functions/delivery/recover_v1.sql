@@ -1,6 +1,7 @@
 -- Purpose: atomically requeues deliveries whose lease has expired by the database clock, and finishes their attempts as
 -- lease_expired_unknown. No other function recovers leases (CLM-07, AMB-25, SEC-04).
--- Locks: the expired delivery_lease rows, SKIP LOCKED. An acknowledgement that has locked its row wins; a later one is stale.
+-- Locks: the expired delivery_lease rows, SKIP LOCKED. An acknowledgement that has locked its row wins; a later one is
+-- stale.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.delivery_recover_v1(p_limit int, p_delay interval default interval '0')
 returns table (destination text, recovered bigint)
@@ -8,7 +9,7 @@ language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
-set timezone = 'UTC'  -- so that an interval of a day is 24 hours, whatever zone the session lives in
+set timezone = 'UTC'  -- makes an interval of one day 24 hours in any session time zone
 as $$
 #variable_conflict use_column
 declare
@@ -26,7 +27,7 @@ begin
         order by l.expires_at, l.event_id
         limit p_limit
         for update skip locked),
-    moved as (  -- an array of keys, then the exact pairs: no join order to go wrong
+    moved as (  -- filters by an array of keys, then by exact pairs, so the planner has no join order to choose
         delete from seapost.delivery_lease as l
         where l.event_id = any (array(select x.event_id from expired as x))
           and exists (select from expired as x where x.event_id = l.event_id and x.destination = l.destination

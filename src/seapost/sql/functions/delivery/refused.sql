@@ -1,6 +1,6 @@
--- Purpose: tells why a settle call did not move a delivery: 'invalid' while its lease is still the caller's, else 'stale'.
--- p_done are the attempts that the call has finished. An attempt is named by its event as well: of the same number beside
--- another event nothing was moved, so that is refused too.
+-- Purpose: returns the deliveries that an acknowledge, retry or quarantine call did not settle: 'invalid' if the caller
+-- still holds the lease, otherwise 'stale'. `p_done` lists the attempts that the call finished. An attempt ID from that
+-- list that is paired with another event is also rejected.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.delivery_refused(

@@ -1,5 +1,5 @@
--- Purpose: extends leases whose attempt ID and fencing token match. An expired lease can be renewed until it is recovered.
--- Returns the renewed events; the caller has lost the other leases (CLM-05, AMB-06).
+-- Purpose: extends leases whose attempt ID and fencing token match. An expired lease can be renewed until it is
+-- recovered. Returns the renewed events; the caller has lost the other leases (CLM-05, AMB-06).
 -- Locks: the delivery_lease rows in event order.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.delivery_renew_v1(
@@ -10,7 +10,7 @@ language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
-set timezone = 'UTC'  -- so that an interval of a day is 24 hours, whatever zone the session lives in
+set timezone = 'UTC'  -- makes an interval of one day 24 hours in any session time zone
 as $$
 begin
     perform seapost.delivery_check_arguments(p_destination, p_event_ids, cardinality(p_attempt_ids), cardinality(p_tokens));

@@ -1,9 +1,9 @@
--- Purpose: finishes attempts as retryable and requeues their deliveries with a delay. `p_counted` counts the failure towards
--- `max_attempts`. `p_lost` means that the delivery got no response, which counts only if it was claimed alone. Returns only the
--- deliveries that it could not settle (DLV-04, DLV-13, STO-21, AMB-18).
+-- Purpose: finishes attempts as retryable and requeues their deliveries with a delay. `p_counted` counts the failure
+-- towards `max_attempts`. `p_lost` means that the delivery got no response, which counts only if it was claimed alone.
+-- Returns only the deliveries that it could not settle (DLV-04, DLV-13, STO-21, AMB-18).
 -- Locks: the delivery_lease rows in event order; those of ordering_retried.
--- Errors: SP011 a lease was settled twice, SP013 invalid argument, 23505 duplicate delivery in the call, 23514 a reference does
--- not match [A-Za-z0-9_-]{1,64}; each rolls back the whole call.
+-- Errors: SP011 a lease was settled twice, SP013 invalid argument, 23505 duplicate delivery in the call, 23514 a
+-- reference does not match [A-Za-z0-9_-]{1,64}; each rolls back the whole call.
 create or replace function seapost.delivery_retry_v1(
     p_destination text, p_event_ids uuid[], p_attempt_ids bigint[], p_tokens uuid[], p_delays interval[],
     p_codes text[], p_refs text[], p_counted boolean[], p_lost boolean[]
@@ -13,7 +13,7 @@ language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
-set timezone = 'UTC'  -- so that an interval of a day is 24 hours, whatever zone the session lives in
+set timezone = 'UTC'  -- makes an interval of one day 24 hours in any session time zone
 as $$
 #variable_conflict use_column
 declare

@@ -1,16 +1,16 @@
--- Purpose: how many suspects of a destination a claim may take now; 0: none is due, or some are out already.
--- The size shrinks eight-fold with each attempt in a row that ended without an answer, so that one event that kills its
--- worker ends up alone; and of one destination one such batch is out at a time, across all processes, because of two
--- deliveries that are each alone in a call, but at once, both would be blamed.
--- A holder that died blocks no longer than its lease.
--- Locks: the advisory lock "suspects" of the destination, to the end of the caller's transaction; tried, never waited for.
--- Errors: SP012 isolation: with an older snapshot the lock would prove nothing.
+-- Purpose: how many suspects (deliveries whose last attempts got no response) a claim may take now; 0 if none is due or
+-- some are already leased. The batch size shrinks eightfold with each consecutive unanswered attempt, so an event that
+-- crashes its worker is eventually delivered alone. Across all processes, a destination has one such batch in flight at
+-- a time; otherwise one crash would count against two deliveries. A crashed worker blocks the next batch only until its
+-- lease expires.
+-- Locks: the advisory lock "suspects" of the destination, without waiting, to the end of the caller's transaction.
+-- Errors: SP012 not READ COMMITTED: an older snapshot could miss the leases of the previous lock holder.
 create or replace function seapost.delivery_suspects_allowed(p_destination text, p_limit int, p_lanes int, p_moment timestamptz)
 returns int
 language plpgsql
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
-set plan_cache_mode = force_generic_plan  -- one plan, not a new one for each number of lanes
+set plan_cache_mode = force_generic_plan  -- otherwise it is replanned for each number of shards
 as $$
 declare
     v_limit int;
@@ -35,7 +35,7 @@ begin
     if not pg_try_advisory_xact_lock(hashtextextended('seapost.suspects/' || p_destination, 0)) then
         return 0;
     end if;
-    -- A statement of its own: its snapshot is taken after the lock and shows what the last holder committed.
+    -- A separate statement, so that its snapshot is taken after the lock and includes the previous holder's commit.
     perform from seapost.delivery_lease as l
     where l.destination = p_destination and l.lost_count > 0 and l.expires_at > p_moment limit 1;
     return case when found then 0 else v_limit end;

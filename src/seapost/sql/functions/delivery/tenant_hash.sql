@@ -1,7 +1,7 @@
--- Purpose: a number from 0 that depends on the tenant of an envelope only, its kind and id; fair lanes are cut from it.
--- One expression without settings, so that the planner inlines it: called, it would cost an append more than the hash.
+-- Purpose: a non-negative hash of an envelope's tenant kind and ID, which determines its tenant shard. It is one
+-- expression without settings, so that the planner inlines it; a function call would cost more than the hash.
 -- Locks: none.
--- Errors: 22P02 or 22021 when the envelope is no JSON in UTF-8.
+-- Errors: 22P02 or 22021 when the envelope is not JSON in UTF-8.
 create or replace function seapost.delivery_tenant_hash(p_envelope bytea)
 returns int
 language sql

@@ -1,7 +1,7 @@
--- Purpose: what stands before and after the event in the canonical candidate of a member's ConsumerReceipt@1; between them are
--- the event's digest in hexadecimal, `","eventId":"` and its id. A candidate of just these bytes is a receipt that
--- delivery_receipt_matches accepts, and need not be read; about any other one nothing is said. With a projection: null.
--- One expression without a search_path setting, every name qualified: only so does the planner fold it into its caller.
+-- Purpose: returns the prefix and suffix of a route's canonical ConsumerReceipt@1. Between them go the event's digest
+-- in hexadecimal, `","eventId":"` and its ID. A receipt with exactly these bytes satisfies delivery_receipt_matches
+-- without being parsed; any other must be checked. The prefix is null for a projection route. To let the planner inline
+-- it, the function is one expression with qualified names and no search_path setting.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.delivery_usual_receipt(

@@ -1,4 +1,5 @@
--- Purpose: counts a destination's pending deliveries up to `p_limit`, leaving out those whose not-before time is still to come.
+-- Purpose: counts a destination's pending deliveries up to `p_limit`, excluding those whose not-before time is in the
+-- future.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.destination_backlog(p_destination text, p_limit int)

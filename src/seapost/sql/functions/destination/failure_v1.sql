@@ -1,5 +1,5 @@
--- Purpose: returns a queued or leased delivery whose last attempt failed, if it finds one. It examines the retries that dispatchers
--- last reported, the leases, and both ends of each part of the claim index, and prefers the latest failure.
+-- Purpose: returns a queued or leased delivery whose last attempt failed, if it finds one. It examines the retries that
+-- dispatchers last reported, the leases, and both ends of each part of the claim index, and prefers the latest failure.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.destination_failure_v1(p_destination text)

@@ -1,5 +1,5 @@
--- Purpose: like destination_waiting, for deliveries outside the claim index; reads at most 100,000 entries of each other index.
--- `matured` deliveries have reached their not-before time since the last claim.
+-- Purpose: like destination_waiting, for deliveries outside the claim index; reads at most 100,000 entries of each
+-- other index. `matured` deliveries have reached their not-before time since the last claim.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.destination_held(

@@ -1,4 +1,5 @@
--- Purpose: the advisory lock "destination". Claims and settles share it; pausing and changing `ordered` take it exclusively.
+-- Purpose: the key of the advisory lock "destination". Claims, acknowledgements and retries share it; pausing and
+-- changing `ordered` take it exclusively.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.destination_lock_key(p_destination text)

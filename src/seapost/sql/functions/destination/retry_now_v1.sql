@@ -1,5 +1,5 @@
--- Purpose: ends the backoff of up to `p_limit` pending deliveries, or of one event's, and returns their number. Delayed,
--- blocked and quarantined deliveries and all failure counts are unchanged. Every call is audited (DST-02).
+-- Purpose: ends the backoff of up to `p_limit` pending deliveries, or of one event's, and returns their number.
+-- Delayed, blocked and quarantined deliveries and all failure counts are unchanged. Every call is audited (DST-02).
 -- Locks: the delivery_ready rows, SKIP LOCKED.
 -- Errors: SP012 wrong isolation level, SP013 invalid argument or unknown destination.
 create or replace function seapost.destination_retry_now_v1(p_destination text, p_event_id uuid, p_limit int, p_actor text)

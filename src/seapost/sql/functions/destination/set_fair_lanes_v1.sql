@@ -1,6 +1,6 @@
 -- Purpose: sets the number of tenant shards (fair lanes) for a destination's new events; 1 is a single queue. Waiting
--- deliveries keep their shard. Claims keep scanning every shard ever used, because a running append or an old snapshot can
--- still write to them. The setting is audited and is not part of a delivery set (F23).
+-- deliveries keep their shard. Claims keep scanning every shard ever used, because a running append or an old snapshot
+-- can still write to them. The setting is audited and is not part of a delivery set (F23).
 -- Locks: the destination_setting row.
 -- Errors: SP013 invalid argument or unknown destination.
 create or replace function seapost.destination_set_fair_lanes_v1(p_destination text, p_fair_lanes int, p_actor text)

@@ -1,7 +1,8 @@
--- Purpose: turns per-key ordering on or off for a destination and its backlog, and returns whether that changed anything.
--- Deliveries that are already leased hold their keys; those already quarantined do not. A change blocks all appends until
--- commit, so set a lock_timeout. Changes are audited (KEY-05).
--- Locks: the advisory locks "delivery set" and "destination", exclusive; the active version row; the destination's rows.
+-- Purpose: turns per-key ordering on or off for a destination and its backlog, and returns whether that changed
+-- anything. Deliveries that are already leased hold their keys; those already quarantined do not. A change blocks all
+-- appends until commit, so set a lock_timeout. Changes are audited (KEY-05).
+-- Locks: the advisory locks "delivery set" and "destination", exclusive; the active version row; the destination's
+-- rows.
 -- Errors: SP012 wrong isolation level, SP013 invalid argument or unknown destination.
 create or replace function seapost.destination_set_ordered_v1(p_destination text, p_ordered boolean, p_actor text)
 returns boolean

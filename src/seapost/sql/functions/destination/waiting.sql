@@ -1,6 +1,6 @@
--- Purpose: how much waits for a destination and since when, as destination_status shows it: at most the first 100,000
--- deliveries in the order of the claim index. A function, because a view cannot tell the planner to follow that index, and
--- statistics of an often empty table would let it read the whole backlog first (F83).
+-- Purpose: returns the size and age of a destination's backlog for destination_status, from at most the first 100,000
+-- entries of the claim index. It is a function because a view cannot force that index, and with statistics from an
+-- empty table the planner would read the whole backlog (F83).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.destination_waiting(

@@ -1,6 +1,7 @@
--- Purpose: records a dispatcher's heartbeat for one destination, adds the attempts that it finished since its last report to the
--- current minute, and deletes outdated reports. `p_state` is running, call_failed, breaker_open, throttled, stuck or stopped.
--- Latency is estimated from `p_sample`, an even sample of the acknowledged events. Call it every 5 seconds, in its own transaction.
+-- Purpose: records a dispatcher's heartbeat for one destination, adds the attempts that it finished since its last
+-- report to the current minute, and deletes outdated reports. `p_state` is running, call_failed, breaker_open,
+-- throttled, stuck or stopped. Latency is estimated from `p_sample`, an even sample of the acknowledged events. Call it
+-- every 5 seconds, in its own transaction.
 -- Locks: the dispatcher_heartbeat row, then the destination_minute row; outdated rows that are not locked.
 -- Errors: SP013 the sample is too large; 23502 or 23514 another argument is invalid.
 create or replace function seapost.dispatcher_report_v1(

@@ -1,5 +1,5 @@
--- Purpose: the advisory lock that declares "a dispatcher of this destination sleeps". 64 bits, with a namespace of its
--- own, so that locks of other software can only meet it by a collision of hashes (then: a needless notification).
+-- Purpose: the key of the advisory lock that marks a destination's dispatcher as idle. It is a namespaced 64-bit hash;
+-- a collision with another application's lock only causes an unnecessary notification.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.dispatcher_sleep_key(p_destination text)

@@ -1,5 +1,5 @@
--- Purpose: marks this session as an idle dispatcher of the destination, so that appends send NOTIFY. The mark ends with the
--- session. If it returns false, no mark was set: claim again instead of waiting.
+-- Purpose: marks this session as an idle dispatcher of the destination, so that appends send NOTIFY. The mark ends with
+-- the session. If it returns false, no mark was set: claim again instead of waiting.
 -- Locks: a session advisory lock on the destination, tried once.
 -- Errors: none.
 create or replace function seapost.dispatcher_sleep_v1(p_destination text)

@@ -1,5 +1,5 @@
--- Purpose: at guard level strict, checks that an attempt belongs to a delivery or to a replay. A foreign key cannot reference
--- either of two tables.
+-- Purpose: at guard level strict, checks that an attempt belongs to a delivery or to a replay. A foreign key cannot
+-- reference either of two tables.
 -- Locks: none.
 -- Errors: 23503.
 create or replace function seapost.guard_attempt_delivery()

@@ -1,5 +1,5 @@
--- Purpose: adds the receipts of observations to the sums that a proof compares them with.
--- Locks: the sum rows of this session's slot, in the order of their versions.
+-- Purpose: adds new observation receipts to the checksums that completeness proofs verify.
+-- Locks: this session's checksum rows, in version order.
 -- Errors: none.
 create or replace function seapost.guard_count_observation_receipts()
 returns trigger

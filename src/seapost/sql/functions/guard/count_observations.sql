@@ -1,5 +1,5 @@
--- Purpose: adds accepted observations to the sums that a proof compares them with.
--- Locks: the sum rows of this session's slot, in the order of their projections.
+-- Purpose: adds accepted observations to the checksums that completeness proofs verify.
+-- Locks: this session's checksum rows, in projection order.
 -- Errors: none.
 create or replace function seapost.guard_count_observations()
 returns trigger

@@ -1,5 +1,5 @@
--- Purpose: at guard level strict, proves at commit that an event has exactly its mandatory deliveries (APP-05). Fires for
--- new events and for new deliveries.
+-- Purpose: at guard level strict, checks at commit that an event has exactly its mandatory deliveries (APP-05). Fires
+-- for new events and for new deliveries.
 -- Locks: none.
 -- Errors: SP007.
 create or replace function seapost.guard_delivery_set_complete()

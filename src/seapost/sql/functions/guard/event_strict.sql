@@ -1,5 +1,5 @@
--- Purpose: at guard level strict, checks every stored event in full: canonical bytes, every rule of the envelope, and one
--- event per revision of an aggregate. At level lean, outbox_append_v1 or the client library checks the envelope.
+-- Purpose: at guard level strict, checks every stored event in full: canonical bytes, every rule of the envelope, and
+-- one event per revision of an aggregate. At level lean, outbox_append_v1 or the client library checks the envelope.
 -- Locks: the aggregate_revision row it inserts.
 -- Errors: SP002 another event has this aggregate revision, SP006 invalid envelope.
 create or replace function seapost.guard_event_strict()
@@ -15,7 +15,7 @@ begin
     insert into seapost.aggregate_revision (producer, aggregate_kind, aggregate_id, aggregate_revision, event_id)
     values (v_document ->> 'producer', new.aggregate_kind, new.aggregate_id, new.aggregate_revision, new.event_id)
     on conflict do nothing;
-    if not found and not exists (  -- a bootstrap has written it already
+    if not found and not exists (  -- a legacy import inserts this row itself
         select from seapost.aggregate_revision as r
         where r.producer = v_document ->> 'producer' and r.aggregate_kind = new.aggregate_kind and r.aggregate_id = new.aggregate_id
           and r.aggregate_revision = new.aggregate_revision and r.event_id = new.event_id) then

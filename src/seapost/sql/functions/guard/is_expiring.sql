@@ -1,4 +1,5 @@
--- Purpose: whether retention_expire_history_v1 is deleting rows in this transaction. No consumer has the empty name.
+-- Purpose: whether retention_expire_history_v1 is deleting rows in this transaction. Its marker row has an empty
+-- consumer name, which no consumer can have.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.guard_is_expiring()

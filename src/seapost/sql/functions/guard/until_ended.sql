@@ -1,5 +1,5 @@
--- Purpose: allows updates only to the columns named in the trigger arguments, and only while the first of them is null. Rows
--- cannot be deleted.
+-- Purpose: allows updates only to the columns named in the trigger arguments, and only while the first of them is null.
+-- Rows cannot be deleted.
 -- Locks: none.
 -- Errors: SP020.
 create or replace function seapost.guard_until_ended()

@@ -1,8 +1,9 @@
--- Purpose: sets the guard level. `lean` relies on the SQL functions being the only writers, which audit_places can verify.
--- `strict` adds foreign keys, a deferred delivery set check and full envelope validation. Called by the installer as the schema
--- owner, not by runtime roles.
+-- Purpose: sets the guard level. `lean` relies on the SQL functions being the only writers, which audit_places can
+-- verify. `strict` adds foreign keys, a deferred delivery set check and full envelope validation. Called by the
+-- installer as the schema owner, not by runtime roles.
 -- Locks: ACCESS EXCLUSIVE or SHARE ROW EXCLUSIVE on the event and history tables; call it with a lock_timeout.
--- Errors: SP013 unknown level; 23503 stored rows violate a foreign key; 23505 two stored events share an aggregate revision.
+-- Errors: SP013 unknown level; 23503 stored rows violate a foreign key; 23505 two stored events share an aggregate
+-- revision.
 create or replace function seapost.guards_set_v1(p_level text)
 returns void
 language plpgsql

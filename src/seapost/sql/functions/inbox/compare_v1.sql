@@ -1,6 +1,6 @@
--- Purpose: compares acknowledged events with a consumer's receipts. Returns those whose receipt is `missing`, or is for other
--- bytes (`conflict`). A retired projection version needs no events, so nothing is missing from it.
--- At or below the consumer's horizon, an absent receipt is `expired`.
+-- Purpose: compares acknowledged events with a consumer's receipts. Returns those whose receipt is `missing`, or is for
+-- other bytes (`conflict`). A retired projection version needs no events, so nothing is missing from it. At or below
+-- the consumer's horizon, an absent receipt is `expired`.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.inbox_compare_v1(

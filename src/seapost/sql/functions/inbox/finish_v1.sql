@@ -1,6 +1,6 @@
--- Purpose: ends what inbox_begin_v1 started: writes the receipts of the events whose handlers completed and allows COMMIT.
--- It fails in any other transaction, so no receipt is written for work that a handler rolled back. The commit is
--- synchronous whatever the session's setting. Returns the committed_at of the receipts.
+-- Purpose: ends the transaction's work after inbox_begin_v1: writes the receipts of the events whose handlers completed
+-- and allows COMMIT. It fails in any other transaction, so no receipt is written for work that a handler rolled back.
+-- The commit is synchronous regardless of the session's setting. Returns the committed_at of the receipts.
 -- Locks: those of inbox_record_v1.
 -- Errors: SP013 when inbox_begin_v1 did not run in this transaction; those of inbox_record_v1.
 create or replace function seapost.inbox_finish_v1(

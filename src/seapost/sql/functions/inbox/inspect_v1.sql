@@ -1,6 +1,6 @@
--- Purpose: reports hidden effects that the application's functions and triggers can have on a handler transaction: custom
--- parameters that they set (absent from pg_settings), and EXCEPTION blocks, which start subtransactions. It searches function
--- bodies as text, so false positives are possible.
+-- Purpose: reports hidden effects that the application's functions and triggers can have on a handler transaction:
+-- custom parameters that they set (absent from pg_settings), and EXCEPTION blocks, which start subtransactions. It
+-- searches function bodies as text, so false positives are possible.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.inbox_inspect_v1()

@@ -1,5 +1,6 @@
--- Purpose: returns the stored receipt of one delivery, for verification. `is_expected` says whether this database should have it:
--- the consumer keeps receipts here, the event is above its horizon, and the projection version is registered and not retired.
+-- Purpose: returns the stored receipt of one delivery, for verification. `is_expected` says whether this database
+-- should have it: the consumer keeps receipts here, the event is above its horizon, and the projection version is
+-- registered and not retired.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.inbox_lookup_v1(

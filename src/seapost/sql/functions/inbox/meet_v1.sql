@@ -1,8 +1,9 @@
--- Purpose: locks events for the consumer's transaction and returns the original receipts of duplicates, like inbox_receive_v1.
--- Events absent from the result are new: apply them and call inbox_record_v1 in the same transaction (DLV-14, DLV-20).
--- An event without a receipt at or below the consumer's horizon is a 'conflict' with an empty digest (RET-10).
--- Locks: an advisory lock per consumer and event, in key order, to the end of the transaction. A concurrent duplicate waits for
--- the commit and then sees the receipt, because a separate statement reads it.
+-- Purpose: locks events for the consumer's transaction and returns the original receipts of duplicates, like
+-- inbox_receive_v1. Events absent from the result are new: apply them and call inbox_record_v1 in the same transaction
+-- (DLV-14, DLV-20). An event without a receipt at or below the consumer's horizon is a 'conflict' with an empty digest
+-- (RET-10).
+-- Locks: an advisory lock per consumer and event, in key order, to the end of the transaction. A concurrent duplicate
+-- waits for the commit and then sees the receipt, because a separate statement reads it.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.inbox_meet_v1(p_consumer text, p_event_ids uuid[], p_event_digests bytea[])
 returns table (
@@ -12,7 +13,7 @@ language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
-set plan_cache_mode = force_generic_plan  -- short arrays would have each call planned anew
+set plan_cache_mode = force_generic_plan  -- otherwise calls with short arrays are replanned every time
 as $$
 #variable_conflict use_column
 begin
@@ -24,7 +25,7 @@ begin
     select g.event_id, case when i.event_digest = g.event_digest then 'duplicate' else 'conflict' end,
         coalesce(i.receipt_ref, ''), coalesce(i.receipt_candidate, ''), coalesce(i.committed_at, now()), coalesce(i.event_digest, '')
     from unnest(p_event_ids, p_event_digests) as g (event_id, event_digest)
-    left join lateral (  -- limit: keeps one probe per event, where a join planned on an empty table would read it whole
+    left join lateral (  -- LIMIT forces one probe per event; a join planned on an empty table would scan it
         select i.* from seapost.inbox_receipt as i
         where i.consumer = p_consumer and i.event_id = g.event_id limit 1) as i on true
     where i.event_id is not null or g.event_id <= (select h.event_id from seapost.inbox_horizon as h where h.consumer = p_consumer);

@@ -1,5 +1,5 @@
--- Purpose: looks up one receipt. Returns found, not_found, or conflicting if it differs from the expected identity. Receipts
--- cannot be listed (AMB-44).
+-- Purpose: looks up one receipt. Returns found, not_found, or conflicting if it differs from the expected identity.
+-- Receipts cannot be listed (AMB-44).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.inbox_read_v1(

@@ -1,7 +1,7 @@
--- Purpose: writes a receipt for each new event in the consumer's transaction, and returns the original receipts of duplicates.
--- Events absent from the result are new and must be applied in the same transaction. 'conflict' means that the event ID is
--- stored with different content; nothing is written for it (DLV-14, DLV-20).
--- An event without a receipt at or below the consumer's horizon is a 'conflict' with an empty digest (RET-10).
+-- Purpose: writes a receipt for each new event in the consumer's transaction, and returns the original receipts of
+-- duplicates. Events absent from the result are new and must be applied in the same transaction. 'conflict' means that
+-- the event ID is stored with different content; nothing is written for it (DLV-14, DLV-20). An event without a receipt
+-- at or below the consumer's horizon is a 'conflict' with an empty digest (RET-10).
 -- Locks: the inserted receipts, in event order; a concurrent duplicate waits for the commit.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.inbox_receive_v1(
@@ -42,7 +42,7 @@ begin
         select g.event_id, case when i.event_digest = g.event_digest then 'duplicate' else 'conflict' end,
             coalesce(i.receipt_ref, ''), coalesce(i.receipt_candidate, ''), coalesce(i.committed_at, now()), coalesce(i.event_digest, '')
         from unnest(p_event_ids, p_event_digests) as g (event_id, event_digest)
-        left join lateral (  -- limit: keeps one probe per event, where a join planned on an empty table would read it whole
+        left join lateral (  -- LIMIT forces one probe per event; a join planned on an empty table would scan it
             select i.* from seapost.inbox_receipt as i
             where i.consumer = p_consumer and i.event_id = g.event_id limit 1) as i on true
         where g.event_id <> all (coalesce(v_new, '{}'));

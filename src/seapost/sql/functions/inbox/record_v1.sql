@@ -1,5 +1,6 @@
--- Purpose: writes the receipts of events that inbox_meet_v1 locked in this transaction, and returns their committed_at. The
--- whole call fails if an event already has a receipt. For projections, also updates the checksums that completeness proofs use.
+-- Purpose: writes the receipts of events that inbox_meet_v1 locked in this transaction, and returns their committed_at.
+-- The whole call fails if an event already has a receipt. For projections, also updates the checksums that completeness
+-- proofs use.
 -- Locks: the inserted receipts, in event order; this session's checksum row.
 -- Errors: SP013 invalid argument; 23505 when an event already has a receipt.
 create or replace function seapost.inbox_record_v1(

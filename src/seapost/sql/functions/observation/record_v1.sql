@@ -1,5 +1,5 @@
--- Purpose: checks that a projection version accepts writes and records receipts for observations. Call it in the transaction
--- that applies them.
+-- Purpose: checks that a projection version accepts writes and records receipts for observations. Call it in the
+-- transaction that applies them.
 -- Locks: those of projection_enter; the receipts, in order.
 -- Errors: those of projection_enter; SP013 an observation is not known with this digest; 23505 it has a receipt.
 create or replace function seapost.observation_record_v1(p_name text, p_version text, p_observation_ids uuid[], p_digests bytea[])

@@ -1,6 +1,6 @@
--- Purpose: consumes up to 10,000 signals and gives their keys a head. A pending head yields to a lower revision that arrived
--- after it (KEY-03, KEY-04).
--- Locks: the advisory lock "ordering" of the destination, tried; the signals; pending heads, SKIP LOCKED.
+-- Purpose: consumes up to 10,000 signals and chooses a head for each of their keys. A pending head is replaced by a
+-- lower revision that arrived after it (KEY-03, KEY-04).
+-- Locks: the advisory lock "ordering" of the destination, without waiting; the signals; pending heads, SKIP LOCKED.
 -- Errors: SP012 wrong isolation level.
 create or replace function seapost.ordering_admit(p_destination text, p_moment timestamptz)
 returns void

@@ -1,6 +1,7 @@
--- Purpose: gives each of these keys that has no head its lowest blocked revision as head, and returns the keys that got one.
--- Only two callers may pass a key, and they exclude each other: the transaction that deleted its head, which all others still
--- see, and the holder of the advisory lock "ordering". Heads and blocked rows must be read in one snapshot (KEY-01).
+-- Purpose: for each of these keys without a head, makes its lowest blocked revision the head. Returns the keys that got
+-- one. Only two callers may pass a key: the transaction that deleted its head, and the holder of the advisory lock
+-- "ordering". They cannot conflict, because the deleted head stays visible to other transactions until commit. Heads
+-- and blocked rows must be read in one snapshot (KEY-01).
 -- Locks: the new heads' delivery_ready rows.
 -- Errors: none.
 create or replace function seapost.ordering_advance(p_destination text, p_keys text[], p_moment timestamptz)
@@ -21,9 +22,9 @@ begin
             select r.event_id, r.revision from seapost.delivery_ready as r
             where r.destination = p_destination and r.order_key = k.order_key
             order by r.revision, r.event_id limit 1) as n
-        where not exists (  -- offset: one index probe per key, whatever the statistics say
+        where not exists (  -- OFFSET 0 forces one index probe per key, regardless of statistics
             select from seapost.ordering_head as h where h.destination = p_destination and h.order_key = k.order_key offset 0)),
-    unblocked as (  -- due from now, so that a long queue of one key takes turns with other keys
+    unblocked as (  -- due from now, so that a key with a long queue does not starve other keys
         update seapost.delivery_ready as r
         set blocked = false, order_key = null, revision = null, available_at = greatest(r.available_at, p_moment)
         where r.event_id = any (array(select l.event_id from lowest as l)) and r.destination = p_destination
@@ -31,7 +32,7 @@ begin
     heads as (
         insert into seapost.ordering_head (event_id, revision, destination, order_key)
         select l.event_id, l.revision, p_destination, l.order_key from lowest as l
-        where (l.event_id in (select u.event_id from unblocked as u)) is true  -- hashed once, where a join could loop
+        where (l.event_id in (select u.event_id from unblocked as u)) is true  -- IS TRUE forces a hashed subplan instead of a join, which could be a nested loop
         returning order_key)
     select array_agg(h.order_key) into v_advanced from heads as h;
     return v_advanced;

@@ -1,5 +1,6 @@
--- Purpose: lists, in key order after `p_after`, the keys whose head is `quarantined`, `retrying`, or `scheduled` with later
--- revisions behind it. A key is written kind/id. `waiting` counts the deliveries behind the head, up to 1,000 (KEY-02).
+-- Purpose: lists, in key order after `p_after`, the keys whose head is `quarantined`, `retrying`, or `scheduled` with
+-- later revisions behind it. A key is written kind/id. `waiting` counts the deliveries behind the head, up to 1,000
+-- (KEY-02).
 -- Locks: none.
 -- Errors: SP013 invalid argument or unknown destination.
 create or replace function seapost.ordering_blocked_keys_v1(p_destination text, p_limit int, p_after text default '')

@@ -1,5 +1,6 @@
--- Purpose: on an ordered destination, blocks these pending deliveries until each is the lowest revision of its key. A head
--- among them gives up its key. Returns the keys. The caller has inserted or locked the delivery_ready rows (KEY-04).
+-- Purpose: on an ordered destination, blocks these pending deliveries until each is the lowest revision of its key. Any
+-- head among them stops being the head. Returns the keys. The caller has inserted or locked the delivery_ready rows
+-- (KEY-04).
 -- Locks: the advisory lock "destination", shared; the delivery_ready and ordering_head rows.
 -- Errors: none.
 create or replace function seapost.ordering_enqueue(p_destination text, p_event_ids uuid[])

@@ -1,4 +1,5 @@
--- Purpose: the ordering key and revision of an event, live or purged. It has no settings, so that the planner inlines it.
+-- Purpose: the ordering key and revision of an event, live or purged. It has no settings, so that the planner inlines
+-- it.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.ordering_key_of(p_event_id uuid)

@@ -1,4 +1,4 @@
--- Purpose: passes the keys of finished deliveries to their next revisions. On an unordered destination, ends the backoff of
+-- Purpose: unblocks the next revision of each finished delivery's key. On an unordered destination, ends the backoff of
 -- next revisions that failed with revision_gap (KEY-01, KEY-06).
 -- Locks: the advisory lock "destination", shared; the ordering_head rows; the successors' delivery_ready rows.
 -- Errors: none.
@@ -21,7 +21,7 @@ begin
             returning h.order_key)
         select array_agg(f.order_key) into v_keys from freed as f;
         v_advanced := seapost.ordering_advance(p_destination, v_keys, v_moment);
-        -- An append may commit before we do, and a claim discard its signal because it still sees the old head.
+        -- An append may commit before this transaction, and a claim that still sees the old head discards its signal.
         insert into seapost.ordering_signal (destination, order_key)
         select p_destination, k.order_key from (select unnest(v_keys) except select unnest(v_advanced)) as k (order_key);
     else

@@ -1,6 +1,6 @@
--- Purpose: follows a retry. On an ordered destination, chooses each key's head again, because the failed delivery may be
--- waiting for a lower revision that arrived during its attempt. Otherwise indexes `p_gaps`, the deliveries that failed with
--- revision_gap, by key for ordering_release (KEY-04, KEY-06).
+-- Purpose: updates the ordering state after a retry. On an ordered destination, chooses each key's head again, because
+-- the failed delivery may be waiting for a lower revision that arrived during its attempt. Otherwise indexes `p_gaps`,
+-- the deliveries that failed with revision_gap, by key for ordering_release (KEY-04, KEY-06).
 -- Locks: those of ordering_enqueue and ordering_advance.
 -- Errors: none.
 create or replace function seapost.ordering_retried(p_destination text, p_event_ids uuid[], p_gaps uuid[])

@@ -1,6 +1,6 @@
--- Purpose: the general case of append. `p_delayed` is null, or maps event IDs to not-before times. A delayed queue row's
--- `created_at` is that time, so its age counts from when it became due. For an ordered destination, append only inserts a
--- blocked row and a signal: it neither reads nor locks the state of the key (KEY-03, DLY-01).
+-- Purpose: the general path of append. `p_delayed` is null, or maps event IDs to not-before times. A delayed queue
+-- row's `created_at` is that time, so its age counts from when it became due. For an ordered destination, append only
+-- inserts a blocked row and a signal: it neither reads nor locks the state of the key (KEY-03, DLY-01).
 -- Locks: the inserted rows; the caller holds the lock "delivery set".
 -- Errors: those of outbox_append_prepared_v1.
 create or replace function seapost.outbox_append_many(p_envelopes bytea[], p_generated int[], p_delayed jsonb)
@@ -38,7 +38,7 @@ begin
         perform seapost.backpressure_admit_envelopes(case when p_delayed is null then p_envelopes else array(
             select h.envelope from seapost.outbox_envelope_headers(p_envelopes) as h where not p_delayed ? h.event_id::text) end, v_active);
     end if;
-    v_moment := seapost.clock_now();  -- not now(): a late commit must not land far below the dispatchers' low-water hint
+    v_moment := seapost.clock_now();  -- not now(): a long transaction would put its rows far below the timestamp at which claims start scanning
 
     with appended as (
         insert into seapost.event (event_id, definition_id, mandatory_count, created_at, occurred_at,

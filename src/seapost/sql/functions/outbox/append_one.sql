@@ -1,10 +1,9 @@
--- Purpose: the ordinary case of append, one good new event, without the start-up of a statement that writes four tables
--- for any number of rows: scalars, three plain inserts. It does what outbox_append_prepared_v1 does for an array of one.
--- False means "nothing was written, and something is out of the ordinary" (a broken rule, a replay, an unknown event, an
--- identifier that a bootstrap may have reserved): then the general statement decides, so that no error has two places. Guard
--- level strict has a statement of its own.
+-- Purpose: the fast path of outbox_append_prepared_v1 for one valid, new event. Three plain inserts avoid the startup
+-- cost of the set-based statement. Returns false without writing in any other case (an invalid envelope, a duplicate,
+-- an unknown event type, an ID that a legacy import may have reserved), so that outbox_append_many alone reports those
+-- errors. Guard level strict uses outbox_append_whole.
 -- Locks: the rows inserted; the caller holds the lock "delivery set".
--- Errors: SP007 incomplete set, SP024 back-pressure; whatever a guard of the tables raises.
+-- Errors: SP007 incomplete set, SP024 backpressure; those of the tables' triggers.
 create or replace function seapost.outbox_append_one(p_envelope bytea)
 returns boolean
 language plpgsql
@@ -41,7 +40,7 @@ begin
         v_event_id := v_text;
         v_revision := v_aggregate ->> 'revision';
         v_occurred_at := v_document ->> 'occurredAt';
-        -- The spelling of a UUID of version 7, as in outbox_envelope_headers.
+        -- Checks for a canonical UUIDv7, as outbox_envelope_headers does.
         if not coalesce(v_event_id::text = v_text and substr(v_text, 15, 1) = '7' and substr(v_text, 20, 1) in ('8', '9', 'a', 'b')
             and v_document ->> 'occurredAt' like '____-__-__T__:__:__.______Z' and v_aggregate ->> 'kind' is not null and octet_length(p_envelope) <= 1048576
             and length(v_aggregate ->> 'id') between 1 and 200 and v_revision between 1 and 9007199254740991, false) then
@@ -76,12 +75,12 @@ begin
         perform seapost.backpressure_admit(u.destination, 1) from unnest(v_destinations) as u (destination);
     end if;
 
-    v_moment := seapost.clock_now();  -- not now(): see outbox_append_prepared_v1
+    v_moment := seapost.clock_now();  -- not now(): see outbox_append_many
     insert into seapost.event (event_id, definition_id, mandatory_count, created_at, occurred_at, aggregate_revision,
         event_type, schema_version, aggregate_kind, aggregate_id, envelope)
     values (v_event_id, v_definition_id, v_mandatory_count, v_moment, v_occurred_at, v_revision, v_event_type,
         v_schema_version, v_aggregate ->> 'kind', v_aggregate ->> 'id', p_envelope)
-    on conflict do nothing  -- the key is all that can conflict; naming it costs a look at the catalogue for each row
+    on conflict do nothing  -- only the key can conflict, and naming it costs a catalog lookup per row
     returning digest into v_digest;
     if not found then
         return false;
@@ -102,6 +101,6 @@ begin
         raise exception using errcode = 'SP007',
             message = 'an event must have exactly one delivery per mandatory destination';
     end if;
-    -- Always true: an expression costs a third of PERFORM, which starts an executor.
+    -- Always true. An expression costs a third of PERFORM, which starts an executor.
     return v_owing = 0 or seapost.outbox_notify_sleepers(v_destinations) is not null;
 end $$;

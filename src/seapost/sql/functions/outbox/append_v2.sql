@@ -1,5 +1,6 @@
 -- Purpose: like outbox_append_v1. `p_not_before` has for each envelope null or the earliest time to deliver it.
--- `p_next_revision` replaces each envelope's revision with its aggregate's next one, if that is higher (KEY-07, DLY-01).
+-- `p_next_revision` replaces each envelope's revision with its aggregate's next one, if that is higher (KEY-07,
+-- DLY-01).
 -- Locks: those of outbox_append_prepared_v2.
 -- Errors: those of outbox_append_v1.
 create or replace function seapost.outbox_append_v2(
@@ -16,7 +17,7 @@ declare
     v_envelope bytea;
     v_document jsonb;
 begin
-    if cardinality(p_envelopes) <= 10000 and array_ndims(p_envelopes) = 1 then  -- outbox_append_prepared_v2 reports the others
+    if cardinality(p_envelopes) <= 10000 and array_ndims(p_envelopes) = 1 then  -- outbox_append_prepared_v2 rejects other arrays
         begin
             foreach v_envelope in array p_envelopes loop
                 if octet_length(v_envelope) > 1048576 then
@@ -25,7 +26,7 @@ begin
                 end if;
                 v_document := convert_from(v_envelope, 'UTF8')::jsonb;
                 perform seapost.outbox_check_limits(v_envelope, v_document);
-                if v_lean then  -- at level strict, guard_event_strict does it
+                if v_lean then  -- at level strict, guard_event_strict checks it
                     perform seapost.outbox_check_envelope(v_envelope, v_document);
                 end if;
             end loop;

@@ -1,8 +1,8 @@
--- Purpose: the ordinary case of append at guard level strict, one good new event: event and deliveries come in one statement,
--- because a caller may have made the constraints immediate, and the statement has no more parts than that. False means
--- "nothing was written": then the general statement of outbox_append_prepared_v1 decides.
+-- Purpose: the fast path of append for one valid, new event at guard level strict. It inserts the event and its
+-- deliveries in one statement, because the caller may have set the constraints to IMMEDIATE. Returns false if it wrote
+-- nothing; the caller then uses outbox_append_many.
 -- Locks: the rows inserted; the caller holds the lock "delivery set".
--- Errors: SP007 incomplete set; whatever a guard of the tables raises.
+-- Errors: SP007 incomplete set; those of the tables' triggers.
 create or replace function seapost.outbox_append_whole(
     p_envelope bytea, p_document jsonb, p_definition_id int, p_mandatory_count smallint
 )
@@ -11,7 +11,7 @@ language plpgsql
 set search_path = pg_catalog, pg_temp
 as $$
 declare
-    v_moment constant timestamptz := seapost.clock_now();  -- not now(): see outbox_append_prepared_v1
+    v_moment constant timestamptz := seapost.clock_now();  -- not now(): see outbox_append_many
     v_destinations text[];
     v_new int;
     v_owing int;
@@ -48,7 +48,7 @@ begin
             message = 'an event must have exactly one delivery per mandatory destination';
     end if;
     if v_owing > 0 and seapost.outbox_notify_sleepers(v_destinations) is null then
-        null;  -- never: an expression costs a third of PERFORM, which starts an executor
+        null;  -- unreachable; an expression costs a third of PERFORM, which starts an executor
     end if;
     return true;
 end $$;

@@ -1,8 +1,10 @@
--- Purpose: writes the aggregate's next revision into each envelope that has bit 4 in `p_generated`; the revision already in the
--- envelope is the minimum. A repeated event ID gets the revision it was stored with and uses none up (KEY-07). Revisions are
--- above the floor, except those of events for a projection, which would wait for the skipped ones.
+-- Purpose: writes the aggregate's next revision into each envelope that has bit 4 in `p_generated`; the revision
+-- already in the envelope is the minimum. A repeated event ID gets its stored revision and consumes no new one
+-- (KEY-07). Revisions start above revision_floor, except for events routed to a projection, which would wait for the
+-- skipped revisions.
 -- Locks: the aggregate_counter rows in key order, so revisions commit in order and a rollback leaves no gap.
--- Errors: SP006 invalid envelope; 40001 above READ COMMITTED when another transaction assigned a revision of the aggregate.
+-- Errors: SP006 invalid envelope; 40001 above READ COMMITTED when another transaction assigned a revision of the
+-- aggregate.
 create or replace function seapost.outbox_assign_revisions(p_envelopes bytea[], p_generated int[])
 returns bytea[]
 language plpgsql
@@ -34,7 +36,7 @@ begin
             values (0, v_event.producer, v_event.kind, v_event.id)
             on conflict (producer, aggregate_kind, aggregate_id) do update set revision = c.revision
             returning c.revision into v_last;
-            v_last := greatest(v_last, (  -- explicit revisions, where guard level strict or a bootstrap recorded them
+            v_last := greatest(v_last, (  -- explicit revisions, recorded at guard level strict or by an import
                 select r.aggregate_revision from seapost.aggregate_revision as r
                 where r.producer = v_event.producer and r.aggregate_kind = v_event.kind and r.aggregate_id = v_event.id
                 order by r.aggregate_revision desc limit 1));

@@ -1,4 +1,5 @@
--- Purpose: rejects an envelope that is not canonical JSON or breaks a rule of REF-01. Its header fields are valid already.
+-- Purpose: rejects an envelope that is not canonical JSON or breaks a rule of REF-01. The caller has validated its
+-- header fields.
 -- Locks: none.
 -- Errors: SP006 invalid envelope.
 create or replace function seapost.outbox_check_envelope(p_envelope bytea, p_document jsonb)

@@ -1,6 +1,6 @@
--- Purpose: rejects an envelope beyond the limits of a consumer's JSON reader: 64 levels, 100000 values, and integers up to
--- 2^53-1 (REF-02; from 1e21 on, the canonical form has an exponent and is no integer literal), other numbers in the range
--- of double precision. Takes linear time.
+-- Purpose: rejects an envelope that exceeds the limits of a consumer's JSON parser: 64 levels, 100000 values, integers
+-- up to 2^53-1, and other numbers in the range of double precision (REF-02). From 1e21 on, the canonical form has an
+-- exponent, so the integer limit does not apply. Takes linear time.
 -- Locks: none.
 -- Errors: SP006 invalid envelope.
 create or replace function seapost.outbox_check_limits(p_envelope bytea, p_document jsonb)

@@ -1,8 +1,8 @@
--- Purpose: the rare half of append: an envelope that was not inserted must be stored already with the same bytes, here or, when it
--- has left, in an archive; else its identifier belongs to a row that a bootstrap set aside (AMB-02), or its event is not in the
--- active delivery set.
+-- Purpose: checks envelopes that append did not insert. Each must already be stored or archived with the same bytes.
+-- Otherwise its ID has different content or belongs to a quarantined legacy row (AMB-02), or its event type is not in
+-- the active delivery set.
 -- Locks: none.
--- Errors: SP002 other content under a known id, SP003 event not in the active delivery set.
+-- Errors: SP002 event ID stored with different content, SP003 event not in the active delivery set.
 create or replace function seapost.outbox_compare(p_envelopes bytea[], p_definition_id int)
 returns void
 language plpgsql

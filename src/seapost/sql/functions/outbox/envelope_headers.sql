@@ -1,6 +1,5 @@
--- Purpose: takes the header columns from the envelopes themselves, so that a column can never differ from the bytes, and
--- refuses what is no canonical event envelope (REF-01). The whole envelope is read by name: the field and the rule come
--- from outbox_explain_envelopes.
+-- Purpose: extracts the header columns from the envelopes, so that the columns always match the bytes. Omits envelopes
+-- with an invalid header (REF-01). If parsing fails, outbox_explain_envelopes reports the field and the rule.
 -- Locks: none.
 -- Errors: SP006 invalid envelope.
 create or replace function seapost.outbox_envelope_headers(p_envelopes bytea[])

@@ -1,4 +1,5 @@
--- Purpose: the rules of the three objects inside an envelope: aggregate, tenant and correlation (REF-01, REF-12).
+-- Purpose: validates an envelope's aggregate, tenant and correlation objects. Returns the first violation, or null
+-- (REF-01, REF-12).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.outbox_envelope_parts_rule(p_aggregate jsonb, p_tenant jsonb, p_correlation jsonb)

@@ -1,4 +1,4 @@
--- Purpose: names the first rule of the canonical event envelope (REF-01) that a document breaks; null when it keeps all.
+-- Purpose: validates a document as an event envelope. Returns the first violation, or null (REF-01).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.outbox_envelope_rule(p_document jsonb)

@@ -1,5 +1,5 @@
--- Purpose: finds the first envelope that is no canonical event envelope and raises with the field and the rule. The slow
--- half of outbox_envelope_headers: it runs only when something is wrong.
+-- Purpose: raises an error that names the field and the rule for the first invalid envelope. It is slow, so callers use
+-- it only after a cheaper check has failed.
 -- Locks: none.
 -- Errors: SP006 invalid envelope.
 create or replace function seapost.outbox_explain_envelopes(p_envelopes bytea[])

@@ -1,6 +1,6 @@
--- Purpose: whether a text may be an identifier of somebody's data: 1 to 200 characters of any script in NFC, without
--- outer white space, control characters or format characters (Unicode Cc and Cf). Nothing is repaired. The characters
--- are listed, because what \s matches depends on the locale of the database.
+-- Purpose: whether a text is a valid identifier: 1 to 200 characters of any script in NFC, without leading or trailing
+-- white space, control characters or format characters (Unicode Cc and Cf). The characters are listed, because what \s
+-- matches depends on the locale of the database.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.outbox_is_identifier(p_value text)

@@ -1,4 +1,5 @@
--- Purpose: whether an event id is stored or archived. Appending it again adds no delivery, so back-pressure does not apply.
+-- Purpose: whether an event ID is stored or archived. Appending it again adds no delivery, so backpressure does not
+-- apply.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.outbox_is_known(p_event_id uuid)

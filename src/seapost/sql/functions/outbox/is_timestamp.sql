@@ -1,5 +1,5 @@
--- Purpose: whether a text is a real moment in the one spelling of contracts: RFC 3339 in UTC with six decimals and Z.
--- What PostgreSQL would repair (second 60, hour 24, the 30th of February) does not come back as it was given.
+-- Purpose: whether a text is a valid RFC 3339 timestamp in UTC with six decimals and Z. Values that PostgreSQL
+-- normalizes or rejects (second 60, hour 24, 30 February) fail the round trip.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.outbox_is_timestamp(p_value text)

@@ -1,6 +1,6 @@
--- Purpose: a quick yes for the envelope that nearly all are: identifiers of printable ASCII without a space, a quote or a
--- backslash, and exactly the bytes that its parts make in canonical order. Anything else than true says nothing: then the
--- rules are asked one by one (outbox_envelope_rule, canonical_json_v1), which takes twice as long.
+-- Purpose: the fast path of envelope validation. Returns true if all identifiers are printable ASCII without spaces,
+-- quotes or backslashes, and the bytes equal the canonical serialization of the fields. Any other result is
+-- inconclusive: the caller then runs outbox_envelope_rule and canonical_json_v1, which take twice as long.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.outbox_is_usual(

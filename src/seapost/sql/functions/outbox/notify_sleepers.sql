@@ -1,7 +1,7 @@
--- Purpose: notifies the destinations whose dispatcher has declared itself asleep, at commit of the caller's transaction.
--- Trying the lock shared and giving it back touches shared memory only; NOTIFY in every commit would cost producers
--- about half their rate. The notification is a hint, polling is the truth.
--- Locks: a session advisory lock on each destination, shared, for a moment.
+-- Purpose: sends NOTIFY, at commit, for each destination that has an idle dispatcher. Testing the advisory lock touches
+-- only shared memory, while NOTIFY in every commit would halve producer throughput. Dispatchers also poll, so a lost
+-- notification only delays delivery.
+-- Locks: a session advisory lock on each destination, shared, released immediately.
 -- Errors: none.
 create or replace function seapost.outbox_notify_sleepers(p_destinations text[])
 returns void
@@ -14,7 +14,7 @@ declare
 begin
     foreach v_destination in array p_destinations loop
         v_key := seapost.dispatcher_sleep_key(v_destination);
-        if not (pg_try_advisory_lock_shared(v_key) and pg_advisory_unlock_shared(v_key)) then  -- left to right
+        if not (pg_try_advisory_lock_shared(v_key) and pg_advisory_unlock_shared(v_key)) then  -- evaluated left to right
             perform pg_notify('seapost', v_destination);
         end if;
     end loop;

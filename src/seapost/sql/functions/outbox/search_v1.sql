@@ -1,6 +1,7 @@
--- Purpose: examines the newest `p_scan` events with `p_low` <= ID < `p_before`, and returns up to `p_limit` that match all given
--- filters, newest first. `examined_to` is the last ID of that window, or null if the range ends in it. `p_key` is an aggregate ID or
--- kind/ID, and `p_type` may omit its @version. Only the primary key is used, so appends maintain no index for searching.
+-- Purpose: examines the newest `p_scan` events with `p_low` <= ID < `p_before`, and returns up to `p_limit` that match
+-- all given filters, newest first. `examined_to` is the last ID of that window, or null if the range ends in it.
+-- `p_key` is an aggregate ID or kind/ID, and `p_type` may omit its @version. Only the primary key is used, so appends
+-- maintain no index for searching.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.outbox_search_v1(
@@ -31,7 +32,8 @@ begin
           and (p_key is null or e.aggregate_id = p_key
                or e.aggregate_id = substring(p_key from '/(.*)') and e.aggregate_kind = split_part(p_key, '/', 1))
           and (p_type is null or e.event_type = p_type or starts_with(e.event_type, p_type || '@'))
-          -- Canonical order puts the envelope's own member first and within 2,048 bytes, so large payloads are not read.
+          -- In canonical order the envelope's own correlationId comes first, within 2,048 bytes, so large payloads are
+          -- not read.
           and (v_member is null or v_member = substring(
               e.envelope from position('"correlationId":'::bytea in substring(e.envelope for 2048)) for length(v_member)))
         order by e.event_id desc limit p_limit);

@@ -1,5 +1,5 @@
--- Purpose: stores the envelopes of events from other databases, so that later projection versions can be rebuilt locally. Call
--- it in the transaction that applies them. Duplicates are ignored (AMB-39).
+-- Purpose: stores the envelopes of events from other databases, so that later projection versions can be rebuilt
+-- locally. Call it in the transaction that applies them. Duplicates are ignored (AMB-39).
 -- Locks: the rows it inserts, in event order.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.projection_accept_v1(p_event_ids uuid[], p_envelopes bytea[])
@@ -21,10 +21,10 @@ begin
         d.document ->> 'eventType', d.document ->> 'eventSchemaVersion', d.document #>> '{aggregate,kind}',
         d.document #>> '{aggregate,id}', u.envelope
     from unnest(p_event_ids, p_envelopes) as u (event_id, envelope)
-    -- offset 0: the document is parsed once, not for each use
+    -- OFFSET 0 parses each envelope only once.
     cross join lateral (select convert_from(u.envelope, 'UTF8')::jsonb as document offset 0) as d
     where not exists (select from seapost.event as e where e.event_id = u.event_id)
-      and not exists (select from seapost.archived_event as t where t.event_id = u.event_id)  -- it has left, or is about to
+      and not exists (select from seapost.archived_event as t where t.event_id = u.event_id)  -- archived, and possibly purged
     order by u.event_id
     on conflict (event_id) do nothing;
     get diagnostics v_rows = row_count;

@@ -1,6 +1,6 @@
--- Purpose: advances each aggregate to its last applied revision after a batch, closes filled gaps and updates the version's
--- summary. The summary is sharded by session to avoid lock waits. Returns the number of open gaps, or null if none was closed
--- (OPS-11, OPS-07).
+-- Purpose: advances each aggregate to its last applied revision after a batch, closes filled gaps and updates the
+-- version's summary. The summary is sharded by session to avoid lock waits. Returns the number of open gaps, or null if
+-- none was closed (OPS-11, OPS-07).
 -- Locks: the projection_aggregate rows, which projection_meet_v1 holds already; their projection_gap rows; one
 -- projection_summary row.
 -- Errors: SP013 invalid argument; SP011 an aggregate is not at the expected revision.
@@ -22,7 +22,7 @@ declare
 begin
     perform seapost.delivery_check_arguments(p_name, p_last_event_ids, cardinality(p_producers), cardinality(p_kinds),
         cardinality(p_ids), cardinality(p_from), cardinality(p_to));
-    for v_at in 1 .. cardinality(p_producers) loop  -- row by row: by the key, whatever the table held at planning
+    for v_at in 1 .. cardinality(p_producers) loop  -- row by row, so that every plan uses the primary key
         update seapost.projection_aggregate as a
         set revision = p_to[v_at], last_event_id = p_last_event_ids[v_at]
         where a.projection_name = p_name and a.projection_version = p_version and a.producer = p_producers[v_at]
@@ -36,7 +36,7 @@ begin
             set resolved_at = now()
             where g.projection_name = p_name and g.projection_version = p_version and g.producer = p_producers[v_at]
               and g.aggregate_kind = p_kinds[v_at] and g.aggregate_id = p_ids[v_at]
-              and g.expected_revision = p_from[v_at] + 1;  -- the only one that can be open: others were passed, or lie beyond
+              and g.expected_revision = p_from[v_at] + 1;  -- only the gap at the next revision can be open
             get diagnostics v_rows = row_count;
             v_resolved := v_resolved + v_rows;
         end if;

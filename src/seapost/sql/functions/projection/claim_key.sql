@@ -1,5 +1,5 @@
--- Purpose: the key of the advisory lock "projection claim" of a version: shared by every transaction that applies events to it,
--- exclusive for whoever drains them.
+-- Purpose: the key of a version's advisory lock "projection claim". Transactions that apply events share it; taking it
+-- exclusively waits for them to finish.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.projection_claim_key(p_name text, p_version text)

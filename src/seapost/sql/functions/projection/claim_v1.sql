@@ -1,5 +1,5 @@
--- Purpose: starts or takes over the rebuild of a projection version and returns a new fencing token. Waits for running batches,
--- after which the previous token is rejected. Starts a progress record (AMB-39, SEC-20).
+-- Purpose: starts or takes over the rebuild of a projection version and returns a new fencing token. Waits for running
+-- batches, after which the previous token is rejected. Starts a progress record (AMB-39, SEC-20).
 -- Locks: the advisory lock "projection claim" of the version, exclusive, to the end of the transaction: call it with a
 -- lock_timeout; the version row.
 -- Errors: SP013 invalid argument, or the version is unregistered or retired; SP034 a cutover is in progress.

@@ -1,6 +1,6 @@
--- Purpose: what the receipts of a version stand under, for whoever holds its shadow claim.
+-- Purpose: returns a projection version's receipt key after checking the rebuild's fencing token.
 -- Locks: none.
--- Errors: SP030 the claim was taken over or paused.
+-- Errors: SP030 the rebuild was taken over or paused.
 create or replace function seapost.projection_claimed_key(p_name text, p_version text, p_token uuid)
 returns text
 language plpgsql

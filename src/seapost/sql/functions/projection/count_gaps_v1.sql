@@ -1,4 +1,5 @@
--- Purpose: the number of open revision gaps of a projection version, capped at 10,000; 0 once the version is retired (MET-04).
+-- Purpose: the number of open revision gaps of a projection version, capped at 10,000; 0 once the version is retired
+-- (MET-04).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.projection_count_gaps_v1(p_name text, p_version text)

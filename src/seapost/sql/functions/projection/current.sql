@@ -1,4 +1,4 @@
--- Purpose: the version of a projection that is read now; null when it is not known. Cheap enough for every query of a reader.
+-- Purpose: returns a projection's active version, or null if it is not registered. Cheap enough to call in every query.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.projection_current(p_name text)

@@ -1,4 +1,5 @@
--- Purpose: cancels a cutover that has not switched versions yet. The previous state is restored, with the rebuild paused.
+-- Purpose: cancels a cutover that has not switched versions yet. The previous state is restored, with the rebuild
+-- paused.
 -- Locks: the cutover row.
 -- Errors: SP032 the cutover has already switched or does not exist.
 create or replace function seapost.projection_cutover_abandon_v1(p_name text, p_token uuid, p_actor text)

@@ -1,6 +1,6 @@
--- Purpose: starts or resumes the cutover to a projection version and returns its token. Pauses the rebuild and creates the
--- cutover row that each later step locks. `p_producers` lists the other databases that must activate the delivery set
--- afterwards (ORD-15, SET-30, REF-05, AMB-03).
+-- Purpose: starts or resumes the cutover to a projection version and returns its token. Pauses the rebuild and creates
+-- the cutover row that each later step locks. `p_producers` lists the other databases that must activate the delivery
+-- set afterwards (ORD-15, SET-30, REF-05, AMB-03).
 -- Locks: the advisory lock "projection register"; the cutover row.
 -- Errors: SP013 invalid argument; SP032 another cutover is in progress; SP033 the version or delivery set is not ready.
 create or replace function seapost.projection_cutover_begin_v1(

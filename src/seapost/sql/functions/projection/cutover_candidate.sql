@@ -1,4 +1,4 @@
--- Purpose: the document of a frozen candidate, CutoverCandidate@1 (REF-54).
+-- Purpose: builds the cutover snapshot document, CutoverCandidate@1 (REF-54).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.projection_cutover_candidate(

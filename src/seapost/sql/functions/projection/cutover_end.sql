@@ -1,5 +1,5 @@
--- Purpose: turns the row of a switch into history.
--- Locks: its rows.
+-- Purpose: moves a finished or abandoned cutover to the history table.
+-- Locks: the cutover's rows.
 -- Errors: none.
 create or replace function seapost.projection_cutover_end(p_cutover seapost.projection_cutover, p_outcome text, p_actor text)
 returns void

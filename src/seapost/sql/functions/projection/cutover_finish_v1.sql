@@ -1,4 +1,5 @@
--- Purpose: completes a cutover and moves it to the history, once every producer has activated its delivery set (AMB-03).
+-- Purpose: completes a cutover and moves it to the history, once every producer has activated its delivery set
+-- (AMB-03).
 -- Locks: the cutover row.
 -- Errors: SP032 wrong phase, or a producer has not activated yet.
 create or replace function seapost.projection_cutover_finish_v1(p_name text, p_token uuid, p_actor text)

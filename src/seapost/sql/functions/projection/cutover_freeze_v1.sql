@@ -1,7 +1,8 @@
--- Purpose: takes the cutover snapshot (the candidate): the events to cover, their digest, the expected receipts and the events
--- still to apply. Waits for running batches and issues a new rebuild token; afterwards both versions are limited to those
--- remaining events. A repeated call returns the same snapshot (ORD-16, TX-36).
--- Locks: the cutover row; the advisory locks "projection claim" of both versions, exclusive: call it with a lock_timeout.
+-- Purpose: takes the cutover snapshot (the candidate): the events to cover, their digest, the expected receipts and the
+-- events still to apply. Waits for running batches and issues a new rebuild token; afterwards both versions are limited
+-- to those remaining events. A repeated call returns the same snapshot (ORD-16, TX-36).
+-- Locks: the cutover row; the advisory locks "projection claim" of both versions, exclusive: call it with a
+-- lock_timeout.
 -- Errors: SP032 wrong phase; SP033 the version is empty, or lacks more than `p_rest_max` events.
 create or replace function seapost.projection_cutover_freeze_v1(p_name text, p_token uuid, p_rest_max int)
 returns table (claim_token uuid, rest_count bigint)

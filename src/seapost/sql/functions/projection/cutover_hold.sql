@@ -1,6 +1,6 @@
--- Purpose: takes the durable lock of a switch for one of its steps.
+-- Purpose: locks and returns the cutover row for one step, after checking its token and phase.
 -- Locks: the cutover row, to the end of the transaction.
--- Errors: SP032 there is no switch with this token, or the step cannot follow its phase.
+-- Errors: SP032 no cutover has this token, or the step is not allowed in its phase.
 create or replace function seapost.projection_cutover_hold(p_name text, p_token uuid, p_phases text[])
 returns seapost.projection_cutover
 language plpgsql

@@ -1,4 +1,4 @@
--- Purpose: how many members of a frozen candidate still have no receipt of its version.
+-- Purpose: counts the events in the cutover snapshot for which the new version has no receipt yet.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.projection_cutover_rest(p_name text, p_version text)

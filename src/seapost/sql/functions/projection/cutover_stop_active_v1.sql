@@ -1,6 +1,8 @@
--- Purpose: ends the rebuild and stops the outgoing version, once every event in the cutover snapshot has a receipt. Waits for
--- running batches. After commit, deliveries to the outgoing version are retried instead of applied (ORD-17, AMB-43).
--- Locks: the cutover row; the advisory locks "projection claim" of both versions, exclusive: call it with a lock_timeout.
+-- Purpose: ends the rebuild and stops the outgoing version, once every event in the cutover snapshot has a receipt.
+-- Waits for running batches. After commit, deliveries to the outgoing version are retried instead of applied (ORD-17,
+-- AMB-43).
+-- Locks: the cutover row; the advisory locks "projection claim" of both versions, exclusive: call it with a
+-- lock_timeout.
 -- Errors: SP032 wrong phase; SP033 events in the snapshot have no receipt yet.
 create or replace function seapost.projection_cutover_stop_active_v1(p_name text, p_token uuid)
 returns void

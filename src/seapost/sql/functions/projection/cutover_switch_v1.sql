@@ -1,10 +1,10 @@
--- Purpose: atomically rechecks the cutover snapshot, stores the readiness proof, and activates the new projection version and
--- its delivery set. Idempotent. The previous version still handles its own deliveries and is kept up to date for `p_rollback`
--- (ORD-17, SET-30, SET-31, TX-37).
--- Locks: the cutover row; the advisory locks "projection claim" of both versions and "delivery set", exclusive: call it with a
--- lock_timeout; the pointer.
--- Errors: SP013 invalid argument; SP032 wrong phase; SP033 receipts are missing, or the snapshot has no passing completeness
--- proof; those of delivery_set_activate_v1.
+-- Purpose: atomically rechecks the cutover snapshot, stores the readiness proof, and activates the new projection
+-- version and its delivery set. Idempotent. The previous version still handles its own deliveries and is kept up to
+-- date for `p_rollback` (ORD-17, SET-30, SET-31, TX-37).
+-- Locks: the cutover row; the advisory locks "projection claim" of both versions and "delivery set", exclusive: call it
+-- with a lock_timeout; the pointer.
+-- Errors: SP013 invalid argument; SP032 wrong phase; SP033 receipts are missing, or the snapshot has no passing
+-- completeness proof; those of delivery_set_activate_v1.
 create or replace function seapost.projection_cutover_switch_v1(
     p_name text, p_token uuid, p_manifest_digest bytea, p_rollback interval, p_actor text
 )

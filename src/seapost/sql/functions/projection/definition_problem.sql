@@ -1,5 +1,6 @@
--- Purpose: why a delivery set cannot be the one that a switch to this version activates; null when it can: it must be registered
--- under exactly this digest and not in use, and every event it sends to the projection must name this version and be folded by it.
+-- Purpose: returns the reason why a cutover to this version cannot activate a delivery set, or null. The set must be
+-- registered with this digest and never activated. It must route events to the projection, all of them to this version,
+-- which must handle them.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.projection_definition_problem(

@@ -1,4 +1,4 @@
--- Purpose: waits until nothing is being applied to these versions of a projection, and lets nothing begin before the commit.
+-- Purpose: waits for running batches of these projection versions, and blocks new ones until commit.
 -- Locks: the advisory locks "projection claim" of the versions, exclusive, in the order of their keys.
 -- Errors: none.
 create or replace function seapost.projection_drain(p_name text, p_versions text[])

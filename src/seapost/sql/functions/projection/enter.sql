@@ -1,11 +1,10 @@
--- Purpose: the gate of every transaction that applies events to a version of a projection. `p_token` is null for events that
--- deliveries brought, else the shadow claim they were fed under (AMB-39). While a switch has frozen a candidate, the version
--- it leads to applies only what is inside that border, and so does the version it leaves, so that readers never go back in time
--- (F41); while the switch drains the version it leaves, that one applies nothing (ORD-15 to ORD-18, AMB-43).
--- Locks: the advisory lock "projection claim" of the version, shared, to the end of the transaction: whoever takes it
--- exclusively has waited for everything in flight.
--- Errors: SP013 not registered, or retired; SP030 the claim was taken over or paused; SP031 outside the frozen border; SP034 a
--- switch is draining this version.
+-- Purpose: checks that a projection version accepts these events; every transaction that applies events calls it.
+-- `p_token` is the rebuild's fencing token, or null for delivered events (AMB-39). Once a cutover has taken its
+-- snapshot, the old and new versions both apply only events in it, so readers never see older data after the cutover
+-- (F41). While the old version is being drained, it applies nothing (ORD-15 to ORD-18, AMB-43).
+-- Locks: the advisory lock "projection claim" of the version, shared, to the end of the transaction.
+-- Errors: SP013 not registered, or retired; SP030 the rebuild was taken over or paused; SP031 an event is outside the
+-- cutover snapshot; SP034 a cutover is draining or restricting this version.
 create or replace function seapost.projection_enter(p_name text, p_version text, p_token uuid, p_event_ids uuid[])
 returns void
 language plpgsql
@@ -16,7 +15,7 @@ declare
     v_cutover record;
 begin
     perform pg_advisory_xact_lock_shared(seapost.projection_claim_key(p_name, p_version));
-    perform set_config('seapost.projection', p_name || '@' || p_version, true);  -- what the watch on the view's tables counts
+    perform set_config('seapost.projection', p_name || '@' || p_version, true);  -- completeness_watched counts only writes made under this setting
     select v.claim_token into v_claim from seapost.projection_version as v
     where v.projection_name = p_name and v.projection_version = p_version and v.state <> 'retired';
     if not found then

@@ -1,7 +1,7 @@
--- Purpose: returns the next unpurged events that a projection version has not applied, in ID order. Skips events that will be
--- delivered to this version, except during a cutover: then it returns the snapshot's remaining events, and their deliveries
--- become duplicates. `p_slot` and `p_slots` shard aggregates between workers. An empty result does not prove completeness,
--- because a lower ID can commit later; repeat the pass (AMB-39).
+-- Purpose: returns the next unpurged events that a projection version has not applied, in ID order. Skips events that
+-- will be delivered to this version, except during a cutover: then it returns the snapshot's remaining events, and
+-- their deliveries become duplicates. `p_slot` and `p_slots` shard aggregates between workers. An empty result does not
+-- prove completeness, because a lower ID can commit later; repeat the pass (AMB-39).
 -- Locks: none.
 -- Errors: SP013 invalid argument; SP030 the rebuild was taken over or paused.
 create or replace function seapost.projection_feed_v1(

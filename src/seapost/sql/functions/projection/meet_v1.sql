@@ -1,5 +1,5 @@
--- Purpose: supports processes that do not call projection_meet_v2 yet. It takes no event IDs, so its deliveries must wait while
--- a cutover has frozen the version (F65).
+-- Purpose: supports processes that do not call projection_meet_v2 yet. It takes no event IDs, so its deliveries must
+-- wait while a cutover has frozen the version (F65).
 -- Locks: those of projection_meet_v2.
 -- Errors: those of projection_meet_v2.
 create or replace function seapost.projection_meet_v1(

@@ -1,7 +1,8 @@
--- Purpose: checks that a projection version accepts writes, locks or creates a batch's aggregates, and returns their last
--- applied revisions (0 if none). `place` is the 1-based index into the arguments. Record the outcome with projection_advance_v1
--- and projection_wait_v1 in the same transaction (OPS-03, OPS-04, ORD-02).
--- Locks: those of projection_enter; the projection_aggregate rows of the batch, new ones first, each in the order of their key.
+-- Purpose: checks that a projection version accepts writes, locks or creates a batch's aggregates, and returns their
+-- last applied revisions (0 if none). `place` is the 1-based index into the arguments. Record the outcome with
+-- projection_advance_v1 and projection_wait_v1 in the same transaction (OPS-03, OPS-04, ORD-02).
+-- Locks: those of projection_enter; the projection_aggregate rows of the batch, new ones first, each in the order of
+-- their key.
 -- Errors: SP013 invalid argument; those of projection_enter.
 create or replace function seapost.projection_meet_v2(
     p_name text, p_version text, p_token uuid, p_event_ids uuid[], p_producers text[], p_kinds text[], p_ids text[]
@@ -29,7 +30,7 @@ begin
     select u.place, a.revision
     from (select g.* from unnest(p_producers, p_kinds, p_ids) with ordinality as g (producer, kind, id, place)
           order by g.producer collate "C", g.kind collate "C", g.id collate "C") as u
-    cross join lateral (  -- limit: keeps one probe per aggregate, where a join planned on an empty table would read it whole
+    cross join lateral (  -- LIMIT forces one probe per aggregate; a join planned on an empty table would scan it
         select t.revision from seapost.projection_aggregate as t
         where t.projection_name = p_name and t.projection_version = p_version and t.producer = u.producer
           and t.aggregate_kind = u.kind and t.aggregate_id = u.id

@@ -1,5 +1,5 @@
--- Purpose: returns those of the given events that a projection version handles but has not applied, for rebuilding from another
--- source (AMB-39).
+-- Purpose: returns those of the given events that a projection version handles but has not applied, for rebuilding from
+-- another source (AMB-39).
 -- Locks: none.
 -- Errors: SP013 invalid argument; SP030 the rebuild was taken over or paused.
 create or replace function seapost.projection_missing_v1(

@@ -1,5 +1,5 @@
--- Purpose: how many revisions a version of a projection waits for, up to 10000 (MET-04). Without sorts no plan, whatever it
--- was made on, reads the gaps that were resolved.
+-- Purpose: counts a projection version's open revision gaps, up to 10,000 (MET-04). Disabling sorts forces the index of
+-- open gaps, so resolved ones are never read.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.projection_open_gaps(p_name text, p_version text)

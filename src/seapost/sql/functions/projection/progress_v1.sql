@@ -1,5 +1,5 @@
--- Purpose: records rebuild progress: applied events, the cursor and completed passes (`p_cursor` null). After a pass with no
--- work, a `building` version becomes `shadow`. Progress is a hint and does not prove completeness (ORD-04).
+-- Purpose: records rebuild progress: applied events, the cursor and completed passes (`p_cursor` null). After a pass
+-- with no work, a `building` version becomes `shadow`. Progress is a hint and does not prove completeness (ORD-04).
 -- Locks: the projection_rebuild row, the version row.
 -- Errors: SP030 the rebuild was taken over or paused.
 create or replace function seapost.projection_progress_v1(

@@ -1,5 +1,5 @@
--- Purpose: registers a projection version, unless it exists, and returns its state. The first version becomes `active`, and
--- later ones `building` (REF-05).
+-- Purpose: registers a projection version, unless it exists, and returns its state. The first version becomes `active`,
+-- and later ones `building` (REF-05).
 -- Locks: the advisory lock "projection register" to the end of the transaction.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.projection_register_v1(p_name text, p_version text, p_actor text)

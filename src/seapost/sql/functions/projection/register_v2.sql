@@ -1,6 +1,6 @@
--- Purpose: registers a projection version with its event types and tables, or checks them against the stored ones, and returns
--- its state. The first version becomes `active`, and later ones `building`. A version registered without event types and tables
--- gets them on the first call (REF-05).
+-- Purpose: registers a projection version with its event types and tables, or checks them against the stored ones, and
+-- returns its state. The first version becomes `active`, and later ones `building`. A version registered without event
+-- types and tables gets them on the first call (REF-05).
 -- Locks: the advisory lock "projection register" to the end of the transaction.
 -- Errors: SP013 invalid argument; SP035 registered with other events or tables.
 create or replace function seapost.projection_register_v2(

@@ -1,5 +1,5 @@
--- Purpose: retires a draining projection version that no route targets and whose rollback window has ended. `p_confirmed`
--- records who confirmed that other producers have no deliveries left for it (REF-05, RET-11, AMB-42).
+-- Purpose: retires a draining projection version that no route targets and whose rollback window has ended.
+-- `p_confirmed` records who confirmed that other producers have no deliveries left for it (REF-05, RET-11, AMB-42).
 -- Locks: the advisory lock "projection claim" of the version, exclusive; the version row.
 -- Errors: SP013 invalid argument; SP033 the version is still in use, as the detail explains.
 create or replace function seapost.projection_retire_v1(p_name text, p_version text, p_confirmed text, p_actor text)

@@ -1,4 +1,4 @@
--- Purpose: which of `p_slots` feeders takes the events of an aggregate; all of one aggregate have one.
+-- Purpose: assigns an aggregate, and so all its events, to one of `p_slots` rebuild workers.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.projection_slot(p_kind text, p_id text, p_slots int)

@@ -1,4 +1,4 @@
--- Purpose: the events that a version has to fold. Without settings of its own, so that the planner takes it into the query.
+-- Purpose: returns the events that a projection version must apply. It has no settings, so that the planner inlines it.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.projection_source(p_name text, p_version text)

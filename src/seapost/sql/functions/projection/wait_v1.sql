@@ -1,5 +1,5 @@
--- Purpose: records revision gaps for events that arrived early, one row per missing revision. A gap stays open until that
--- revision is applied; the early events are redelivered. Returns the number of open gaps (OPS-11, AMB-17).
+-- Purpose: records revision gaps for events that arrived early, one row per missing revision. A gap stays open until
+-- that revision is applied; the early events are redelivered. Returns the number of open gaps (OPS-11, AMB-17).
 -- Locks: the projection_gap rows, in the order of their key; their aggregates are locked already.
 -- Errors: SP013 invalid argument; 23514 when a revision is not beyond the expected one.
 create or replace function seapost.projection_wait_v1(

@@ -1,5 +1,5 @@
--- Purpose: whether all these events are members of the frozen candidate of a switch: those that its version had folded, and the
--- rest that it lacked.
+-- Purpose: whether all these events are in the cutover snapshot: the new version has either applied them or has them
+-- left to apply.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.projection_within_candidate(p_name text, p_version text, p_event_ids uuid[])

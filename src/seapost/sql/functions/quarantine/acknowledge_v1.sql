@@ -1,5 +1,5 @@
--- Purpose: records that an operator has reviewed a quarantined delivery, with an optional case ID. Allowed once, and audited.
--- The delivery stays quarantined (REF-08, RTY-06).
+-- Purpose: records that an operator has reviewed a quarantined delivery, with an optional case ID. Allowed once, and
+-- audited. The delivery stays quarantined (REF-08, RTY-06).
 -- Locks: the delivery_quarantine row.
 -- Errors: SP013 invalid argument, SP020 acknowledged already, SP022 no such quarantine.
 create or replace function seapost.quarantine_acknowledge_v1(p_event_id uuid, p_destination text, p_case_id text, p_actor text)
