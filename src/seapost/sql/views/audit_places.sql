@@ -16,7 +16,8 @@ group by d.event_id, d.destination having count(p.event_id) <> 1
 union all
 select 'place without delivery', p.event_id, p.destination
 from places as p left join seapost.delivery as d on d.event_id = p.event_id and d.destination = p.destination
-where d.event_id is null and not exists (select from latest as g where g.event_id = p.event_id and g.destination = p.destination)
+where d.event_id is null
+  and not exists (select from latest as g where g.event_id = p.event_id and g.destination = p.destination)
 union all
 select g.defect, g.event_id, g.destination from seapost.audit_generations as g
 union all
@@ -27,13 +28,15 @@ select 'mandatory delivery missing', e.event_id, m.destination
 from seapost.event as e
 join seapost.delivery_set_member as m on m.definition_id = e.definition_id and m.event_type = e.event_type
     and m.schema_version = e.schema_version and m.mandatory
-left join seapost.delivery as d on d.event_id = e.event_id and d.member_id = m.member_id and d.destination = m.destination
+left join seapost.delivery as d
+    on d.event_id = e.event_id and d.member_id = m.member_id and d.destination = m.destination
 where d.event_id is null
 union all
 select 'delivery outside its definition', d.event_id, d.destination
 from seapost.delivery as d join seapost.event as e on e.event_id = d.event_id
 left join seapost.delivery_set_member as m on m.member_id = d.member_id and m.definition_id = e.definition_id
-    and m.event_type = e.event_type and m.schema_version = e.schema_version and m.destination = d.destination and m.mandatory
+    and m.event_type = e.event_type and m.schema_version = e.schema_version
+    and m.destination = d.destination and m.mandatory
 where m.member_id is null
 union all
 select 'event of an unknown pair', e.event_id, null
@@ -67,19 +70,23 @@ where s.attempt_id is null or f.attempt_id is not null
 union all
 select 'acknowledged without its finish', a.event_id, a.destination
 from seapost.delivery_acknowledgement as a
-left join seapost.delivery_attempt_finish as f on f.event_id = a.event_id and f.attempt_id = a.attempt_id and f.outcome = 1
+left join seapost.delivery_attempt_finish as f
+    on f.event_id = a.event_id and f.attempt_id = a.attempt_id and f.outcome = 1
 where f.attempt_id is null
 union all
 select 'acknowledging finish without acknowledgement', f.event_id, f.attempt_id::text
 from seapost.delivery_attempt_finish as f
 left join seapost.delivery_acknowledgement as a on a.event_id = f.event_id and a.attempt_id = f.attempt_id
 where f.outcome = 1 and a.attempt_id is null and not exists (
-    select from seapost.delivery_generation as g where g.event_id = f.event_id and g.attempt_id = f.attempt_id and g.outcome = 'acknowledged')
+    select from seapost.delivery_generation as g
+    where g.event_id = f.event_id and g.attempt_id = f.attempt_id and g.outcome = 'acknowledged')
 union all
 select 'quarantined without its finish', q.event_id, q.destination
 from seapost.delivery_quarantine as q
-left join seapost.delivery_attempt_finish as f on f.event_id = q.event_id and f.attempt_id = q.attempt_id and f.outcome = 3
-where f.attempt_id is null and (  -- the record outlives purged attempts, and archives omit those of a replay to a new destination
+left join seapost.delivery_attempt_finish as f
+    on f.event_id = q.event_id and f.attempt_id = q.attempt_id and f.outcome = 3
+where f.attempt_id is null and (
+    -- The record outlives purged attempts, and archives omit those of a replay to a new destination.
     exists (select from seapost.delivery as d where d.event_id = q.event_id and d.destination = q.destination)
     or not exists (select from latest as g where g.event_id = q.event_id and g.destination = q.destination))
 union all
@@ -96,7 +103,8 @@ where s.destination <> p.destination
 union all
 select 'copy differs from the fact', p.event_id, p.destination
 from (select r.event_id, r.destination, r.member_id, r.created_at, r.event_digest from seapost.delivery_ready as r
-      union all select l.event_id, l.destination, l.member_id, l.created_at, l.event_digest from seapost.delivery_lease as l
+      union all select l.event_id, l.destination, l.member_id, l.created_at, l.event_digest
+      from seapost.delivery_lease as l
       union all select q.event_id, q.destination, d.member_id, d.created_at, q.event_digest
       from seapost.delivery_quarantine as q
       join seapost.delivery as d on d.event_id = q.event_id and d.destination = q.destination) as p
@@ -119,7 +127,8 @@ from seapost.publication as p left join seapost.event as e on e.event_id = p.eve
 union all
 select 'attempt numbers not 1 to n', s.event_id, s.destination
 from seapost.delivery_attempt_start as s
-group by s.event_id, s.destination having count(*) <> max(s.attempt_number) or count(distinct s.attempt_number) <> count(*)
+group by s.event_id, s.destination
+having count(*) <> max(s.attempt_number) or count(distinct s.attempt_number) <> count(*)
 union all
 select 'attempt count differs from the starts', p.event_id, p.destination
 from (select r.event_id, r.destination, r.attempt_count from seapost.delivery_ready as r

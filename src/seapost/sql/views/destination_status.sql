@@ -5,8 +5,8 @@
 -- includes `blocked` deliveries, which wait for their key, but not `scheduled` ones, which wait for their not-before
 -- time (MET-01, F23).
 create view seapost.destination_status as
-select n.destination, least(r.pending + h.blocked + h.matured, 100000) as pending, least(r.due + h.matured, 100000) as due,
-       least(r.oldest_created_at, h.oldest_created_at) as oldest_created_at,
+select n.destination, least(r.pending + h.blocked + h.matured, 100000) as pending,
+       least(r.due + h.matured, 100000) as due, least(r.oldest_created_at, h.oldest_created_at) as oldest_created_at,
        least(r.next_available_at, h.next_available_at) as next_available_at, s.suspects,
        l.leased, l.oldest_expiry_at, q.quarantined, q.unacknowledged as quarantined_unacknowledged,
        coalesce(t.fair_lanes, 1) as fair_lanes, f.lanes_due, f.starved_since,
@@ -17,7 +17,8 @@ cross join lateral seapost.destination_held(n.destination) as h
 cross join lateral (
     select count(*) as suspects
     from (select from seapost.delivery_ready as r
-          where r.destination = n.destination and r.suspect and not r.blocked and not r.scheduled limit 100000) as c) as s
+          where r.destination = n.destination and r.suspect and not r.blocked and not r.scheduled
+          limit 100000) as c) as s
 cross join lateral (
     select count(*) as leased, min(l.expires_at) as oldest_expiry_at
     from seapost.delivery_lease as l where l.destination = n.destination) as l

@@ -8,7 +8,8 @@ select d.event_id, v.delivery_set_version, d.destination, m.consumer_name,
        m.mandatory,
        case when a.event_id is not null then 'acknowledged' when q.event_id is not null then 'quarantined'
             when l.event_id is not null then 'leased' when r.event_id is not null then 'pending'
-            when exists (select from seapost.delivery_generation as g where g.event_id = d.event_id and g.destination = d.destination
+            when exists (select from seapost.delivery_generation as g
+                         where g.event_id = d.event_id and g.destination = d.destination
                            and g.outcome = 'retired' offset 0) then 'retired' end as status,
        d.created_at, r.available_at,
        case when l.event_id is not null then s.owner end as lease_owner,
@@ -36,7 +37,8 @@ left join seapost.delivery_ready as r on r.event_id = d.event_id and r.destinati
 left join seapost.delivery_lease as l on l.event_id = d.event_id and l.destination = d.destination
 left join seapost.delivery_acknowledgement as a on a.event_id = d.event_id and a.destination = d.destination
 left join lateral (
-    select q.event_id from seapost.outbox_quarantine as q where q.event_id = d.event_id and q.destination = d.destination limit 1) as q on true
+    select q.event_id from seapost.outbox_quarantine as q
+    where q.event_id = d.event_id and q.destination = d.destination limit 1) as q on true
 left join lateral (
     select s.attempt_id, s.attempt_number, s.started_at, s.owner
     from seapost.delivery_attempt_start as s

@@ -2,7 +2,8 @@
 create view seapost.outbox_event_summaries as
 select e.event_id, e.event_type, e.aggregate_kind, e.aggregate_id, e.aggregate_revision, e.created_at,
        case when e.mandatory_count = 0 then 'unrouted'
-            when exists (select from seapost.outbox_quarantine as q where q.event_id = e.event_id offset 0) then 'quarantined'
+            when exists (select from seapost.outbox_quarantine as q where q.event_id = e.event_id offset 0)
+                then 'quarantined'
             when exists (select from seapost.publication as p where p.event_id = e.event_id offset 0) then 'published'
             when exists (select from seapost.delivery_queue as w where w.event_id = e.event_id offset 0) then 'pending'
             else 'retired' end as state,

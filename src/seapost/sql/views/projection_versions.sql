@@ -1,7 +1,8 @@
 -- Purpose: projection versions and their summaries. Counts and timestamps do not prove that all earlier events were
 -- applied (OPS-07).
 create view seapost.projection_versions as
-select v.projection_name, v.projection_version, v.state, v.registered_at, p.projection_version is not null as is_current,
+select v.projection_name, v.projection_version, v.state, v.registered_at,
+       p.projection_version is not null as is_current,
        v.claim_token is not null as is_fed, v.rollback_until, v.stalled_event_id, v.stalled_reason, v.stalled_at,
        coalesce(s.applied_count, 0) as applied_count, s.last_applied_at, g.open_gaps, g.oldest_gap_at
 from seapost.projection_version as v

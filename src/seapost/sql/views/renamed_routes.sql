@@ -2,8 +2,8 @@
 -- destination name. The consumer keeps one receipt per event, so it can acknowledge an event under only one of the
 -- names.
 create view seapost.renamed_routes as
-select n.destination, n.event_type, n.schema_version, o.destination as former_destination, o.member_id as former_member_id,
-       o.delivery_set_definition_digest as former_definition_digest
+select n.destination, n.event_type, n.schema_version, o.destination as former_destination,
+       o.member_id as former_member_id, o.delivery_set_definition_digest as former_definition_digest
 from seapost.delivery_set_members as n
 join seapost.delivery_set_members as o
     on (o.event_type, o.schema_version, o.consumer_name) = (n.event_type, n.schema_version, n.consumer_name)

@@ -9,7 +9,8 @@ select a.event_id, a.event_type, a.schema_version, a.aggregate_kind, a.aggregate
        'accepted_event' as source_kind
 from seapost.accepted_event as a
 union all
-select t.event_id, k.event_type, k.schema_version, k.aggregate_kind, t.aggregate_id, t.aggregate_revision, t.digest, r.source_kind
+select t.event_id, k.event_type, k.schema_version, k.aggregate_kind, t.aggregate_id, t.aggregate_revision,
+       t.digest, r.source_kind
 from seapost.archived_event as t
 join seapost.archived_kind as k on k.kind_id = t.kind_id
 join seapost.archive as r on r.archive_id = t.archive_id

@@ -21,7 +21,8 @@ begin
     end if;
     perform from orbit.event_stream_locks as l where l.namespace_id = p_namespace_id for no key update;
     if not found then
-        raise exception using errcode = '23514', message = format('orbit: namespace %s has no stream row', p_namespace_id);
+        raise exception using errcode = '23514',
+            message = format('orbit: namespace %s has no stream row', p_namespace_id);
     end if;
     insert into orbit.result_events (event_id, namespace_id, queue_id, task_id, type, sequence, snapshot_json)
     values (p_event_id, p_namespace_id, p_queue_id, p_task_id, p_type, orbit.stream_head(p_namespace_id) + 1,

@@ -29,7 +29,8 @@ begin
             select l.retained_from_sequence from orbit.event_stream_locks as l
             where l.namespace_id = p_subscription.namespace_id) then
         raise exception using errcode = 'OB020', message = format(
-            'subscription %s may have missed results, because its history has expired; close it with the discard option',
+            'subscription %s may have missed results, because its history has expired; '
+            'close it with the discard option',
             p_subscription.subscription_id);
     end if;
     update orbit.event_subscriptions as s

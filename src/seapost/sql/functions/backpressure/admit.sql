@@ -16,7 +16,8 @@ declare
     v_left interval;
     v_pause interval;
 begin
-    select b.* into v_limit from seapost.backpressure_limit as b where b.destination = p_destination and b.action <> 'off';
+    select b.* into v_limit from seapost.backpressure_limit as b
+    where b.destination = p_destination and b.action <> 'off';
     if not found then
         return;
     end if;

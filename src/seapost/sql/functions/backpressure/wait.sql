@@ -12,7 +12,8 @@ as $$
     select case when p_seconds > 0 and current_setting('transaction_isolation') = 'read committed' then least(
         make_interval(secs => p_seconds), (
             select min(t.setting::interval) / 2
-            from (values (current_setting('statement_timeout')), (current_setting('transaction_timeout', true))) as t (setting)
+            from (values (current_setting('statement_timeout')),
+                         (current_setting('transaction_timeout', true))) as t (setting)
             where t.setting::interval > interval '0'))
         else interval '0' end
 $$;

@@ -19,13 +19,16 @@ begin
     perform seapost.audit_check_actor(p_actor);
     perform from seapost.bootstrap_cursor as c where c.migration_id = p_migration_id for update;
     if not found or p_golden_version is distinct from 'jcs-sha256-v1' then
-        raise exception using errcode = 'SP013', message = 'p_migration_id must identify a bootstrap, and p_golden_version must be '
-            'jcs-sha256-v1';
+        raise exception using errcode = 'SP013',
+            message = 'p_migration_id must identify a bootstrap, and p_golden_version must be jcs-sha256-v1';
     end if;
     v_counts := seapost.bootstrap_counts(p_migration_id);
-    if p_failed is distinct from 0 or p_passed is distinct from (v_counts ->> 'taken')::bigint + (v_counts ->> 'repeated')::bigint then
-        raise exception using errcode = 'SP013', message = 'digest verification has not passed for every event of this bootstrap',
-            detail = format('passed %s, failed %s, events %s, repeated %s', p_passed, p_failed, v_counts ->> 'taken', v_counts ->> 'repeated');
+    if p_failed is distinct from 0
+       or p_passed is distinct from (v_counts ->> 'taken')::bigint + (v_counts ->> 'repeated')::bigint then
+        raise exception using errcode = 'SP013',
+            message = 'digest verification has not passed for every event of this bootstrap',
+            detail = format('passed %s, failed %s, events %s, repeated %s',
+                p_passed, p_failed, v_counts ->> 'taken', v_counts ->> 'repeated');
     end if;
     select jsonb_build_object(
         'range', jsonb_build_object('source', b.source_name, 'table', b.source_table,

@@ -3,11 +3,13 @@
 -- Locks: none.
 -- Errors: SP006 invalid envelope.
 create or replace function seapost.bootstrap_judge(
-    p_migration_id int, p_definition_id int, p_keys text[], p_legacy_ids text[], p_envelopes bytea[], p_published_at timestamptz[])
+    p_migration_id int, p_definition_id int, p_keys text[], p_legacy_ids text[], p_envelopes bytea[],
+    p_published_at timestamptz[]
+)
 returns table (
-    legacy_key text, legacy_id text, published_at timestamptz, event_id uuid, event_type text, schema_version text, producer text,
-    aggregate_kind text, aggregate_id text, aggregate_revision bigint, occurred_at timestamptz, envelope bytea,
-    mandatory_count smallint, result text
+    legacy_key text, legacy_id text, published_at timestamptz, event_id uuid, event_type text, schema_version text,
+    producer text, aggregate_kind text, aggregate_id text, aggregate_revision bigint, occurred_at timestamptz,
+    envelope bytea, mandatory_count smallint, result text
 )
 language sql
 stable
@@ -20,10 +22,12 @@ as $$
              when e.digest is not null
                   or exists (select from seapost.bootstrap_quarantine as q where q.event_id = h.event_id)
                   or exists (select from seapost.bootstrap_row as b
-                             where b.migration_id = p_migration_id and b.legacy_id = g.legacy_id and b.outcome = 1) then 'identity_conflict'
+                             where b.migration_id = p_migration_id and b.legacy_id = g.legacy_id and b.outcome = 1)
+                  then 'identity_conflict'
              when exists (select from seapost.aggregate_revision as r
-                          where r.producer = d.producer and r.aggregate_kind = h.aggregate_kind and r.aggregate_id = h.aggregate_id
-                            and r.aggregate_revision = h.aggregate_revision) then 'revision_conflict'
+                          where r.producer = d.producer and r.aggregate_kind = h.aggregate_kind
+                            and r.aggregate_id = h.aggregate_id and r.aggregate_revision = h.aggregate_revision)
+                  then 'revision_conflict'
              else 'taken' end
     from seapost.outbox_envelope_headers(p_envelopes) as h
     join unnest(p_keys, p_legacy_ids, p_envelopes, p_published_at) as g (legacy_key, legacy_id, envelope, published_at)

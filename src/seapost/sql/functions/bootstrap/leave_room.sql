@@ -13,13 +13,15 @@ begin
     for v_limit in
         select b.destination, greatest(1, b.watermark / 2) as share from seapost.backpressure_limit as b
         where b.action <> 'off' and exists (
-            select from seapost.delivery_set_member as m where m.definition_id = p_definition_id and m.destination = b.destination)
+            select from seapost.delivery_set_member as m
+            where m.definition_id = p_definition_id and m.destination = b.destination)
         order by b.destination
     loop
         v_waiting := seapost.destination_backlog(v_limit.destination, v_limit.share);
         if v_waiting >= v_limit.share then
             raise exception using errcode = 'SP024',
-                message = format('destination %s has %s deliveries waiting, half of its watermark', v_limit.destination, v_waiting),
+                message = format('destination %s has %s deliveries waiting, half of its watermark',
+                    v_limit.destination, v_waiting),
                 detail = 'the other half is reserved for new events';
         end if;
     end loop;

@@ -16,8 +16,8 @@ begin
        or not coalesce(length(p_reason) between 1 and 500, false)
        or not exists (select from seapost.bootstrap as b where b.migration_id = p_migration_id) then
         raise exception using errcode = 'SP013',
-            message = 'p_migration_id must identify a bootstrap; p_reason must have 1 to 500 characters; p_legacy_key, p_event_id, '
-                'p_classification and p_raw_bytes must not be null';
+            message = 'p_migration_id must identify a bootstrap; p_reason must have 1 to 500 characters; '
+                'p_legacy_key, p_event_id, p_classification and p_raw_bytes must not be null';
     end if;
     insert into seapost.bootstrap_row (migration_id, outcome, was_published, event_id, legacy_key)
     values (p_migration_id, 3, false, p_event_id, p_legacy_key)
@@ -26,9 +26,9 @@ begin
         perform seapost.durability_barrier();
         return;
     end if;
-    insert into seapost.bootstrap_quarantine (migration_id, quarantined_at, event_id, classification, legacy_key, event_type,
-        schema_version, reason, raw_bytes)
-    values (p_migration_id, seapost.clock_now(), p_event_id, p_classification, p_legacy_key, p_event_type, p_schema_version,
-        p_reason, p_raw_bytes);
+    insert into seapost.bootstrap_quarantine (migration_id, quarantined_at, event_id, classification,
+        legacy_key, event_type, schema_version, reason, raw_bytes)
+    values (p_migration_id, seapost.clock_now(), p_event_id, p_classification, p_legacy_key,
+        p_event_type, p_schema_version, p_reason, p_raw_bytes);
     update seapost.guard_level as g set reserved_until = p_event_id where g.reserved_until < p_event_id;
 end $$;

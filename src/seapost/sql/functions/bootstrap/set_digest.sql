@@ -10,7 +10,8 @@ set search_path = pg_catalog, pg_temp
 as $$
     select encode(sha256(coalesce(string_agg(k.digest, ''::bytea order by k.block), ''::bytea)), 'hex')
     from (select m.block, sha256(string_agg(uuid_send(m.event_id) || m.digest, ''::bytea order by m.event_id)) as digest
-          from (select b.event_id, coalesce(e.digest, a.digest) as digest, (row_number() over (order by b.event_id) - 1) / 4096 as block
+          from (select b.event_id, coalesce(e.digest, a.digest) as digest,
+                    (row_number() over (order by b.event_id) - 1) / 4096 as block
                 from seapost.bootstrap_row as b
                 left join seapost.event as e on e.event_id = b.event_id
                 left join seapost.archived_event as a on a.event_id = b.event_id

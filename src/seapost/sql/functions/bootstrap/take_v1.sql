@@ -27,14 +27,15 @@ declare
 begin
     select b.definition_id into v_definition_id from seapost.bootstrap as b where b.migration_id = p_migration_id;
     if not found or coalesce(cardinality(p_keys) not between 0 and 10000, true) then
-        raise exception using errcode = 'SP013', message = 'p_migration_id must identify a bootstrap, and p_keys must have at most '
-            '10000 items';
+        raise exception using errcode = 'SP013',
+            message = 'p_migration_id must identify a bootstrap, and p_keys must have at most 10000 items';
     end if;
     perform seapost.bootstrap_leave_room(v_definition_id);
     v_moment := seapost.clock_now();  -- not now(): see outbox_append_many
 
     with judged as materialized (
-        select * from seapost.bootstrap_judge(p_migration_id, v_definition_id, p_keys, p_legacy_ids, p_envelopes, p_published_at)),
+        select * from seapost.bootstrap_judge(
+            p_migration_id, v_definition_id, p_keys, p_legacy_ids, p_envelopes, p_published_at)),
     revised as (
         insert into seapost.aggregate_revision (producer, aggregate_kind, aggregate_id, aggregate_revision, event_id)
         select j.producer, j.aggregate_kind, j.aggregate_id, j.aggregate_revision, j.event_id
@@ -45,21 +46,24 @@ begin
         select j.event_id, v_definition_id, j.mandatory_count, v_moment, j.occurred_at,
             j.aggregate_revision, j.event_type, j.schema_version, j.aggregate_kind, j.aggregate_id, j.envelope
         from judged as j where j.result = 'taken' order by j.event_id
-        returning event_id, event_type, schema_version, mandatory_count, digest, seapost.delivery_tenant_hash(envelope) as tenant_hash),
+        returning event_id, event_type, schema_version, mandatory_count, digest,
+            seapost.delivery_tenant_hash(envelope) as tenant_hash),
     published as (
         insert into seapost.publication (event_id, published_at)
         select j.event_id, j.published_at from judged as j where j.result = 'taken' and j.published_at is not null),
     recorded as (
         insert into seapost.bootstrap_row (migration_id, outcome, was_published, event_id, legacy_key, legacy_id)
-        select p_migration_id, case j.result when 'taken' then 1 else 2 end, j.result = 'taken' and j.published_at is not null,
-            j.event_id, j.legacy_key, j.legacy_id
+        select p_migration_id, case j.result when 'taken' then 1 else 2 end,
+            j.result = 'taken' and j.published_at is not null, j.event_id, j.legacy_key, j.legacy_id
         from judged as j where j.result in ('taken', 'repeated')),
     owed as materialized (
         select a.event_id, a.digest, m.destination, m.member_id,
-            coalesce((select a.tenant_hash % f.fair_lanes from seapost.destination_setting as f where f.destination = m.destination), 0) as lane
+            coalesce((select a.tenant_hash % f.fair_lanes from seapost.destination_setting as f
+                      where f.destination = m.destination), 0) as lane
         from appended as a
         join seapost.delivery_set_member as m
-          on m.definition_id = v_definition_id and m.event_type = a.event_type and m.schema_version = a.schema_version and m.mandatory),
+          on m.definition_id = v_definition_id and m.event_type = a.event_type and m.schema_version = a.schema_version
+         and m.mandatory),
     delivered as (
         insert into seapost.delivery (event_id, created_at, member_id, destination)
         select o.event_id, v_moment, o.member_id, o.destination from owed as o),
@@ -76,9 +80,11 @@ begin
     from waiting as w;
 
     if v_read <> cardinality(p_keys) then
-        raise exception using errcode = 'SP013', message = 'the arrays must have the same length and no duplicate envelopes';
+        raise exception using errcode = 'SP013',
+            message = 'the arrays must have the same length and no duplicate envelopes';
     elsif v_owing <> v_expected then
-        raise exception using errcode = 'SP007', message = 'an event must have exactly one delivery per mandatory destination';
+        raise exception using errcode = 'SP007',
+            message = 'an event must have exactly one delivery per mandatory destination';
     end if;
     if v_destinations is not null then
         perform seapost.ordering_enqueue(d.destination, v_events) from unnest(v_destinations) as d (destination);

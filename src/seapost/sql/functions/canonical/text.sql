@@ -20,7 +20,8 @@ begin
                         else seapost.canonical_text(f.value) end
                     else seapost.canonical_text(f.value) end, ','
                 order by case when octet_length(f.key) = length(f.key) then f.key  -- ASCII needs no translation
-                    else translate(convert_from(convert_to(f.key, 'UTF8'), 'LATIN1'), U&'\00EE\00EF', U&'\00F8\00F9') end
+                    else translate(convert_from(convert_to(f.key, 'UTF8'), 'LATIN1'),
+                        U&'\00EE\00EF', U&'\00F8\00F9') end
                     collate "C")
             from jsonb_each(p_value) as f), '') || '}';
     when 'array' then

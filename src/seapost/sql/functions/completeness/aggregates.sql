@@ -8,10 +8,14 @@ language sql
 stable
 set search_path = pg_catalog, pg_temp
 as $$
-    select count(*), seapost.completeness_set_digest(count(*),
-            sum(hash_record_extended(row (a.producer, a.aggregate_kind, a.aggregate_id, a.revision, a.last_event_id), 1)),
-            sum(hash_record_extended(row (a.producer, a.aggregate_kind, a.aggregate_id, a.revision, a.last_event_id), 2))),
-        coalesce(sum(a.revision), 0), coalesce(sum(hash_record_extended(row (a.aggregate_kind, a.aggregate_id), 1)::numeric
+    select count(*),
+        seapost.completeness_set_digest(count(*),
+            sum(hash_record_extended(
+                row (a.producer, a.aggregate_kind, a.aggregate_id, a.revision, a.last_event_id), 1)),
+            sum(hash_record_extended(
+                row (a.producer, a.aggregate_kind, a.aggregate_id, a.revision, a.last_event_id), 2))),
+        coalesce(sum(a.revision), 0),
+        coalesce(sum(hash_record_extended(row (a.aggregate_kind, a.aggregate_id), 1)::numeric
             * div(a.revision::numeric * (a.revision + 1), 2)), 0)
     from seapost.projection_aggregate as a
     where a.projection_name = p_name and a.projection_version = p_version and a.revision > 0

@@ -13,5 +13,6 @@ begin
         return seapost.projection_cutover_rest(p_name, p_version);
     end if;
     return (select count(*) from seapost.projection_source(p_name, p_version) as s
-            where not exists (select from seapost.inbox_receipt as i where i.consumer = p_key and i.event_id = s.event_id));
+            where not exists (select from seapost.inbox_receipt as i
+                              where i.consumer = p_key and i.event_id = s.event_id));
 end $$;

@@ -14,6 +14,7 @@ begin
        or not coalesce(length(p_semantic ->> 'version') between 1 and 32, false)
        or not coalesce(p_semantic ->> 'digest' ~ '^[0-9a-f]{64}$', false)
        or not coalesce(p_semantic ->> 'resultDigest' ~ '^[0-9a-f]{64}$', false) then
-        raise exception using errcode = 'SP013', message = 'p_semantic must be {id, version, digest, state, resultDigest}';
+        raise exception using errcode = 'SP013',
+            message = 'p_semantic must be {id, version, digest, state, resultDigest}';
     end if;
 end $$;

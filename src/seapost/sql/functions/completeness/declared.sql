@@ -14,7 +14,8 @@ as $$
             where u.projection_name = v.projection_name and u.projection_version = v.projection_version),
         'tables', (select jsonb_agg(t.schema_name || '.' || t.table_name order by t.schema_name, t.table_name)
             from seapost.projection_table as t
-            where t.projection_name = v.projection_name and t.projection_version = v.projection_version))::text, 'UTF8'))
+            where t.projection_name = v.projection_name and t.projection_version = v.projection_version
+    ))::text, 'UTF8'))
     from seapost.projection_version as v
     where v.projection_name = p_name and v.projection_version = p_version
 $$;

@@ -19,12 +19,14 @@ declare
     v_is_same_set boolean;
 begin
     if current_setting('transaction_isolation') not in ('repeatable read', 'serializable') then
-        raise exception using errcode = 'SP012', message = 'a completeness proof must run in a REPEATABLE READ transaction';
+        raise exception using errcode = 'SP012',
+            message = 'a completeness proof must run in a REPEATABLE READ transaction';
     end if;
     select v.receipt_key, v.declared_digest into v_version from seapost.projection_version as v
     where v.projection_name = p_name and v.projection_version = p_version and v.receipt_key is not null;
     if not found then
-        raise exception using errcode = 'SP013', message = 'the projection version is not registered with a receipt key',
+        raise exception using errcode = 'SP013',
+            message = 'the projection version is not registered with a receipt key',
             detail = format('%s version %s', p_name, p_version);
     end if;
     v_is_bound := seapost.completeness_candidate(p_name, p_version) is not null;
@@ -34,19 +36,23 @@ begin
     select * into v_observations from seapost.completeness_observations(p_name, p_version);
     v_is_same_set := (v_source.member_count, v_source.set_digest) = (v_receipts.member_count, v_receipts.set_digest);
     return jsonb_build_object(
-        'declaration', case when v_version.declared_digest = seapost.completeness_declared(p_name, p_version) then 'as_registered'
-            else 'altered' end,
+        'declaration', case when v_version.declared_digest = seapost.completeness_declared(p_name, p_version)
+            then 'as_registered' else 'altered' end,
         'sources', jsonb_build_array(
             jsonb_build_object('kind', 'core_event', 'count', v_source.member_count, 'setDigest', v_source.set_digest),
             v_observations.accepted),
-        'receipts', jsonb_build_object('count', v_receipts.member_count, 'setDigest', v_receipts.set_digest, 'state', v_receipts.state),
+        'receipts', jsonb_build_object('count', v_receipts.member_count, 'setDigest', v_receipts.set_digest,
+            'state', v_receipts.state),
         'observationReceipts', v_observations.receipts,
         'aggregates', jsonb_build_object('count', v_aggregates.member_count, 'setDigest', v_aggregates.set_digest,
             'state', case when v_aggregates.revisions = v_receipts.member_count
-                and v_aggregates.member_count = (select l.member_count from seapost.completeness_last_events(p_name, p_version) as l)
-                and (not v_is_same_set or coalesce(v_source.places = v_aggregates.places, true)) then 'consistent' else 'altered' end),
+                and v_aggregates.member_count = (
+                    select l.member_count from seapost.completeness_last_events(p_name, p_version) as l)
+                and (not v_is_same_set or coalesce(v_source.places = v_aggregates.places, true))
+                then 'consistent' else 'altered' end),
         'viewTables', seapost.completeness_tables(p_name, p_version),
-        'unfinishedMandatoryDeliveries', case when v_is_bound then 0 else seapost.completeness_unfinished(p_name, p_version) end,
+        'unfinishedMandatoryDeliveries', case when v_is_bound then 0
+            else seapost.completeness_unfinished(p_name, p_version) end,
         'eventReceiptAntiJoin', case when v_is_same_set then 0
             else seapost.completeness_anti_join(p_name, p_version, v_version.receipt_key) end,
         'observationReceiptAntiJoin', v_observations.missing,

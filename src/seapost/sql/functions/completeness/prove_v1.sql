@@ -4,7 +4,9 @@
 -- ORD-10, SEC-19).
 -- Locks: none.
 -- Errors: SP012 not REPEATABLE READ; SP013 invalid argument.
-create or replace function seapost.completeness_prove_v1(p_name text, p_version text, p_semantic jsonb, p_rehash boolean)
+create or replace function seapost.completeness_prove_v1(
+    p_name text, p_version text, p_semantic jsonb, p_rehash boolean
+)
 returns bytea
 language plpgsql
 security definer
@@ -21,10 +23,12 @@ declare
 begin
     perform seapost.completeness_check_semantic(p_semantic);
     v_inputs := seapost.completeness_measure(p_name, p_version)
-        || jsonb_build_object('semanticCheck', jsonb_build_object('state', p_semantic -> 'state', 'digest', p_semantic -> 'resultDigest'));
+        || jsonb_build_object('semanticCheck',
+            jsonb_build_object('state', p_semantic -> 'state', 'digest', p_semantic -> 'resultDigest'));
     if p_rehash then
         v_inputs := v_inputs || jsonb_build_object('rehashed', seapost.completeness_rehash(p_name, p_version,
-            (select v.receipt_key from seapost.projection_version as v where v.projection_name = p_name and v.projection_version = p_version)));
+            (select v.receipt_key from seapost.projection_version as v
+             where v.projection_name = p_name and v.projection_version = p_version)));
     end if;
     select * into v_judged from seapost.completeness_judged(v_inputs);
     v_definition := seapost.completeness_definition_digest(p_name, p_version, p_semantic);
@@ -32,12 +36,14 @@ begin
         'completenessProofManifestSchemaVersion', '1', 'snapshotId', v_snapshot_id,
         'evaluatedAt', to_char(v_moment at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
         'projectionName', p_name, 'projectionVersion', p_version,
-        'queryDefinition', jsonb_build_object('id', 'seapost.completeness', 'version', '2', 'digest', encode(v_definition, 'hex')),
+        'queryDefinition', jsonb_build_object('id', 'seapost.completeness', 'version', '2',
+            'digest', encode(v_definition, 'hex')),
         'semanticDefinition', p_semantic - 'state' - 'resultDigest',
-        'candidateDigest', coalesce(encode(v_candidate, 'hex'), 'none'), 'rehashed', coalesce(v_inputs -> 'rehashed', '"not_asked"'),
+        'candidateDigest', coalesce(encode(v_candidate, 'hex'), 'none'),
+        'rehashed', coalesce(v_inputs -> 'rehashed', '"not_asked"'),
         'integrity', v_judged.integrity, 'result', v_judged.completeness));
-    insert into seapost.completeness_snapshot (snapshot_id, evaluated_at, projection_name, projection_version, definition_digest,
-        candidate_digest, result, manifest)
+    insert into seapost.completeness_snapshot (snapshot_id, evaluated_at, projection_name,
+        projection_version, definition_digest, candidate_digest, result, manifest)
     values (v_snapshot_id, v_moment, p_name, p_version, v_definition, v_candidate, v_judged.completeness, v_manifest);
     return v_manifest;
 end $$;

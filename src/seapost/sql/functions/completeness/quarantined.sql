@@ -20,8 +20,10 @@ as $$
         from seapost.bootstrap_quarantine as q
         where q.event_type is null
            or exists (select from seapost.delivery_set_member as m
-                      where m.projection_name = p_name and m.event_type = q.event_type and m.schema_version = q.schema_version)
+                      where m.projection_name = p_name and m.event_type = q.event_type
+                        and m.schema_version = q.schema_version)
            or exists (select from seapost.projection_support as u
-                      where u.projection_name = p_name and u.event_type = q.event_type and u.schema_version = q.schema_version)
+                      where u.projection_name = p_name and u.event_type = q.event_type
+                        and u.schema_version = q.schema_version)
     )
 $$;

@@ -20,8 +20,10 @@ begin
     where c.projection_name = p_name and c.projection_version = p_version and c.candidate_digest is null
     order by c.evaluated_at desc limit 1;
     v_manifest := seapost.completeness_document(v_snapshot.manifest);
-    if v_manifest is null or (v_manifest ->> 'snapshotId', v_manifest ->> 'result', v_manifest ->> 'projectionName', v_manifest ->> 'projectionVersion')
-       is distinct from (v_snapshot.snapshot_id::text, v_snapshot.result, p_name, p_version) then
+    if v_manifest is null
+       or (v_manifest ->> 'snapshotId', v_manifest ->> 'result',
+           v_manifest ->> 'projectionName', v_manifest ->> 'projectionVersion')
+          is distinct from (v_snapshot.snapshot_id::text, v_snapshot.result, p_name, p_version) then
         v_reason := 'no_completed_snapshot';  -- an altered proof counts as missing
     elsif p_semantic is null then
         v_reason := 'guard_unavailable';
@@ -36,14 +38,18 @@ begin
             'snapshotCurrency', 'unknown', 'projectionCompleteness', 'unknown', 'verificationReason', v_reason);
     end if;
     v_inputs := seapost.completeness_measure(p_name, p_version)
-        || jsonb_build_object('semanticCheck', jsonb_build_object('state', p_semantic -> 'state', 'digest', p_semantic -> 'resultDigest'));
+        || jsonb_build_object('semanticCheck',
+            jsonb_build_object('state', p_semantic -> 'state', 'digest', p_semantic -> 'resultDigest'));
     select * into v_judged from seapost.completeness_judged(v_inputs);
     return jsonb_build_object('verificationState', 'verified',
-        'completenessAsOf', jsonb_build_object('snapshotId', v_snapshot.snapshot_id, 'evaluatedAt', v_manifest -> 'evaluatedAt'),
+        'completenessAsOf', jsonb_build_object(
+            'snapshotId', v_snapshot.snapshot_id, 'evaluatedAt', v_manifest -> 'evaluatedAt'),
         'integrity', v_manifest -> 'integrity', 'verificationReason', null)
         || case when v_manifest @> v_inputs and v_inputs -> 'viewTables' = v_manifest -> 'viewTables'
-            and v_judged.completeness in (v_manifest ->> 'result', 'complete_for_supported_scope') then  -- the stored result may be weaker, because a proof with p_rehash checks more
+            -- The stored result may be weaker, because a proof with p_rehash checks more.
+            and v_judged.completeness in (v_manifest ->> 'result', 'complete_for_supported_scope') then
             jsonb_build_object('snapshotCurrency', 'verified_current', 'projectionCompleteness', v_manifest -> 'result')
         else jsonb_build_object('snapshotCurrency', 'stale',
-            'projectionCompleteness', case when v_judged.completeness = 'partial_source_gap' then 'partial_source_gap' else 'unknown' end) end;
+            'projectionCompleteness', case when v_judged.completeness = 'partial_source_gap'
+                then 'partial_source_gap' else 'unknown' end) end;
 end $$;

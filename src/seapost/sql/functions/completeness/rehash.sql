@@ -14,6 +14,7 @@ as $$
            from seapost.inbox_receipt as i
            cross join lateral (select seapost.completeness_document(i.receipt_candidate) as document offset 0) as d
            where i.consumer = p_key
-             and (d.document ->> 'eventId', d.document ->> 'eventEnvelopeSha256', d.document ->> 'projectionName', d.document ->> 'projectionVersion')
+             and (d.document ->> 'eventId', d.document ->> 'eventEnvelopeSha256',
+                  d.document ->> 'projectionName', d.document ->> 'projectionVersion')
                  is distinct from (i.event_id::text, encode(i.event_digest, 'hex'), p_name, p_version))
 $$;

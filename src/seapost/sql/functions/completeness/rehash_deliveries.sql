@@ -17,7 +17,8 @@ as $$
                        from seapost.delivery as d join seapost.delivery_set_member as m on m.member_id = d.member_id
                        group by d.event_id) as d on d.event_id = e.event_id
             where e.mandatory_count <> coalesce(d.n, 0)
-               or (d.oldest, d.newest, d.lowest, d.highest) <> (e.created_at, e.created_at, e.definition_id, e.definition_id))
+               or (d.oldest, d.newest, d.lowest, d.highest)
+                  <> (e.created_at, e.created_at, e.definition_id, e.definition_id))
         + (select count(*)
            from seapost.delivery as d
            join seapost.delivery_set_member as m on m.member_id = d.member_id

@@ -11,5 +11,6 @@ set search_path = pg_catalog, pg_temp
 as $$
     select encode(sha256(convert_to(format('["seapost-set-1",%s,%s,%s]', coalesce(p_count, 0),
         mod(mod(coalesce(p_sum_a, 0), 18446744073709551616) + 18446744073709551616, 18446744073709551616),
-        mod(mod(coalesce(p_sum_b, 0), 18446744073709551616) + 18446744073709551616, 18446744073709551616)), 'UTF8')), 'hex')
+        mod(mod(coalesce(p_sum_b, 0), 18446744073709551616) + 18446744073709551616, 18446744073709551616)
+    ), 'UTF8')), 'hex')
 $$;

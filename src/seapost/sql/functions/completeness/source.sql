@@ -13,13 +13,15 @@ declare
     v_candidate constant jsonb := convert_from(seapost.completeness_candidate(p_name, p_version), 'UTF8')::jsonb;
 begin
     if v_candidate is not null then
-        return query select (v_candidate #>> '{members,count}')::bigint, v_candidate #>> '{members,setDigest}', null::numeric;
+        return query
+        select (v_candidate #>> '{members,count}')::bigint, v_candidate #>> '{members,setDigest}', null::numeric;
         return;
     end if;
     return query  -- RETURN QUERY allows a parallel plan
     select count(*), seapost.completeness_set_digest(count(*), sum(hash_record_extended(row (s.event_id, s.digest), 1)),
             sum(hash_record_extended(row (s.event_id, s.digest), 2))),
-        coalesce(sum(hash_record_extended(row (s.aggregate_kind, s.aggregate_id), 1)::numeric * s.aggregate_revision), 0)
+        coalesce(sum(hash_record_extended(row (s.aggregate_kind, s.aggregate_id), 1)::numeric
+            * s.aggregate_revision), 0)
     from seapost.source_events as s
     join seapost.projection_support as u on u.projection_name = p_name and u.projection_version = p_version
      and u.event_type = s.event_type and u.schema_version = s.schema_version;

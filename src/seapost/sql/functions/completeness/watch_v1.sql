@@ -15,7 +15,10 @@ begin
     for v_table in
         select t.schema_name, t.table_name from seapost.projection_tables as t
         where t.projection_name = p_name and t.projection_version = p_version
-          and not exists (select from pg_trigger as g join pg_class as c on c.oid = g.tgrelid join pg_namespace as n on n.oid = c.relnamespace
+          and not exists (
+              select from pg_trigger as g
+              join pg_class as c on c.oid = g.tgrelid
+              join pg_namespace as n on n.oid = c.relnamespace
               where n.nspname = t.schema_name and c.relname = t.table_name and g.tgname = 'seapost_watched_insert')
         order by 1, 2
     loop
@@ -23,12 +26,19 @@ begin
             execute format('grant usage on schema %I to %I', v_table.schema_name, v_owner);
         end if;
         execute format('grant select on %I.%I to %I', v_table.schema_name, v_table.table_name, v_owner);
-        execute format('create trigger seapost_watched_insert after insert on %I.%I referencing new table as new_rows
-            for each statement execute function seapost.completeness_watched(%L, %L)', v_table.schema_name, v_table.table_name, p_name, p_version);
-        execute format('create trigger seapost_watched_update after update on %I.%I referencing old table as old_rows new table as new_rows
-            for each statement execute function seapost.completeness_watched(%L, %L)', v_table.schema_name, v_table.table_name, p_name, p_version);
-        execute format('create trigger seapost_watched_delete after delete on %I.%I referencing old table as old_rows
-            for each statement execute function seapost.completeness_watched(%L, %L)', v_table.schema_name, v_table.table_name, p_name, p_version);
+        execute format(
+            'create trigger seapost_watched_insert after insert on %I.%I referencing new table as new_rows '
+            'for each statement execute function seapost.completeness_watched(%L, %L)',
+            v_table.schema_name, v_table.table_name, p_name, p_version);
+        execute format(
+            'create trigger seapost_watched_update after update on %I.%I '
+            'referencing old table as old_rows new table as new_rows '
+            'for each statement execute function seapost.completeness_watched(%L, %L)',
+            v_table.schema_name, v_table.table_name, p_name, p_version);
+        execute format(
+            'create trigger seapost_watched_delete after delete on %I.%I referencing old table as old_rows '
+            'for each statement execute function seapost.completeness_watched(%L, %L)',
+            v_table.schema_name, v_table.table_name, p_name, p_version);
         v_number := v_number + 1;
     end loop;
     return v_number;

@@ -23,7 +23,8 @@ begin
         return null;
     end if;
     if tg_op in ('INSERT', 'UPDATE') then
-        select count(*), coalesce(sum(hashtextextended(n::text, 1)::numeric), 0), coalesce(sum(hashtextextended(n::text, 2)::numeric), 0)
+        select count(*), coalesce(sum(hashtextextended(n::text, 1)::numeric), 0),
+            coalesce(sum(hashtextextended(n::text, 2)::numeric), 0)
         into v_rows, v_a, v_b from new_rows as n;
     end if;
     if tg_op in ('UPDATE', 'DELETE') then
@@ -34,9 +35,11 @@ begin
         v_a := v_a - v_removed.a;
         v_b := v_b - v_removed.b;
     end if;
-    insert into seapost.projection_table_sum as s (projection_name, projection_version, schema_name, table_name, slot, row_count, sum_a, sum_b)
+    insert into seapost.projection_table_sum as s (projection_name, projection_version, schema_name, table_name, slot,
+        row_count, sum_a, sum_b)
     values (tg_argv[0], tg_argv[1], tg_table_schema, tg_table_name, pg_backend_pid() % 64, v_rows, v_a, v_b)
     on conflict (projection_name, projection_version, schema_name, table_name, slot) do update
-    set row_count = s.row_count + excluded.row_count, sum_a = s.sum_a + excluded.sum_a, sum_b = s.sum_b + excluded.sum_b;
+    set row_count = s.row_count + excluded.row_count, sum_a = s.sum_a + excluded.sum_a,
+        sum_b = s.sum_b + excluded.sum_b;
     return null;
 end $$;

@@ -2,7 +2,9 @@
 -- `not_counted` for rows that predate those checksums.
 -- Locks: none.
 -- Errors: none.
-create or replace function seapost.completeness_written(p_fact text, p_key text, p_is_counted boolean, p_count bigint, p_sum numeric)
+create or replace function seapost.completeness_written(
+    p_fact text, p_key text, p_is_counted boolean, p_count bigint, p_sum numeric
+)
 returns text
 language sql
 stable
@@ -10,7 +12,9 @@ parallel safe
 set search_path = pg_catalog, pg_temp
 as $$
     select case
-        when p_is_counted and (coalesce(sum(s.row_count), 0), coalesce(sum(s.hash_sum), 0)) = (p_count, coalesce(p_sum, 0)) then 'as_written'
+        when p_is_counted
+             and (coalesce(sum(s.row_count), 0), coalesce(sum(s.hash_sum), 0)) = (p_count, coalesce(p_sum, 0))
+            then 'as_written'
         when not p_is_counted and count(*) = 0 then 'not_counted'
         else 'altered' end
     from seapost.projection_written_sum as s

@@ -26,24 +26,35 @@ declare
     v_again constant uuid[] := array(  -- later generations, which redelivery_acknowledge records
         select g.event_id from seapost.delivery_generation as g
         where g.destination = p_destination and g.outcome is null and g.event_id = any (p_event_ids));
-    v_members int[]; v_alone int[]; v_several int[];
-    v_consumers text[]; v_projection_names text[]; v_projection_versions text[]; v_usual text[];
-    v_accepted bigint[]; v_done bigint[];
-    v_shared uuid[]; v_events uuid[];
+    v_members int[];
+    v_alone int[];
+    v_several int[];
+    v_consumers text[];
+    v_projection_names text[];
+    v_projection_versions text[];
+    v_usual text[];
+    v_accepted bigint[];
+    v_done bigint[];
+    v_shared uuid[];
+    v_events uuid[];
     v_held int;
 begin
     if current_setting('transaction_isolation') <> 'read committed' then
-        raise exception using errcode = 'SP012', message = 'deliveries must be acknowledged in a READ COMMITTED transaction';
+        raise exception using errcode = 'SP012',
+            message = 'deliveries must be acknowledged in a READ COMMITTED transaction';
     end if;
     perform seapost.delivery_check_arguments(p_destination, p_event_ids, cardinality(p_attempt_ids),
-        cardinality(p_tokens), cardinality(p_event_digests), cardinality(p_receipt_refs), cardinality(p_receipt_candidates));
+        cardinality(p_tokens), cardinality(p_event_digests), cardinality(p_receipt_refs),
+        cardinality(p_receipt_candidates));
     -- Looks up the routes that accept this receipt type once, so that the main statement joins only the lease. On a
     -- route that is the event's only mandatory one, that statement also publishes the event. Imported events use
     -- delivery_publish instead, which keeps their original publication time (AMB-40).
-    select array_agg(m.member_id), array_agg(m.member_id) filter (where m.siblings = 1 and m.definition_id <> all (v_taken_over)),
-           array_agg(m.member_id) filter (where m.siblings > 1 or m.definition_id = any (v_taken_over)), array_agg(m.consumer_name),
-           array_agg(m.projection_name), array_agg(m.projection_version),
-           array_agg(seapost.delivery_usual_receipt(m.destination, m.consumer_name, m.projection_name, m.event_type, m.schema_version))
+    select array_agg(m.member_id),
+        array_agg(m.member_id) filter (where m.siblings = 1 and m.definition_id <> all (v_taken_over)),
+        array_agg(m.member_id) filter (where m.siblings > 1 or m.definition_id = any (v_taken_over)),
+        array_agg(m.consumer_name), array_agg(m.projection_name), array_agg(m.projection_version),
+        array_agg(seapost.delivery_usual_receipt(
+            m.destination, m.consumer_name, m.projection_name, m.event_type, m.schema_version))
     into v_members, v_alone, v_several, v_consumers, v_projection_names, v_projection_versions, v_usual
     from seapost.delivery_set_member as m
     where m.destination = p_destination and m.expected_receipt_type = p_receipt_type
@@ -54,14 +65,16 @@ begin
 
     with given as materialized (
         select g.*
-        from unnest(p_event_ids, p_attempt_ids, p_tokens, p_event_digests, p_receipt_refs, p_receipt_candidates) with ordinality
-            as g (event_id, attempt_id, token, event_digest, receipt_ref, receipt_candidate, place) order by event_id),
+        from unnest(p_event_ids, p_attempt_ids, p_tokens, p_event_digests, p_receipt_refs, p_receipt_candidates)
+            with ordinality as g (event_id, attempt_id, token, event_digest, receipt_ref, receipt_candidate, place)
+        order by event_id),
     held as materialized (  -- LATERAL forces one index probe per argument, even if the statistics show an empty table
         select g.event_id, g.attempt_id, g.receipt_ref, sha256(g.receipt_candidate) as receipt_digest, l.member_id,
             g.place, g.event_digest, l.attempt_count, g.event_id = any (v_again) as is_again
         from given as g
         cross join lateral (
-            select l.member_id, l.attempt_count, array_position(v_members, l.member_id) as line from seapost.delivery_lease as l
+            select l.member_id, l.attempt_count, array_position(v_members, l.member_id) as line
+            from seapost.delivery_lease as l
             where l.event_id = g.event_id and l.destination = p_destination and l.attempt_id = g.attempt_id
               and l.token = g.token and l.event_digest = g.event_digest and l.member_id = any (v_members)
             for update) as l
@@ -81,28 +94,38 @@ begin
         insert into seapost.delivery_attempt_finish (event_id, attempt_id, finished_at, outcome)
         select h.event_id, h.attempt_id, v_moment, 1 from held as h),
     frozen as (
-        insert into seapost.delivery_acknowledgement (event_id, attempt_id, acknowledged_at, destination, receipt_digest, receipt_ref)
-        select h.event_id, h.attempt_id, v_moment, p_destination, h.receipt_digest, h.receipt_ref from held as h where not h.is_again),
+        insert into seapost.delivery_acknowledgement (event_id, attempt_id, acknowledged_at, destination,
+            receipt_digest, receipt_ref)
+        select h.event_id, h.attempt_id, v_moment, p_destination, h.receipt_digest, h.receipt_ref
+        from held as h where not h.is_again),
     latest as (  -- a first attempt if there is one, because its receipt is certainly new
-        insert into seapost.latest_receipt (acknowledged_at, event_id, member_id, is_repeat, destination, event_digest, receipt_digest, receipt_ref)
-        select v_moment, h.event_id, h.member_id, h.is_again or h.attempt_count > 1, p_destination, h.event_digest, h.receipt_digest, h.receipt_ref
-        from held as h where p_receipt_type not in ('WebhookReceipt', 'PublishReceipt') order by 4, 2 desc limit 1 on conflict do nothing),
+        insert into seapost.latest_receipt (acknowledged_at, event_id, member_id, is_repeat, destination, event_digest,
+            receipt_digest, receipt_ref)
+        select v_moment, h.event_id, h.member_id, h.is_again or h.attempt_count > 1, p_destination, h.event_digest,
+            h.receipt_digest, h.receipt_ref
+        from held as h where p_receipt_type not in ('WebhookReceipt', 'PublishReceipt')
+        order by 4, 2 desc limit 1
+        on conflict do nothing),
     published as (
         insert into seapost.publication (event_id, published_at)
         select h.event_id, v_moment from held as h where h.member_id = any (v_alone) and not h.is_again)
-    select array_agg(m.attempt_id), array_agg(m.event_id), (select count(*) from held), (select array_agg(h.place) from held as h where h.is_again)
+    select array_agg(m.attempt_id), array_agg(m.event_id), (select count(*) from held),
+        (select array_agg(h.place) from held as h where h.is_again)
     into v_done, v_events, v_held, v_accepted from moved as m;
     if coalesce(cardinality(v_done), 0) <> v_held then
-        raise exception using errcode = 'SP011', message = 'a lease was settled more than once', detail = 'destination ' || p_destination;
+        raise exception using errcode = 'SP011', message = 'a lease was settled more than once',
+            detail = 'destination ' || p_destination;
     end if;
     if v_accepted is not null then
-        perform seapost.redelivery_acknowledge(p_destination, v_accepted, p_event_ids, p_attempt_ids, p_receipt_refs, p_receipt_candidates, v_moment);
+        perform seapost.redelivery_acknowledge(p_destination, v_accepted, p_event_ids, p_attempt_ids, p_receipt_refs,
+            p_receipt_candidates, v_moment);
     end if;
     if v_shared is not null then
         perform seapost.delivery_publish(v_shared);
     end if;
     perform seapost.ordering_release(p_destination, v_events);
     if v_held < cardinality(p_event_ids) then
-        return query select * from seapost.delivery_refused(p_destination, p_event_ids, p_attempt_ids, p_tokens, v_done);
+        return query
+        select * from seapost.delivery_refused(p_destination, p_event_ids, p_attempt_ids, p_tokens, v_done);
     end if;
 end $$;

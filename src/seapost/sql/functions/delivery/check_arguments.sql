@@ -2,7 +2,9 @@
 -- IDs are not null.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
-create or replace function seapost.delivery_check_arguments(p_destination text, p_event_ids uuid[], variadic p_lengths int[])
+create or replace function seapost.delivery_check_arguments(
+    p_destination text, p_event_ids uuid[], variadic p_lengths int[]
+)
 returns void
 language plpgsql
 immutable

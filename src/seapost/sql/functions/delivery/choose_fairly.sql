@@ -5,7 +5,8 @@
 -- Locks: the chosen delivery_ready rows, SKIP LOCKED.
 -- Errors: none.
 create or replace function seapost.delivery_choose_fairly(
-    p_destination text, p_limit int, p_suspects boolean, p_lanes int, p_first_lane int, p_low timestamptz[], p_moment timestamptz
+    p_destination text, p_limit int, p_suspects boolean, p_lanes int, p_first_lane int,
+    p_low timestamptz[], p_moment timestamptz
 )
 returns tid[]
 language plpgsql
@@ -19,9 +20,11 @@ declare
     v_places tid[] := '{}';
     v_round tid[];
     -- The shards that may have more rows, in serving order, and the index key at which each scan resumes.
-    v_lanes int[] := array(select (s.step + p_first_lane) % p_lanes from generate_series(0, p_lanes - 1) as s (step) order by s.step);
+    v_lanes int[] := array(
+        select (s.step + p_first_lane) % p_lanes from generate_series(0, p_lanes - 1) as s (step) order by s.step);
     v_available timestamptz[] := array(
-        select coalesce(p_low[l.lane + 1], '-infinity') from unnest(v_lanes) with ordinality as l (lane, line) order by l.line);
+        select coalesce(p_low[l.lane + 1], '-infinity') from unnest(v_lanes) with ordinality as l (lane, line)
+        order by l.line);
     v_created timestamptz[] := array_fill('-infinity'::timestamptz, array[p_lanes]);
     v_events uuid[] := array_fill('00000000-0000-0000-0000-000000000000'::uuid, array[p_lanes]);
 begin

@@ -15,5 +15,6 @@ set search_path = pg_catalog, pg_temp
 as $$
 begin
     return query
-    select * from seapost.delivery_claim_v2(p_destination, p_limit, p_owner, p_lease, p_low, p_suspects, p_first_lane, null);
+    select * from seapost.delivery_claim_v2(
+        p_destination, p_limit, p_owner, p_lease, p_low, p_suspects, p_first_lane, null);
 end $$;

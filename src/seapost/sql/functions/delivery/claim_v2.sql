@@ -11,7 +11,8 @@
 -- Errors: SP012 wrong isolation level (suspects, ordered destinations), SP013 invalid argument.
 create or replace function seapost.delivery_claim_v2(
     p_destination text, p_limit int, p_owner text, p_lease interval,
-    p_low timestamptz[] default null, p_suspects boolean default false, p_first_lane int default 0, p_bytes_max bigint default null
+    p_low timestamptz[] default null, p_suspects boolean default false, p_first_lane int default 0,
+    p_bytes_max bigint default null
 )
 returns table (
     event_id uuid, attempt_id bigint, token uuid, attempt_number int, failure_count int, lost_count int, company int,
@@ -27,7 +28,8 @@ as $$
 #variable_conflict use_column
 declare
     v_moment timestamptz := seapost.clock_now();
-    v_token uuid := gen_random_uuid();  -- random: a restored or promoted database must not reissue an old worker's token
+    -- Random: a restored or promoted database must not reissue an old worker's token.
+    v_token uuid := gen_random_uuid();
     v_setting constant seapost.destination_setting := seapost.destination_read_setting(p_destination);
     v_lanes int := coalesce(v_setting.lanes_claimed, 1);
     v_low timestamptz;
@@ -38,7 +40,8 @@ declare
         when p_owner is null then 'p_owner must not be null'
         when p_suspects is null then 'p_suspects must not be null'
         when p_limit is null or p_limit not between 1 and 10000 then 'p_limit must be 1 to 10000'
-        when p_lease is null or p_lease not between interval '100 milliseconds' and interval '1 day' then 'p_lease must be 100 ms to 1 day'
+        when p_lease is null or p_lease not between interval '100 milliseconds' and interval '1 day'
+            then 'p_lease must be 100 ms to 1 day'
         when p_first_lane is null or p_first_lane not between 0 and 10000 then 'p_first_lane must be 0 to 10000'
         when p_bytes_max < 1 then 'p_bytes_max must be at least 1, or null' end;
 begin
@@ -56,7 +59,8 @@ begin
         end if;
     end if;
     if v_lanes > 1 then
-        v_places := seapost.delivery_choose_fairly(p_destination, v_limit, p_suspects, v_lanes, p_first_lane, p_low, v_moment);
+        v_places := seapost.delivery_choose_fairly(
+            p_destination, v_limit, p_suspects, v_lanes, p_first_lane, p_low, v_moment);
         v_limit := 0;
     end if;
     return query
@@ -64,8 +68,8 @@ begin
         select c.place, c.event_id
         from (select r.ctid as place, r.event_id
               from seapost.delivery_ready as r
-              where r.destination = p_destination and r.suspect = p_suspects and r.lane = 0 and not r.blocked and not r.scheduled
-                and r.available_at <= v_moment and r.available_at >= v_low
+              where r.destination = p_destination and r.suspect = p_suspects and r.lane = 0
+                and not r.blocked and not r.scheduled and r.available_at <= v_moment and r.available_at >= v_low
               order by r.available_at, r.created_at, r.event_id
               limit v_limit
               for update skip locked) as c
@@ -75,29 +79,35 @@ begin
             cross join lateral (select * from seapost.delivery_ready as r where r.ctid = u.place limit 1) as r
             order by row_number() over (partition by r.lane order by r.available_at, r.created_at, r.event_id),
                 r.lane < p_first_lane % v_lanes, r.lane)),
-    chosen as materialized (  -- MATERIALIZED applies the limits once under any plan; octet_length does not detoast the envelope
+    chosen as materialized (
+        -- MATERIALIZED applies the limits once under any plan; octet_length does not detoast the envelope.
         select s.place, s.envelope
         from (select c.place, e.envelope, sum(octet_length(e.envelope)) over (rows unbounded preceding) as bytes
               from candidates as c
-              left join lateral (  -- LIMIT forces one probe per row; a join planned on an empty table would read every event
+              left join lateral (
+                  -- LIMIT forces one probe per row; a join planned on an empty table would read every event.
                   select e.envelope from seapost.event as e where e.event_id = c.event_id
                   union all  -- reached only for a purged event that is replayed from an archive
-                  select x.envelope from seapost.redelivery_envelope as x where x.event_id = c.event_id and x.destination = p_destination
+                  select x.envelope from seapost.redelivery_envelope as x
+                  where x.event_id = c.event_id and x.destination = p_destination
                   limit 1) as e on true) as s
         where (s.bytes > p_bytes_max and s.bytes > octet_length(s.envelope)) is not true
         order by case when v_lanes > 1 then s.place end),  -- restores the page order of delivery_choose_fairly
     taken as (  -- by ctid, since the rows are locked; one updated after the snapshot is left for the next claim
         delete from seapost.delivery_ready as r using chosen as c where r.ctid = c.place
         returning r.event_id, r.available_at, r.created_at, r.member_id, r.attempt_count + 1 as attempt_number,
-            r.failure_count, r.lost_count, r.event_digest, r.lane, c.envelope, nextval('seapost.attempt_id') as attempt_id),
+            r.failure_count, r.lost_count, r.event_digest, r.lane, c.envelope,
+            nextval('seapost.attempt_id') as attempt_id),
     leased as (
         insert into seapost.delivery_lease (event_id, attempt_id, token, expires_at, created_at, member_id,
             attempt_count, failure_count, lost_count, company, event_digest, destination, lane)
         select t.event_id, t.attempt_id, v_token, v_moment + p_lease, t.created_at, t.member_id,
-            t.attempt_number, t.failure_count, t.lost_count, (select count(*)::int from chosen), t.event_digest, p_destination, t.lane
+            t.attempt_number, t.failure_count, t.lost_count, (select count(*)::int from chosen),
+            t.event_digest, p_destination, t.lane
         from taken as t),
     started as (
-        insert into seapost.delivery_attempt_start (event_id, attempt_id, token, started_at, attempt_number, destination, owner)
+        insert into seapost.delivery_attempt_start (event_id, attempt_id, token, started_at,
+            attempt_number, destination, owner)
         select t.event_id, t.attempt_id, v_token, v_moment, t.attempt_number, p_destination, p_owner from taken as t)
     select t.event_id, t.attempt_id, v_token, t.attempt_number, t.failure_count, t.lost_count,
         (select count(*)::int from chosen), t.member_id, t.event_digest, t.envelope, t.available_at, t.lane

@@ -2,7 +2,9 @@
 -- returns their IDs, or null if there are none (AMB-47).
 -- Locks: an advisory lock per event, in key order.
 -- Errors: none.
-create or replace function seapost.delivery_lock_publications(p_destination text, p_event_ids uuid[], p_member_ids int[])
+create or replace function seapost.delivery_lock_publications(
+    p_destination text, p_event_ids uuid[], p_member_ids int[]
+)
 returns uuid[]
 language plpgsql
 set search_path = pg_catalog, pg_temp

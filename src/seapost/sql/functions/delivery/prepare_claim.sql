@@ -19,7 +19,8 @@ declare
         order by r.available_at limit 10000 for update skip locked);
 begin
     if cardinality(v_matured) > 0 then  -- due from now, so that a scan starting at p_low finds them
-        update seapost.delivery_ready as r set scheduled = false, available_at = p_moment where r.ctid = any (v_matured);
+        update seapost.delivery_ready as r set scheduled = false, available_at = p_moment
+        where r.ctid = any (v_matured);
     end if;
     if p_ordered is not true then
         return p_low;

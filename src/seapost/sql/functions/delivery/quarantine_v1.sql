@@ -29,7 +29,8 @@ begin
         select * from unnest(p_event_ids, p_attempt_ids, p_tokens, p_codes, p_refs)
             as g (event_id, attempt_id, token, code, ref) order by event_id),
     held as materialized (
-        select g.event_id, g.attempt_id, g.code, g.ref, l.event_digest, n.address, coalesce(n.generation, 1) as generation
+        select g.event_id, g.attempt_id, g.code, g.ref, l.event_digest, n.address,
+            coalesce(n.generation, 1) as generation
         from given as g
         cross join lateral (
             select l.event_digest from seapost.delivery_lease as l
@@ -38,7 +39,8 @@ begin
             for update) as l
         left join lateral (  -- only the holder of the lease updates an open generation, so its ctid is stable
             select n.ctid as address, n.generation from seapost.delivery_generation as n
-            where n.event_id = g.event_id and n.destination = p_destination and n.outcome is null limit 1) as n on true),
+            where n.event_id = g.event_id and n.destination = p_destination and n.outcome is null
+            limit 1) as n on true),
     moved as (
         delete from seapost.delivery_lease as l
         where l.event_id = any (array(select h.event_id from held as h)) and l.destination = p_destination
@@ -51,13 +53,17 @@ begin
         set outcome = 'quarantined', finished_at = v_moment, attempt_id = h.attempt_id
         from held as h where g.ctid = h.address),
     isolated as (
-        insert into seapost.delivery_quarantine (generation, event_id, attempt_id, quarantined_at, destination, reason, error_ref, event_digest)
-        select h.generation, h.event_id, h.attempt_id, v_moment, p_destination, h.code, h.ref, h.event_digest from held as h)
+        insert into seapost.delivery_quarantine (generation, event_id, attempt_id, quarantined_at, destination, reason,
+            error_ref, event_digest)
+        select h.generation, h.event_id, h.attempt_id, v_moment, p_destination, h.code, h.ref, h.event_digest
+        from held as h)
     select array_agg(m.attempt_id), (select count(*) from held) into v_done, v_held from moved as m;
     if coalesce(cardinality(v_done), 0) <> v_held then
-        raise exception using errcode = 'SP011', message = 'a lease was settled more than once', detail = 'destination ' || p_destination;
+        raise exception using errcode = 'SP011', message = 'a lease was settled more than once',
+            detail = 'destination ' || p_destination;
     end if;
     if v_held < cardinality(p_event_ids) then
-        return query select * from seapost.delivery_refused(p_destination, p_event_ids, p_attempt_ids, p_tokens, v_done);
+        return query
+        select * from seapost.delivery_refused(p_destination, p_event_ids, p_attempt_ids, p_tokens, v_done);
     end if;
 end $$;

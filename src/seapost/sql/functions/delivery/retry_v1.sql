@@ -23,23 +23,27 @@ declare
     v_events uuid[];
     v_gaps uuid[];
 begin
-    perform seapost.delivery_check_arguments(p_destination, p_event_ids, cardinality(p_attempt_ids), cardinality(p_tokens),
-        cardinality(p_delays), cardinality(p_codes), cardinality(p_refs), cardinality(p_counted), cardinality(p_lost));
+    perform seapost.delivery_check_arguments(p_destination, p_event_ids, cardinality(p_attempt_ids),
+        cardinality(p_tokens), cardinality(p_delays), cardinality(p_codes), cardinality(p_refs),
+        cardinality(p_counted), cardinality(p_lost));
     if exists (select from unnest(p_delays) as d (delay)
                where delay is null or delay not between interval '0' and interval '30 days')
        or exists (select from unnest(p_codes) as c (code) where code is null or code not in (
            'dependency_unavailable', 'timeout', 'capacity_protected', 'owner_unreadable', 'revision_gap',
            'fence_unbindable', 'ack_invalid', 'worker_stopped', 'deferred', 'event_too_large')) then
-        raise exception using errcode = 'SP013', message = 'p_delays must be 0 to 30 days and p_codes retryable error codes';
+        raise exception using errcode = 'SP013',
+            message = 'p_delays must be 0 to 30 days and p_codes retryable error codes';
     end if;
     with given as materialized (
         select * from unnest(p_event_ids, p_attempt_ids, p_tokens, p_delays, p_codes, p_refs, p_counted, p_lost)
             as g (event_id, attempt_id, token, delay, code, ref, counted, lost) order by event_id),
     held as materialized (
-        select g.*, l.created_at, l.member_id, l.attempt_count, l.failure_count, l.lost_count, l.company, l.event_digest, l.lane
+        select g.*, l.created_at, l.member_id, l.attempt_count, l.failure_count, l.lost_count, l.company,
+            l.event_digest, l.lane
         from given as g
         cross join lateral (
-            select l.created_at, l.member_id, l.attempt_count, l.failure_count, l.lost_count, l.company, l.event_digest, l.lane
+            select l.created_at, l.member_id, l.attempt_count, l.failure_count, l.lost_count, l.company,
+                l.event_digest, l.lane
             from seapost.delivery_lease as l
             where l.event_id = g.event_id and l.destination = p_destination
               and l.attempt_id = g.attempt_id and l.token = g.token
@@ -62,10 +66,12 @@ begin
         array_agg(h.event_id) filter (where h.code = 'revision_gap')
     into v_done, v_held, v_events, v_gaps from held as h;
     if coalesce(cardinality(v_done), 0) <> v_held then
-        raise exception using errcode = 'SP011', message = 'a lease was settled more than once', detail = 'destination ' || p_destination;
+        raise exception using errcode = 'SP011', message = 'a lease was settled more than once',
+            detail = 'destination ' || p_destination;
     end if;
     perform seapost.ordering_retried(p_destination, v_events, v_gaps);
     if v_held < cardinality(p_event_ids) then
-        return query select * from seapost.delivery_refused(p_destination, p_event_ids, p_attempt_ids, p_tokens, v_done);
+        return query
+        select * from seapost.delivery_refused(p_destination, p_event_ids, p_attempt_ids, p_tokens, v_done);
     end if;
 end $$;

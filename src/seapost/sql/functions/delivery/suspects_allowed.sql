@@ -5,7 +5,9 @@
 -- lease expires.
 -- Locks: the advisory lock "suspects" of the destination, without waiting, to the end of the caller's transaction.
 -- Errors: SP012 not READ COMMITTED: an older snapshot could miss the leases of the previous lock holder.
-create or replace function seapost.delivery_suspects_allowed(p_destination text, p_limit int, p_lanes int, p_moment timestamptz)
+create or replace function seapost.delivery_suspects_allowed(
+    p_destination text, p_limit int, p_lanes int, p_moment timestamptz
+)
 returns int
 language plpgsql
 set search_path = pg_catalog, pg_temp

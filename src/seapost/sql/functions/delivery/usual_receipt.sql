@@ -14,7 +14,8 @@ as $$
     select array[
         case when p_projection_name is null then pg_catalog.concat(
             '{"consumerName":', pg_catalog.to_json(p_consumer_name),
-            ',"consumerReceiptDigestAlgorithmVersion":"jcs-sha256-v1","consumerReceiptSchemaVersion":"1","destination":',
+            ',"consumerReceiptDigestAlgorithmVersion":"jcs-sha256-v1"'
+            ',"consumerReceiptSchemaVersion":"1","destination":',
             pg_catalog.to_json(p_destination),
             ',"eventEnvelopeDigestAlgorithmVersion":"jcs-sha256-v1","eventEnvelopeSha256":"') end,
         pg_catalog.concat(

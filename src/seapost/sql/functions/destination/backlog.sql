@@ -12,11 +12,13 @@ declare
     v_moment constant timestamptz := seapost.clock_now();
 begin
     return (select count(*) from (  -- one branch per partial index
-        select from seapost.delivery_ready as r where r.destination = p_destination and not r.blocked and not r.scheduled
+        select from seapost.delivery_ready as r
+        where r.destination = p_destination and not r.blocked and not r.scheduled
         union all
         select from seapost.delivery_ready as r
         where r.destination = p_destination and r.order_key is not null and r.blocked and not r.scheduled
         union all
-        select from seapost.delivery_ready as r where r.destination = p_destination and r.scheduled and r.available_at <= v_moment
+        select from seapost.delivery_ready as r
+        where r.destination = p_destination and r.scheduled and r.available_at <= v_moment
         limit p_limit) as c);
 end $$;

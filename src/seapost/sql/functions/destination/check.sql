@@ -13,6 +13,7 @@ begin
             message = format('destination %s is not in a registered delivery set', left(p_destination, 100));
     end if;
     if current_setting('transaction_isolation') <> 'read committed' then
-        raise exception using errcode = 'SP012', message = 'a destination must be changed in a READ COMMITTED transaction';
+        raise exception using errcode = 'SP012',
+            message = 'a destination must be changed in a READ COMMITTED transaction';
     end if;
 end $$;

@@ -13,7 +13,8 @@ set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 set enable_bitmapscan = off
 as $$
-    select b.number, s.number - s.matured, s.matured, least(b.oldest, case when s.matured > 0 then s.earliest end), s.earliest
+    select b.number, s.number - s.matured, s.matured, least(b.oldest, case when s.matured > 0 then s.earliest end),
+        s.earliest
     from (select count(*) as number, min(c.created_at) as oldest
           from (select r.created_at, r.blocked, r.scheduled from seapost.delivery_ready as r
                 where r.destination = p_destination and r.order_key is not null order by r.order_key limit 100000) as c

@@ -2,7 +2,9 @@
 -- Delayed, blocked and quarantined deliveries and all failure counts are unchanged. Every call is audited (DST-02).
 -- Locks: the delivery_ready rows, SKIP LOCKED.
 -- Errors: SP012 wrong isolation level, SP013 invalid argument or unknown destination.
-create or replace function seapost.destination_retry_now_v1(p_destination text, p_event_id uuid, p_limit int, p_actor text)
+create or replace function seapost.destination_retry_now_v1(
+    p_destination text, p_event_id uuid, p_limit int, p_actor text
+)
 returns int
 language plpgsql
 security definer
@@ -23,7 +25,8 @@ begin
           and (p_event_id is null or r.event_id = p_event_id)
         limit p_limit for update skip locked));
     get diagnostics v_count = row_count;
-    perform seapost.audit_append(p_actor, 'destination.retry_now', concat_ws('/', p_destination, p_event_id) || '=' || v_count, null);
+    perform seapost.audit_append(p_actor, 'destination.retry_now',
+        concat_ws('/', p_destination, p_event_id) || '=' || v_count, null);
     perform seapost.outbox_notify_sleepers(array[p_destination]);
     return v_count;
 end $$;

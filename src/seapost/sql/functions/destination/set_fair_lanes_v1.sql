@@ -10,8 +10,10 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
 begin
-    if p_actor is null or length(p_actor) not between 1 and 200 or p_fair_lanes is null or p_fair_lanes not between 1 and 256 then
-        raise exception using errcode = 'SP013', message = 'p_fair_lanes must be 1 to 256, and p_actor 1 to 200 characters';
+    if p_actor is null or length(p_actor) not between 1 and 200
+       or p_fair_lanes is null or p_fair_lanes not between 1 and 256 then
+        raise exception using errcode = 'SP013',
+            message = 'p_fair_lanes must be 1 to 256, and p_actor 1 to 200 characters';
     end if;
     if not exists (select from seapost.delivery_set_member as m where m.destination = p_destination) then
         raise exception using errcode = 'SP013', message = 'p_destination must be in a registered delivery set';

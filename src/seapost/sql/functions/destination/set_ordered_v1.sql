@@ -17,13 +17,15 @@ begin
     if p_ordered is null then
         raise exception using errcode = 'SP013', message = 'p_ordered must not be null';
     end if;
-    v_changed := p_ordered <> exists (select from seapost.destination_setting as s where s.destination = p_destination and s.ordered);
+    v_changed := p_ordered <> exists (
+        select from seapost.destination_setting as s where s.destination = p_destination and s.ordered);
     if v_changed then  -- repeating the setting, as each deployment does, must not block appends
         perform pg_advisory_xact_lock(seapost.delivery_set_lock_key());
         perform pg_advisory_xact_lock(seapost.destination_lock_key(p_destination));
         insert into seapost.destination_setting as s (destination, fair_lanes, lanes_claimed, changed_at, ordered)
         values (p_destination, 1, 1, seapost.clock_now(), p_ordered)
-        on conflict (destination) do update set ordered = p_ordered, changed_at = excluded.changed_at where s.ordered <> p_ordered;
+        on conflict (destination) do update set ordered = p_ordered, changed_at = excluded.changed_at
+        where s.ordered <> p_ordered;
         v_changed := found;
     end if;
     if not v_changed then

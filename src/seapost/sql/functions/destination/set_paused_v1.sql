@@ -21,7 +21,8 @@ begin
     insert into seapost.destination_setting (destination, fair_lanes, lanes_claimed, changed_at, paused_at)
     values (p_destination, 1, 1, seapost.clock_now(), case when p_paused then seapost.clock_now() end)
     on conflict (destination) do update set paused_at = excluded.paused_at, changed_at = excluded.changed_at;
-    perform seapost.audit_append(p_actor, case when p_paused then 'destination.pause' else 'destination.resume' end, p_destination, null);
+    perform seapost.audit_append(p_actor, case when p_paused then 'destination.pause' else 'destination.resume' end,
+        p_destination, null);
     perform seapost.outbox_notify_sleepers(array[p_destination]);
     return true;
 end $$;

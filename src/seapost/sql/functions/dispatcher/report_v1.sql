@@ -23,33 +23,41 @@ begin
         raise exception using errcode = 'SP013', message = 'p_sample must have at most 1000 items';
     end if;
     if cardinality(p_sample) > 0 then
-        select jsonb_object_agg(b.bucket, round(b.number::numeric * p_acknowledged / cardinality(p_sample), 2)) into v_latency
-        from (select round(4 / ln(2) * ln(greatest(1, 1000 * date_part('epoch', a.acknowledged_at - d.created_at))))::int as bucket,
+        select jsonb_object_agg(b.bucket, round(b.number::numeric * p_acknowledged / cardinality(p_sample), 2))
+        into v_latency
+        from (select round(4 / ln(2) * ln(greatest(1, 1000 * date_part('epoch', a.acknowledged_at - d.created_at))))
+                         ::int as bucket,
                      count(*) as number
               from unnest(p_sample) as s (event_id)
               cross join lateral (
-                  select d.created_at from seapost.delivery as d where d.event_id = s.event_id and d.destination = p_destination limit 1) as d
+                  select d.created_at from seapost.delivery as d
+                  where d.event_id = s.event_id and d.destination = p_destination limit 1) as d
               cross join lateral (
                   select a.acknowledged_at from seapost.delivery_acknowledgement as a
                   where a.event_id = s.event_id and a.destination = p_destination limit 1) as a
               where a.acknowledged_at > v_now - interval '5 minutes'  -- a replay keeps its first acknowledgement
               group by 1) as b;
     end if;
-    insert into seapost.dispatcher_heartbeat as h (destination, owner, host, process_id, lanes, state, started_at, seen_at, failed_event_id)
+    insert into seapost.dispatcher_heartbeat as h (destination, owner, host, process_id, lanes, state, started_at,
+        seen_at, failed_event_id)
     values (p_destination, p_owner, p_host, p_process_id, p_lanes, p_state, v_now, v_now, p_failed_event_id)
     on conflict (destination, owner) do update
     set host = p_host, process_id = p_process_id, lanes = p_lanes, state = p_state, seen_at = v_now,
-        started_at = case when h.state <> 'stopped' and (h.host, h.process_id) = (p_host, p_process_id) then h.started_at else v_now end,
+        started_at = case when h.state <> 'stopped' and (h.host, h.process_id) = (p_host, p_process_id)
+            then h.started_at else v_now end,
         failed_event_id = coalesce(p_failed_event_id, h.failed_event_id);
     insert into seapost.destination_minute as m (minute_at, destination, transaction_id, acknowledged, failed, latency)
-    values (date_trunc('minute', v_now, 'UTC'), p_destination, pg_current_xact_id(), p_acknowledged, p_failed, coalesce(v_latency, '{}'))
+    values (date_trunc('minute', v_now, 'UTC'), p_destination, pg_current_xact_id(), p_acknowledged, p_failed,
+        coalesce(v_latency, '{}'))
     on conflict (minute_at, destination) do update
     set acknowledged = m.acknowledged + p_acknowledged, failed = m.failed + p_failed,
         latency = m.latency || coalesce((
-            select jsonb_object_agg(n.key, n.value::numeric + coalesce((m.latency -> n.key)::numeric, 0)) from jsonb_each(v_latency) as n), '{}')
+            select jsonb_object_agg(n.key, n.value::numeric + coalesce((m.latency -> n.key)::numeric, 0))
+            from jsonb_each(v_latency) as n), '{}')
     where p_acknowledged + p_failed > 0;
     delete from seapost.dispatcher_heartbeat as h where h.ctid = any (array(
-        select o.ctid from seapost.dispatcher_heartbeat as o where o.seen_at < v_now - interval '10 minutes' limit 100 for update skip locked));
+        select o.ctid from seapost.dispatcher_heartbeat as o
+        where o.seen_at < v_now - interval '10 minutes' limit 100 for update skip locked));
     delete from seapost.destination_minute as m where m.ctid = any (array(
         select o.ctid from seapost.destination_minute as o where o.minute_at < v_now - interval '25 hours'
         order by o.minute_at limit 100 for update skip locked));

@@ -10,9 +10,12 @@ set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 as $$
 begin
-    if not exists (select from seapost.delivery as d where d.event_id = new.event_id and d.destination = new.destination) then
-        if not exists (select from seapost.delivery_generation as g where g.event_id = new.event_id and g.destination = new.destination) then
-            raise exception using errcode = '23503', constraint = 'start_delivery', message = 'an attempt must belong to a delivery',
+    if not exists (select from seapost.delivery as d
+                   where d.event_id = new.event_id and d.destination = new.destination) then
+        if not exists (select from seapost.delivery_generation as g
+                       where g.event_id = new.event_id and g.destination = new.destination) then
+            raise exception using errcode = '23503', constraint = 'start_delivery',
+                message = 'an attempt must belong to a delivery',
                 detail = format('event %s, destination %s', new.event_id, new.destination);
         end if;
     end if;

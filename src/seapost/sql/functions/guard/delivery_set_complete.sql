@@ -24,7 +24,8 @@ begin
     from seapost.delivery as d where d.event_id = new.event_id;
     if v_owed is distinct from v_present then
         raise exception using errcode = 'SP007',
-            message = 'an event must have exactly one delivery per mandatory destination', detail = 'event ' || new.event_id;
+            message = 'an event must have exactly one delivery per mandatory destination',
+            detail = 'event ' || new.event_id;
     end if;
     return null;
 end $$;

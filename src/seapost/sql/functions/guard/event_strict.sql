@@ -17,10 +17,12 @@ begin
     on conflict do nothing;
     if not found and not exists (  -- a legacy import inserts this row itself
         select from seapost.aggregate_revision as r
-        where r.producer = v_document ->> 'producer' and r.aggregate_kind = new.aggregate_kind and r.aggregate_id = new.aggregate_id
+        where r.producer = v_document ->> 'producer' and r.aggregate_kind = new.aggregate_kind
+          and r.aggregate_id = new.aggregate_id
           and r.aggregate_revision = new.aggregate_revision and r.event_id = new.event_id) then
         raise exception using errcode = 'SP002',
-            message = format('revision %s of aggregate %s is already stored as another event', new.aggregate_revision, new.aggregate_id),
+            message = format('revision %s of aggregate %s is already stored as another event',
+                new.aggregate_revision, new.aggregate_id),
             detail = 'eventId ' || new.event_id;
     end if;
     return null;

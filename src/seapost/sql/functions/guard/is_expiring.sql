@@ -8,5 +8,7 @@ language plpgsql
 set search_path = pg_catalog, pg_temp
 as $$
 begin
-    return exists (select from seapost.receipt_release as r where r.consumer = '' and r.transaction_id = pg_current_xact_id_if_assigned());
+    return exists (
+        select from seapost.receipt_release as r
+        where r.consumer = '' and r.transaction_id = pg_current_xact_id_if_assigned());
 end $$;

@@ -8,7 +8,8 @@ language plpgsql
 set search_path = pg_catalog, pg_temp
 as $$
 begin
-    if tg_op = 'DELETE' or to_jsonb(old) ->> tg_argv[0] is not null or to_jsonb(new) - tg_argv <> to_jsonb(old) - tg_argv then
+    if tg_op = 'DELETE' or to_jsonb(old) ->> tg_argv[0] is not null
+       or to_jsonb(new) - tg_argv <> to_jsonb(old) - tg_argv then
         raise exception using errcode = 'SP020', message = format('%s of %s is forbidden', lower(tg_op), tg_table_name);
     end if;
     return new;

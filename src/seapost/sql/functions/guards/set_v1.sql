@@ -28,16 +28,19 @@ begin
         if exists (select s.event_id, s.destination from seapost.delivery_attempt_start as s
                    except select d.event_id, d.destination from seapost.delivery as d
                    except select g.event_id, g.destination from seapost.delivery_generation as g) then
-            raise exception using errcode = '23503', constraint = 'start_delivery', message = 'a stored attempt belongs to no delivery';
+            raise exception using errcode = '23503', constraint = 'start_delivery',
+                message = 'a stored attempt belongs to no delivery';
         end if;
         alter table seapost.delivery_attempt_finish add constraint finish_start
             foreign key (event_id, attempt_id) references seapost.delivery_attempt_start;
         alter table seapost.delivery_acknowledgement add constraint acknowledgement_delivery
             foreign key (event_id, destination) references seapost.delivery;
-        alter table seapost.publication add constraint publication_event foreign key (event_id) references seapost.event;
+        alter table seapost.publication add constraint publication_event
+            foreign key (event_id) references seapost.event;
         insert into seapost.aggregate_revision (producer, aggregate_kind, aggregate_id, aggregate_revision, event_id)
         select e.producer, e.aggregate_kind, e.aggregate_id, e.aggregate_revision, e.event_id
-        from (select convert_from(f.envelope, 'UTF8')::jsonb ->> 'producer' as producer, f.* from seapost.event as f) as e
+        from (select convert_from(f.envelope, 'UTF8')::jsonb ->> 'producer' as producer, f.*
+              from seapost.event as f) as e
         left join seapost.aggregate_revision as r on r.producer = e.producer and r.aggregate_kind = e.aggregate_kind
             and r.aggregate_id = e.aggregate_id and r.aggregate_revision = e.aggregate_revision
         where e.event_id is distinct from r.event_id;

@@ -22,7 +22,8 @@ begin
     where v.projection_name = p_projection_name and v.projection_version = p_projection_version;
     return query
     select g.event_id, case when i.event_digest is not null then 'conflict'
-        when g.event_id <= (select h.event_id from seapost.inbox_horizon as h where h.consumer = p_consumer) then 'expired' else 'missing' end
+        when g.event_id <= (select h.event_id from seapost.inbox_horizon as h where h.consumer = p_consumer)
+            then 'expired' else 'missing' end
     from unnest(p_event_ids, p_event_digests) as g (event_id, event_digest)
     left join lateral (
         select i.event_digest from seapost.inbox_receipt as i

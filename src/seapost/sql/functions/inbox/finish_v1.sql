@@ -17,7 +17,8 @@ begin
     begin
         close v_guard;
     exception when invalid_cursor_name then
-        raise exception using errcode = 'SP013', message = 'inbox_finish_v1 must run in the transaction of inbox_begin_v1',
+        raise exception using errcode = 'SP013',
+            message = 'inbox_finish_v1 must run in the transaction of inbox_begin_v1',
             detail = 'a handler may have rolled that transaction back';
     end;
     if current_setting('synchronous_commit') = 'off' then

@@ -17,7 +17,8 @@ as $$
     select array(
             select distinct m.found[1]
             from bodies as b,
-                regexp_matches(b.body, '\mset(?:_config\s*\(\s*''+|\s+(?:local\s+|session\s+)?"?)(\w+(?:\.\w+)+)', 'g') as m (found)
+                regexp_matches(b.body,
+                    '\mset(?:_config\s*\(\s*''+|\s+(?:local\s+|session\s+)?"?)(\w+(?:\.\w+)+)', 'g') as m (found)
             where m.found[1] not like 'seapost.%'
               and coalesce('NO_SHOW_ALL' = any (pg_settings_get_flags(m.found[1])), true)),  -- not an extension's own
         exists (select from bodies as b where b.body ~ '\mexception\s+(--[^\n]*\s+)*when\M')

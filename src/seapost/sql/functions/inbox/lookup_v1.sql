@@ -18,9 +18,12 @@ as $$
     select i.receipt_candidate, i.committed_at,
         exists (select from seapost.inbox_receipt as o where o.consumer = k.consumer offset 0)
         and coalesce(k.state <> 'retired', p_projection_name is null)
-        and not exists (select from seapost.inbox_horizon as h where h.consumer = p_consumer and h.event_id >= p_event_id)
-    from (select coalesce(min(v.receipt_key), p_consumer) as consumer, min(v.state) as state from seapost.projection_version as v
+        and not exists (select from seapost.inbox_horizon as h
+                        where h.consumer = p_consumer and h.event_id >= p_event_id)
+    from (select coalesce(min(v.receipt_key), p_consumer) as consumer, min(v.state) as state
+          from seapost.projection_version as v
           where v.projection_name = p_projection_name and v.projection_version = p_projection_version) as k
     left join lateral (
-        select i.* from seapost.inbox_receipt as i where i.consumer = k.consumer and i.event_id = p_event_id limit 1) as i on true
+        select i.* from seapost.inbox_receipt as i
+        where i.consumer = k.consumer and i.event_id = p_event_id limit 1) as i on true
 $$;

@@ -23,12 +23,14 @@ begin
           from unnest(p_event_ids) as e order by key) as k;
     return query
     select g.event_id, case when i.event_digest = g.event_digest then 'duplicate' else 'conflict' end,
-        coalesce(i.receipt_ref, ''), coalesce(i.receipt_candidate, ''), coalesce(i.committed_at, now()), coalesce(i.event_digest, '')
+        coalesce(i.receipt_ref, ''), coalesce(i.receipt_candidate, ''), coalesce(i.committed_at, now()),
+        coalesce(i.event_digest, '')
     from unnest(p_event_ids, p_event_digests) as g (event_id, event_digest)
     left join lateral (  -- LIMIT forces one probe per event; a join planned on an empty table would scan it
         select i.* from seapost.inbox_receipt as i
         where i.consumer = p_consumer and i.event_id = g.event_id limit 1) as i on true
-    where i.event_id is not null or g.event_id <= (select h.event_id from seapost.inbox_horizon as h where h.consumer = p_consumer);
+    where i.event_id is not null or g.event_id <= (
+        select h.event_id from seapost.inbox_horizon as h where h.consumer = p_consumer);
     if found then
         perform seapost.durability_barrier();
     end if;

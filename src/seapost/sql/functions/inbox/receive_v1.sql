@@ -22,11 +22,13 @@ begin
     perform seapost.delivery_check_arguments(p_consumer, p_event_ids, cardinality(p_event_digests),
         cardinality(p_receipt_refs), cardinality(p_receipt_candidates));
     with written as (
-        insert into seapost.inbox_receipt (event_id, committed_at, event_digest, consumer, receipt_ref, receipt_candidate)
+        insert into seapost.inbox_receipt (event_id, committed_at, event_digest, consumer,
+            receipt_ref, receipt_candidate)
         select g.event_id, now(), g.event_digest, p_consumer, g.receipt_ref, g.receipt_candidate
         from unnest(p_event_ids, p_event_digests, p_receipt_refs, p_receipt_candidates)
             as g (event_id, event_digest, receipt_ref, receipt_candidate)
-        where (g.event_id <= (select h.event_id from seapost.inbox_horizon as h where h.consumer = p_consumer)) is not true
+        where (g.event_id <= (select h.event_id from seapost.inbox_horizon as h where h.consumer = p_consumer))
+              is not true
           and not exists (  -- in the horizon's snapshot: ON CONFLICT would miss a receipt that has just expired
               select from seapost.inbox_receipt as k where k.consumer = p_consumer and k.event_id = g.event_id offset 0)
         order by g.event_id
@@ -40,7 +42,8 @@ begin
         perform seapost.durability_barrier();
         return query
         select g.event_id, case when i.event_digest = g.event_digest then 'duplicate' else 'conflict' end,
-            coalesce(i.receipt_ref, ''), coalesce(i.receipt_candidate, ''), coalesce(i.committed_at, now()), coalesce(i.event_digest, '')
+            coalesce(i.receipt_ref, ''), coalesce(i.receipt_candidate, ''), coalesce(i.committed_at, now()),
+            coalesce(i.event_digest, '')
         from unnest(p_event_ids, p_event_digests) as g (event_id, event_digest)
         left join lateral (  -- LIMIT forces one probe per event; a join planned on an empty table would scan it
             select i.* from seapost.inbox_receipt as i

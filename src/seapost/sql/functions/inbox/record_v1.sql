@@ -15,7 +15,8 @@ begin
     perform seapost.delivery_check_arguments(p_consumer, p_event_ids, cardinality(p_event_digests),
         cardinality(p_receipt_refs), cardinality(p_receipt_candidates));
     with written as (
-        insert into seapost.inbox_receipt (event_id, committed_at, event_digest, consumer, receipt_ref, receipt_candidate)
+        insert into seapost.inbox_receipt (event_id, committed_at, event_digest, consumer,
+            receipt_ref, receipt_candidate)
         select g.event_id, now(), g.event_digest, p_consumer, g.receipt_ref, g.receipt_candidate
         from unnest(p_event_ids, p_event_digests, p_receipt_refs, p_receipt_candidates)
             as g (event_id, event_digest, receipt_ref, receipt_candidate)

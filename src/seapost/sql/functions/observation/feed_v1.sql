@@ -16,7 +16,7 @@ begin
     return query
     select o.observation_id, o.envelope, o.digest from seapost.accepted_observation as o
     where o.projection_name = p_name and not exists (
-        select from seapost.observation_receipt as r where r.projection_name = p_name and r.projection_version = p_version
-          and r.observation_id = o.observation_id)
+        select from seapost.observation_receipt as r
+        where r.projection_name = p_name and r.projection_version = p_version and r.observation_id = o.observation_id)
     order by o.accepted_at, o.observation_id limit p_limit;
 end $$;

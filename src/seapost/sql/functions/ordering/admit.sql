@@ -17,7 +17,8 @@ declare
     v_yielding uuid[];
 begin
     if current_setting('transaction_isolation') <> 'read committed' then
-        raise exception using errcode = 'SP012', message = 'an ordered destination must be claimed in a READ COMMITTED transaction';
+        raise exception using errcode = 'SP012',
+            message = 'an ordered destination must be claimed in a READ COMMITTED transaction';
     end if;
     if not pg_try_advisory_xact_lock(hashtextextended('seapost.ordering/' || p_destination, 0)) then
         return;

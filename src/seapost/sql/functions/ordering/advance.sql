@@ -23,7 +23,8 @@ begin
             where r.destination = p_destination and r.order_key = k.order_key
             order by r.revision, r.event_id limit 1) as n
         where not exists (  -- OFFSET 0 forces one index probe per key, regardless of statistics
-            select from seapost.ordering_head as h where h.destination = p_destination and h.order_key = k.order_key offset 0)),
+            select from seapost.ordering_head as h
+            where h.destination = p_destination and h.order_key = k.order_key offset 0)),
     unblocked as (  -- due from now, so that a key with a long queue does not starve other keys
         update seapost.delivery_ready as r
         set blocked = false, order_key = null, revision = null, available_at = greatest(r.available_at, p_moment)
@@ -32,7 +33,8 @@ begin
     heads as (
         insert into seapost.ordering_head (event_id, revision, destination, order_key)
         select l.event_id, l.revision, p_destination, l.order_key from lowest as l
-        where (l.event_id in (select u.event_id from unblocked as u)) is true  -- IS TRUE forces a hashed subplan instead of a join, which could be a nested loop
+        -- IS TRUE forces a hashed subplan instead of a join, which could be a nested loop.
+        where (l.event_id in (select u.event_id from unblocked as u)) is true
         returning order_key)
     select array_agg(h.order_key) into v_advanced from heads as h;
     return v_advanced;

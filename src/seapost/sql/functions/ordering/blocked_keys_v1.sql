@@ -4,7 +4,9 @@
 -- Locks: none.
 -- Errors: SP013 invalid argument or unknown destination.
 create or replace function seapost.ordering_blocked_keys_v1(p_destination text, p_limit int, p_after text default '')
-returns table (key text, revision bigint, event_id uuid, state text, error_code text, available_at timestamptz, waiting bigint)
+returns table (
+    key text, revision bigint, event_id uuid, state text, error_code text, available_at timestamptz, waiting bigint
+)
 language plpgsql
 stable
 security definer
@@ -36,8 +38,10 @@ begin
         select l.attempt_count - 1, false, null from seapost.delivery_lease as l
         where l.event_id = h.event_id and l.destination = p_destination
         limit 1) as p on true
-    where h.destination = p_destination and h.order_key > p_after and (p.attempts is distinct from 0 or p.scheduled and exists (
-        select from seapost.delivery_ready as r where r.destination = p_destination and r.order_key = h.order_key offset 0))
+    where h.destination = p_destination and h.order_key > p_after
+      and (p.attempts is distinct from 0 or p.scheduled and exists (
+          select from seapost.delivery_ready as r
+          where r.destination = p_destination and r.order_key = h.order_key offset 0))
     order by h.order_key
     limit p_limit;
 end $$;

@@ -19,7 +19,8 @@ begin
     end if;
     with queued as (
         update seapost.delivery_ready as r
-        set blocked = true, (order_key, revision) = (select k.order_key, k.revision from seapost.ordering_key_of(r.event_id) as k)
+        set blocked = true,
+            (order_key, revision) = (select k.order_key, k.revision from seapost.ordering_key_of(r.event_id) as k)
         where r.event_id = any (p_event_ids) and r.destination = p_destination
         returning r.event_id, r.order_key),
     given_up as (

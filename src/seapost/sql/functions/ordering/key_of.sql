@@ -10,7 +10,8 @@ as $$
     select pg_catalog.concat(e.aggregate_kind, '/', e.aggregate_id), e.aggregate_revision
     from seapost.event as e where e.event_id = p_event_id
     union all
-    select pg_catalog.concat((select k.aggregate_kind from seapost.archived_kind as k where k.kind_id = a.kind_id), '/', a.aggregate_id),
+    select pg_catalog.concat(
+            (select k.aggregate_kind from seapost.archived_kind as k where k.kind_id = a.kind_id), '/', a.aggregate_id),
         a.aggregate_revision
     from seapost.archived_event as a where a.event_id = p_event_id
     limit 1

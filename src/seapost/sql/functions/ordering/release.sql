@@ -17,13 +17,15 @@ declare
 begin
     if (seapost.destination_read_setting(p_destination)).ordered then
         with freed as (
-            delete from seapost.ordering_head as h where h.event_id = any (p_event_ids) and h.destination = p_destination
+            delete from seapost.ordering_head as h
+            where h.event_id = any (p_event_ids) and h.destination = p_destination
             returning h.order_key)
         select array_agg(f.order_key) into v_keys from freed as f;
         v_advanced := seapost.ordering_advance(p_destination, v_keys, v_moment);
         -- An append may commit before this transaction, and a claim that still sees the old head discards its signal.
         insert into seapost.ordering_signal (destination, order_key)
-        select p_destination, k.order_key from (select unnest(v_keys) except select unnest(v_advanced)) as k (order_key);
+        select p_destination, k.order_key
+        from (select unnest(v_keys) except select unnest(v_advanced)) as k (order_key);
     else
         perform from seapost.delivery_ready as r where r.destination = p_destination and r.order_key is not null
         order by r.order_key limit 1;

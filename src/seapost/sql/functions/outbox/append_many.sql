@@ -21,7 +21,8 @@ declare
     v_destinations text[];
 begin
     if pg_column_size(p_envelopes) > 1048576 then  -- PL/pgSQL has decompressed the array
-        perform seapost.outbox_explain_envelopes(array(select e from unnest(p_envelopes) as e where octet_length(e) > 1048576));
+        perform seapost.outbox_explain_envelopes(
+            array(select e from unnest(p_envelopes) as e where octet_length(e) > 1048576));
     end if;
     select v.definition_id, exists (select from seapost.destination_setting as f where f.fair_lanes > 1),
            exists (select from seapost.backpressure_limit as b where b.action <> 'off'),
@@ -29,16 +30,19 @@ begin
     into v_active, v_fair, v_limited, v_ordered
     from seapost.delivery_set_version as v where v.status = 'active';
     if not found then
-        raise exception using errcode = 'SP001', message = 'no delivery set is active in this database; run `seapost routes apply`';
+        raise exception using errcode = 'SP001',
+            message = 'no delivery set is active in this database; run `seapost routes apply`';
     end if;
     if current_setting('transaction_isolation') <> 'read committed' then
         perform from seapost.delivery_set_version as v where v.definition_id = v_active for share;
     end if;
     if v_limited then
         perform seapost.backpressure_admit_envelopes(case when p_delayed is null then p_envelopes else array(
-            select h.envelope from seapost.outbox_envelope_headers(p_envelopes) as h where not p_delayed ? h.event_id::text) end, v_active);
+            select h.envelope from seapost.outbox_envelope_headers(p_envelopes) as h
+            where not p_delayed ? h.event_id::text) end, v_active);
     end if;
-    v_moment := seapost.clock_now();  -- not now(): a long transaction would put its rows far below the timestamp at which claims start scanning
+    -- Not now(): a long transaction would put its rows far below the timestamp at which claims start scanning.
+    v_moment := seapost.clock_now();
 
     with appended as (
         insert into seapost.event (event_id, definition_id, mandatory_count, created_at, occurred_at,
@@ -48,16 +52,18 @@ begin
         from seapost.outbox_envelope_headers(p_envelopes) as i
         cross join lateral (  -- a plain join may scan the batch once for each event type of the delivery set
             select s.mandatory_count from seapost.delivery_set_event as s
-            where s.definition_id = v_active and s.event_type = i.event_type and s.schema_version = i.schema_version offset 0) as s
+            where s.definition_id = v_active and s.event_type = i.event_type and s.schema_version = i.schema_version
+            offset 0) as s
         where i.event_id > (select g.reserved_until from seapost.guard_level as g)
            or not exists (select from seapost.bootstrap_quarantine as q where q.event_id = i.event_id)
         order by i.event_id
         on conflict (event_id) do nothing
-        returning event_id, event_type, schema_version, mandatory_count, digest, aggregate_kind, aggregate_id, aggregate_revision,
-            case when v_fair then seapost.delivery_tenant_hash(envelope) end as tenant_hash),
+        returning event_id, event_type, schema_version, mandatory_count, digest, aggregate_kind, aggregate_id,
+            aggregate_revision, case when v_fair then seapost.delivery_tenant_hash(envelope) end as tenant_hash),
     owed as materialized (
         select a.event_id, a.digest, m.destination, m.member_id,
-            greatest(v_moment, case when p_delayed is not null then (p_delayed ->> a.event_id::text)::timestamptz end) as due_at,
+            greatest(v_moment,
+                case when p_delayed is not null then (p_delayed ->> a.event_id::text)::timestamptz end) as due_at,
             case when m.destination = any (v_ordered) then a.aggregate_kind || '/' || a.aggregate_id end as order_key,
             case when m.destination = any (v_ordered) then a.aggregate_revision end as revision,
             case when v_fair then (select a.tenant_hash % f.fair_lanes from seapost.destination_setting as f

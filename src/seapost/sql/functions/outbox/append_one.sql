@@ -41,15 +41,20 @@ begin
         v_revision := v_aggregate ->> 'revision';
         v_occurred_at := v_document ->> 'occurredAt';
         -- Checks for a canonical UUIDv7, as outbox_envelope_headers does.
-        if not coalesce(v_event_id::text = v_text and substr(v_text, 15, 1) = '7' and substr(v_text, 20, 1) in ('8', '9', 'a', 'b')
-            and v_document ->> 'occurredAt' like '____-__-__T__:__:__.______Z' and v_aggregate ->> 'kind' is not null and octet_length(p_envelope) <= 1048576
-            and length(v_aggregate ->> 'id') between 1 and 200 and v_revision between 1 and 9007199254740991, false) then
+        if not coalesce(
+            v_event_id::text = v_text and substr(v_text, 15, 1) = '7' and substr(v_text, 20, 1) in ('8', '9', 'a', 'b')
+            and v_document ->> 'occurredAt' like '____-__-__T__:__:__.______Z'
+            and v_aggregate ->> 'kind' is not null
+            and octet_length(p_envelope) <= 1048576
+            and length(v_aggregate ->> 'id') between 1 and 200
+            and v_revision between 1 and 9007199254740991, false) then
             return false;
         end if;
     exception when data_exception or statement_too_complex then
         return false;
     end;
-    select v.definition_id, s.mandatory_count, exists (select from seapost.destination_setting as f where f.fair_lanes > 1 or f.ordered),
+    select v.definition_id, s.mandatory_count,
+           exists (select from seapost.destination_setting as f where f.fair_lanes > 1 or f.ordered),
            exists (select from seapost.backpressure_limit as b where b.action <> 'off'), g.level = 'strict'
     into v_definition_id, v_mandatory_count, v_fair, v_limited, v_strict
     from seapost.delivery_set_version as v
@@ -67,7 +72,8 @@ begin
     where m.definition_id = v_definition_id and m.event_type = v_event_type
       and m.schema_version = v_schema_version and m.mandatory;
     if v_fair then  -- nested, so that a database without either setting runs no query
-        if exists (select from seapost.destination_setting as f where f.ordered and f.destination = any (v_destinations)) then
+        if exists (select from seapost.destination_setting as f
+                   where f.ordered and f.destination = any (v_destinations)) then
             return false;
         end if;
     end if;
@@ -86,9 +92,13 @@ begin
         return false;
     end if;
     insert into seapost.delivery (event_id, created_at, member_id, destination)
-    select v_event_id, v_moment, o.member_id, o.destination from unnest(v_members, v_destinations) as o (member_id, destination);
+    select v_event_id, v_moment, o.member_id, o.destination
+    from unnest(v_members, v_destinations) as o (member_id, destination);
     if v_fair then
-        select array_agg(case when f.fair_lanes > 1 then (select seapost.delivery_tenant_hash(p_envelope)) % f.fair_lanes end order by o.n) into v_lanes
+        select array_agg(
+            case when f.fair_lanes > 1 then (select seapost.delivery_tenant_hash(p_envelope)) % f.fair_lanes end
+            order by o.n)
+        into v_lanes
         from unnest(v_destinations) with ordinality as o (destination, n)
         left join seapost.destination_setting as f on f.destination = o.destination;
     end if;

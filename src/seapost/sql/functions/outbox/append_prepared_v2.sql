@@ -2,7 +2,9 @@
 -- revision. `p_not_before` is null, or has for each envelope null or the earliest time to deliver it (KEY-07, DLY-01).
 -- Locks: those of outbox_append_prepared_v1, then those of outbox_assign_revisions.
 -- Errors: those of outbox_append_prepared_v1 and outbox_assign_revisions.
-create or replace function seapost.outbox_append_prepared_v2(p_envelopes bytea[], p_generated int[], p_not_before timestamptz[])
+create or replace function seapost.outbox_append_prepared_v2(
+    p_envelopes bytea[], p_generated int[], p_not_before timestamptz[]
+)
 returns int
 language plpgsql
 security definer
@@ -16,7 +18,8 @@ begin
     if p_envelopes is null or array_ndims(p_envelopes) > 1 or cardinality(p_envelopes) > 10000 then
         raise exception using errcode = 'SP013', message = 'p_envelopes must be an array of at most 10000 envelopes';
     elsif cardinality(p_envelopes) <> any (array[cardinality(p_generated), cardinality(p_not_before)]) then
-        raise exception using errcode = 'SP013', message = 'each array of options must have one element for each envelope';
+        raise exception using errcode = 'SP013',
+            message = 'each array of options must have one element for each envelope';
     elsif v_moment + interval '10 years' < any (p_not_before) then
         raise exception using errcode = 'SP013', message = 'not_before must be at most 10 years from now';
     end if;

@@ -13,11 +13,13 @@ set search_path = pg_catalog, pg_temp
 as $$
 declare
     v_lean constant boolean := (select g.level = 'lean' from seapost.guard_level as g);
-    v_generated constant int[] := case when p_next_revision then array_fill(4, array[coalesce(cardinality(p_envelopes), 0)]) end;
+    v_generated constant int[] :=
+        case when p_next_revision then array_fill(4, array[coalesce(cardinality(p_envelopes), 0)]) end;
     v_envelope bytea;
     v_document jsonb;
 begin
-    if cardinality(p_envelopes) <= 10000 and array_ndims(p_envelopes) = 1 then  -- outbox_append_prepared_v2 rejects other arrays
+    -- outbox_append_prepared_v2 rejects other arrays.
+    if cardinality(p_envelopes) <= 10000 and array_ndims(p_envelopes) = 1 then
         begin
             foreach v_envelope in array p_envelopes loop
                 if octet_length(v_envelope) > 1048576 then

@@ -17,8 +17,8 @@ declare
     v_owing int;
 begin
     with appended as (
-        insert into seapost.event (event_id, definition_id, mandatory_count, created_at, occurred_at, aggregate_revision,
-            event_type, schema_version, aggregate_kind, aggregate_id, envelope)
+        insert into seapost.event (event_id, definition_id, mandatory_count, created_at,
+            occurred_at, aggregate_revision, event_type, schema_version, aggregate_kind, aggregate_id, envelope)
         values ((p_document ->> 'eventId')::uuid, p_definition_id, p_mandatory_count, v_moment,
             (p_document ->> 'occurredAt')::timestamptz, (p_document #>> '{aggregate,revision}')::bigint,
             p_document ->> 'eventType', p_document ->> 'eventSchemaVersion', p_document #>> '{aggregate,kind}',

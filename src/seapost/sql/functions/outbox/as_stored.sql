@@ -29,13 +29,17 @@ begin
             v_trace := case when v_generated & 2 <> 0 then array['correlation', 'traceparent'] else '{}' end;
             select e.envelope into v_stored from seapost.event as e where e.event_id = v_event_id;
             v_original := convert_from(v_stored, 'UTF8')::jsonb;
-            v_producer := case when v_generated & 8 <> 0 and 'app' in (v_original ->> 'producer', v_document ->> 'producer')
+            v_producer := case
+                when v_generated & 8 <> 0 and 'app' in (v_original ->> 'producer', v_document ->> 'producer')
                 then array['producer'] else '{}' end;
             if v_original #- v_time #- v_trace #- v_producer = v_document #- v_time #- v_trace #- v_producer then
                 v_envelope := v_stored;
             elsif v_stored is null and v_generated & 8 <> 0 then  -- the last match, because the payload comes first
-                v_stored := convert_to(regexp_replace(convert_from(v_envelope, 'UTF8'), '^(.*,"producer":")[^"]*', E'\\1app'), 'UTF8');
-                if exists (select from seapost.archived_event as a where a.event_id = v_event_id and a.digest = sha256(v_stored)) then
+                v_stored := convert_to(
+                    regexp_replace(convert_from(v_envelope, 'UTF8'), '^(.*,"producer":")[^"]*', E'\\1app'), 'UTF8');
+                if exists (
+                    select from seapost.archived_event as a
+                    where a.event_id = v_event_id and a.digest = sha256(v_stored)) then
                     v_envelope := v_stored;
                 end if;
             end if;

@@ -23,7 +23,8 @@ begin
     for v_event in
         select g.*, lag(g.line) over w is null as opens, lead(g.line) over w is null as closes,
             min(g.line) over (partition by g.event_id) as first_line
-        from (select u.line, h.event_id, h.event_type, h.aggregate_kind as kind, h.aggregate_id as id, h.aggregate_revision as minimum,
+        from (select u.line, h.event_id, h.event_type, h.aggregate_kind as kind, h.aggregate_id as id,
+                  h.aggregate_revision as minimum,
                   coalesce(convert_from(h.envelope, 'UTF8')::jsonb ->> 'producer', '') as producer
               from unnest(p_envelopes, p_generated) with ordinality as u (envelope, generated, line)
               cross join lateral seapost.outbox_envelope_headers(array[u.envelope]) as h
@@ -44,10 +45,12 @@ begin
         v_skipped := null;
         if v_floor > v_last then
             select v_floor into v_skipped where not exists (
-                select from seapost.delivery_set_member as m join seapost.delivery_set_version as v on v.definition_id = m.definition_id
+                select from seapost.delivery_set_member as m
+                join seapost.delivery_set_version as v on v.definition_id = m.definition_id
                 where v.status = 'active' and m.event_type = v_event.event_type and m.projection_name is not null);
         end if;
-        v_revision := coalesce(v_revisions[v_event.first_line], (select k.revision from seapost.ordering_key_of(v_event.event_id) as k),
+        v_revision := coalesce(v_revisions[v_event.first_line],
+            (select k.revision from seapost.ordering_key_of(v_event.event_id) as k),
             greatest(v_last + 1, v_skipped + 1, v_event.minimum));
         v_revisions[v_event.line] := v_revision;
         v_last := greatest(v_last, v_revision);

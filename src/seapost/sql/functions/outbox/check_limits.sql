@@ -10,9 +10,11 @@ set search_path = pg_catalog, pg_temp
 as $$
 declare
     c_too_deep constant jsonpath := 'strict $.**{63} ? (@.type() == "object" || @.type() == "array")';
-    c_unusual constant jsonpath := 'strict $.** ? (@.type() == "number").abs() ? (@ > 9007199254740991 || @ < 5e-324 && @ > 0)';
+    c_unusual constant jsonpath :=
+        'strict $.** ? (@.type() == "number").abs() ? (@ > 9007199254740991 || @ < 5e-324 && @ > 0)';
     c_too_large constant jsonpath := 'strict $.** ? (@.type() == "number").abs() ? (@ > 9007199254740991 && @ < 1e21)';
-    c_no_double constant jsonpath := 'strict $.** ? (@.type() == "number").abs() ? (@ > 1.7976931348623157e308 || @ < 5e-324 && @ > 0)';
+    c_no_double constant jsonpath :=
+        'strict $.** ? (@.type() == "number").abs() ? (@ > 1.7976931348623157e308 || @ < 5e-324 && @ > 0)';
     v_payload constant jsonb := p_document -> 'payload';
     v_broken jsonpath;
     v_rule text;
@@ -32,7 +34,8 @@ begin
         end if;
     end if;
     if v_rule is null and octet_length(p_envelope) > 200000 then  -- a value takes at least two bytes
-        -- jsonb_path_query takes quadratic time to return its rows, and without type() the array would copy every subtree.
+        -- jsonb_path_query takes quadratic time to return its rows, and without type() the array would copy every
+        -- subtree.
         if jsonb_array_length(jsonb_path_query_array(p_document, 'strict $.**{1 to last}.type()')) > 100000 then
             v_rule := 'makes the envelope hold more than 100000 values';
         end if;

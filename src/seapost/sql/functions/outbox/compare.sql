@@ -18,7 +18,8 @@ begin
         if not found then
             select a.digest into v_digest from seapost.archived_event as a where a.event_id = v_header.event_id;
         end if;
-        if not found and exists (select from seapost.bootstrap_quarantine as q where q.event_id = v_header.event_id) then
+        if not found and exists (
+            select from seapost.bootstrap_quarantine as q where q.event_id = v_header.event_id) then
             raise exception using errcode = 'SP002',
                 message = format('event id %s belongs to a quarantined row of a legacy outbox', v_header.event_id),
                 detail = 'append the event with a new id; `seapost quarantine rows` shows the legacy row';

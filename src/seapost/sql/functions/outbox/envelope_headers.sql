@@ -16,12 +16,15 @@ begin
         return query
         select h.envelope, h.id::uuid, h.event_type, h.schema_version, h.kind, h.key, h.revision, h.moment::timestamptz
         from (
-            select d.envelope, d.document ->> 'eventId', d.document ->> 'eventType', d.document ->> 'eventSchemaVersion',
+            select d.envelope, d.document ->> 'eventId', d.document ->> 'eventType',
+                d.document ->> 'eventSchemaVersion',
                 d.document -> 'aggregate' ->> 'kind', d.document -> 'aggregate' ->> 'id',
                 (d.document -> 'aggregate' ->> 'revision')::bigint, d.document ->> 'occurredAt'
             from (
-                select u.envelope, convert_from(u.envelope, 'UTF8')::jsonb from (select unnest(p_envelopes)) as u (envelope)
-                offset 0) as d (envelope, document)  -- OFFSET 0 keeps the planner from repeating an expression at each use
+                select u.envelope, convert_from(u.envelope, 'UTF8')::jsonb
+                from (select unnest(p_envelopes)) as u (envelope)
+                -- OFFSET 0 keeps the planner from repeating an expression at each use.
+                offset 0) as d (envelope, document)
             offset 0) as h (envelope, id, event_type, schema_version, kind, key, revision, moment)
         -- A canonical UUIDv7. A regular expression would cost more than parsing the envelope.
         where h.id::uuid::text = h.id and h.id like '______________7%' and substr(h.id, 20, 1) in ('8', '9', 'a', 'b')

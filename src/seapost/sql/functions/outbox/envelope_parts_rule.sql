@@ -36,8 +36,8 @@ begin
             elsif jsonb_typeof(v_part.value -> v_name) <> 'string' then
                 return format('field %s.%s must be a string', v_part.name, v_name);
             elsif not seapost.outbox_is_identifier(v_part.value ->> v_name) then
-                return format('field %s.%s must be 1 to 200 characters in NFC, without outer white space, control or format '
-                    'characters', v_part.name, v_name);
+                return format('field %s.%s must be 1 to 200 characters in NFC, without outer white space, '
+                    'control or format characters', v_part.name, v_name);
             end if;
         end loop;
     end loop;
@@ -47,7 +47,8 @@ begin
     if p_tenant ->> 'tenantKind' not in ('organization', 'user') then
         return 'field tenant.tenantKind must be organization or user';
     end if;
-    if p_correlation ->> 'traceparent' !~ '^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}$' then
+    if p_correlation ->> 'traceparent'
+       !~ '^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}$' then
         return 'field correlation.traceparent must have the form of W3C Trace Context';
     end if;
     return null;

@@ -31,10 +31,12 @@ begin
     if p_document ->> 'eventId' !~ '^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$' then
         return 'field eventId must be a lower-case UUID of version 7';
     end if;
-    if p_document ->> 'eventType' !~ '^[a-z][a-z0-9._-]*(@[0-9]+(\.[0-9]+)*)?$' or length(p_document ->> 'eventType') > 200 then
+    if p_document ->> 'eventType' !~ '^[a-z][a-z0-9._-]*(@[0-9]+(\.[0-9]+)*)?$'
+       or length(p_document ->> 'eventType') > 200 then
         return 'field eventType must match [a-z][a-z0-9._-]* with an optional @version, at most 200 characters';
     end if;
-    if p_document ->> 'eventSchemaVersion' !~ '^[0-9]+(\.[0-9]+)*$' or length(p_document ->> 'eventSchemaVersion') > 32 then
+    if p_document ->> 'eventSchemaVersion' !~ '^[0-9]+(\.[0-9]+)*$'
+       or length(p_document ->> 'eventSchemaVersion') > 32 then
         return 'field eventSchemaVersion must be digits and dots, at most 32 characters';
     end if;
     if p_document ->> 'producer' !~ '^[a-z][a-z0-9_.-]*$' or length(p_document ->> 'producer') > 100 then
@@ -43,5 +45,6 @@ begin
     if not seapost.outbox_is_timestamp(p_document ->> 'occurredAt') then
         return 'field occurredAt must be a UTC time like 2026-01-31T23:59:59.000000Z';
     end if;
-    return seapost.outbox_envelope_parts_rule(p_document -> 'aggregate', p_document -> 'tenant', p_document -> 'correlation');
+    return seapost.outbox_envelope_parts_rule(p_document -> 'aggregate', p_document -> 'tenant',
+        p_document -> 'correlation');
 end $$;

@@ -17,7 +17,8 @@ begin
             raise exception using errcode = 'SP006', message = 'an envelope must not be null';
         elsif octet_length(v_envelope) > 1048576 then
             raise exception using errcode = 'SP006',
-                message = format('invalid envelope: it has %s bytes, and the limit is 1048576 bytes', octet_length(v_envelope));
+                message = format('invalid envelope: it has %s bytes, and the limit is 1048576 bytes',
+                    octet_length(v_envelope));
         end if;
         begin
             v_document := convert_from(v_envelope, 'UTF8')::jsonb;
@@ -26,7 +27,8 @@ begin
             raise exception using errcode = 'SP006', message = 'invalid envelope: it is more than 64 levels deep';
         when numeric_value_out_of_range then
             raise exception using errcode = 'SP006',
-                message = 'invalid envelope: it contains a number outside the range of double precision; send it as a string';
+                message = 'invalid envelope: it contains a number outside the range of double precision; '
+                    'send it as a string';
         when data_exception then
             raise exception using errcode = 'SP006', message = 'an envelope must be JSON in UTF-8', detail = sqlerrm;
         end;

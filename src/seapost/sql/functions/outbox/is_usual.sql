@@ -31,8 +31,8 @@ declare
 begin
     return concat(v_id, v_correlation_id, v_causation_id, v_operation_id, v_tenant_id, v_workspace_id, v_project_id)
             ~ '^[!#-\[\]-~]+$'
-        and least(length(v_id), length(v_correlation_id), length(v_causation_id), length(v_operation_id), length(v_tenant_id),
-            length(v_workspace_id), length(v_project_id)) > 0
+        and least(length(v_id), length(v_correlation_id), length(v_causation_id), length(v_operation_id),
+            length(v_tenant_id), length(v_workspace_id), length(v_project_id)) > 0
         and greatest(length(v_id), length(v_correlation_id), length(v_causation_id), length(v_operation_id),
             length(v_tenant_id), length(v_workspace_id), length(v_project_id)) <= 200
         and substr(v_event_id, 15, 1) = '7' and substr(v_event_id, 20, 1) in ('8', '9', 'a', 'b')
@@ -47,9 +47,11 @@ begin
         and convert_from(p_envelope, 'UTF8') = concat(
             '{"aggregate":{"id":"', v_id, '","kind":"', v_kind, '","revision":', v_revision, '},"correlation":{',
             '"causationId":"' || v_causation_id || '",', '"correlationId":"', v_correlation_id, '"',
-            ',"operationId":"' || v_operation_id || '"', ',"traceparent":"' || v_trace || '"', '},"eventId":"', v_event_id,
-            '","eventSchemaVersion":"', v_schema_version, '","eventType":"', v_event_type, '","occurredAt":"', v_occurred_at,
-            '","payload":', seapost.canonical_text(p_document -> 'payload'), ',"producer":"', v_producer, '","tenant":{',
+            ',"operationId":"' || v_operation_id || '"', ',"traceparent":"' || v_trace || '"',
+            '},"eventId":"', v_event_id, '","eventSchemaVersion":"', v_schema_version,
+            '","eventType":"', v_event_type, '","occurredAt":"', v_occurred_at,
+            '","payload":', seapost.canonical_text(p_document -> 'payload'),
+            ',"producer":"', v_producer, '","tenant":{',
             '"projectId":"' || v_project_id || '",', '"tenantId":"', v_tenant_id, '","tenantKind":"', v_tenant_kind,
             '","workspaceId":"', v_workspace_id, '"}}');
 end $$;

@@ -14,7 +14,8 @@ declare
 begin
     foreach v_destination in array p_destinations loop
         v_key := seapost.dispatcher_sleep_key(v_destination);
-        if not (pg_try_advisory_lock_shared(v_key) and pg_advisory_unlock_shared(v_key)) then  -- evaluated left to right
+        -- Evaluated left to right.
+        if not (pg_try_advisory_lock_shared(v_key) and pg_advisory_unlock_shared(v_key)) then
             perform pg_notify('seapost', v_destination);
         end if;
     end loop;

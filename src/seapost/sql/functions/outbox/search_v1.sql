@@ -21,8 +21,10 @@ as $$
 declare
     v_member constant bytea := convert_to('"correlationId":' || to_json(p_correlation_id)::text, 'UTF8');
 begin
-    if (p_scan between 1 and 100000 and p_limit between 1 and 10000) is not true or p_low is null or p_before is null then
-        raise exception using errcode = 'SP013', message = 'p_scan must be 1 to 100000, p_limit 1 to 10000, and p_low and p_before not null';
+    if (p_scan between 1 and 100000 and p_limit between 1 and 10000) is not true
+       or p_low is null or p_before is null then
+        raise exception using errcode = 'SP013',
+            message = 'p_scan must be 1 to 100000, p_limit 1 to 10000, and p_low and p_before not null';
     end if;
     select e.event_id into examined_to from seapost.event as e
     where e.event_id >= p_low and e.event_id < p_before order by e.event_id desc offset p_scan - 1 limit 1;
@@ -35,6 +37,7 @@ begin
           -- In canonical order the envelope's own correlationId comes first, within 2,048 bytes, so large payloads are
           -- not read.
           and (v_member is null or v_member = substring(
-              e.envelope from position('"correlationId":'::bytea in substring(e.envelope for 2048)) for length(v_member)))
+              e.envelope from position('"correlationId":'::bytea in substring(e.envelope for 2048))
+              for length(v_member)))
         order by e.event_id desc limit p_limit);
 end $$;

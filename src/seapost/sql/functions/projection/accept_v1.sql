@@ -24,7 +24,8 @@ begin
     -- OFFSET 0 parses each envelope only once.
     cross join lateral (select convert_from(u.envelope, 'UTF8')::jsonb as document offset 0) as d
     where not exists (select from seapost.event as e where e.event_id = u.event_id)
-      and not exists (select from seapost.archived_event as t where t.event_id = u.event_id)  -- archived, and possibly purged
+      -- Archived, and possibly purged.
+      and not exists (select from seapost.archived_event as t where t.event_id = u.event_id)
     order by u.event_id
     on conflict (event_id) do nothing;
     get diagnostics v_rows = row_count;

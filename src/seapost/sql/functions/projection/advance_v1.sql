@@ -41,8 +41,10 @@ begin
             v_resolved := v_resolved + v_rows;
         end if;
     end loop;
-    v_applied := (select sum(u.to_revision - u.from_revision) from unnest(p_from, p_to) as u (from_revision, to_revision));
-    insert into seapost.projection_summary as s (projection_name, projection_version, slot, applied_count, last_applied_at)
+    v_applied := (
+        select sum(u.to_revision - u.from_revision) from unnest(p_from, p_to) as u (from_revision, to_revision));
+    insert into seapost.projection_summary as s (projection_name, projection_version, slot,
+        applied_count, last_applied_at)
     values (p_name, p_version, pg_backend_pid() % 64, v_applied, now())
     on conflict (projection_name, projection_version, slot) do update
     set applied_count = s.applied_count + excluded.applied_count,

@@ -18,7 +18,8 @@ begin
     return query
     select p.projection_version, not exists (
         select from unnest(p_event_ids) as u (event_id)
-        where not exists (select from seapost.inbox_receipt as i where i.consumer = v.receipt_key and i.event_id = u.event_id))
+        where not exists (select from seapost.inbox_receipt as i
+                          where i.consumer = v.receipt_key and i.event_id = u.event_id))
     from seapost.projection_pointer as p
     join seapost.projection_version as v
         on v.projection_name = p.projection_name and v.projection_version = p.projection_version

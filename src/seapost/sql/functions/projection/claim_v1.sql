@@ -16,7 +16,8 @@ begin
     perform pg_advisory_xact_lock(seapost.projection_claim_key(p_name, p_version));
     if exists (select from seapost.projection_cutover as c
                where c.projection_name = p_name and c.to_version = p_version and c.phase <> 'switched') then
-        raise exception using errcode = 'SP034', message = 'the version cannot be rebuilt while a cutover is in progress',
+        raise exception using errcode = 'SP034',
+            message = 'the version cannot be rebuilt while a cutover is in progress',
             detail = format('%s version %s', p_name, p_version);
     end if;
     update seapost.projection_version as v
@@ -26,7 +27,8 @@ begin
         raise exception using errcode = 'SP013', message = 'the projection version is not registered or is retired',
             detail = format('%s version %s', p_name, p_version);
     end if;
-    insert into seapost.projection_rebuild as r (projection_name, projection_version, started_at, moved_at, expected_count)
+    insert into seapost.projection_rebuild as r (projection_name, projection_version, started_at,
+        moved_at, expected_count)
     values (p_name, p_version, seapost.clock_now(), seapost.clock_now(), 0)
     on conflict (projection_name, projection_version) do nothing;
     perform seapost.audit_append(p_actor, 'projection.claim', p_name || '@' || p_version, null);

@@ -16,7 +16,8 @@ begin
         perform seapost.durability_barrier();
         return;
     end if;
-    v_cutover := seapost.projection_cutover_hold(p_name, p_token, array['draining_shadow', 'catching_up', 'draining_active']);
+    v_cutover := seapost.projection_cutover_hold(p_name, p_token,
+        array['draining_shadow', 'catching_up', 'draining_active']);
     update seapost.projection_version as v set claim_token = null
     where v.projection_name = p_name and v.projection_version = v_cutover.to_version;
     perform seapost.projection_cutover_end(v_cutover, 'abandoned', p_actor);

@@ -12,7 +12,8 @@ declare
 begin
     v_cutover := seapost.projection_cutover_hold(p_name, p_token, array['switched']);
     if p_producer is null or p_producer <> all (v_cutover.producers) then
-        raise exception using errcode = 'SP013', message = 'p_producer must be a producer that the cutover is waiting for';
+        raise exception using errcode = 'SP013',
+            message = 'p_producer must be a producer that the cutover is waiting for';
     end if;
     update seapost.projection_cutover as c set activated = array_append(c.activated, p_producer collate "C")
     where c.projection_name = p_name and p_producer <> all (c.activated);

@@ -4,7 +4,8 @@
 -- Locks: the advisory lock "projection register"; the cutover row.
 -- Errors: SP013 invalid argument; SP032 another cutover is in progress; SP033 the version or delivery set is not ready.
 create or replace function seapost.projection_cutover_begin_v1(
-    p_name text, p_version text, p_delivery_set_version text, p_definition_digest bytea, p_producers text[], p_actor text
+    p_name text, p_version text, p_delivery_set_version text, p_definition_digest bytea,
+    p_producers text[], p_actor text
 )
 returns uuid
 language plpgsql
@@ -39,9 +40,10 @@ begin
     if v_problem is not null then
         raise exception using errcode = 'SP033', message = 'the version is not ready for cutover', detail = v_problem;
     end if;
-    update seapost.projection_version as v set claim_token = null where v.projection_name = p_name and v.projection_version = p_version;
-    insert into seapost.projection_cutover (projection_name, token, phase, from_version, to_version, delivery_set_version,
-        definition_digest, started_at, phase_at, actor, producers)
+    update seapost.projection_version as v set claim_token = null
+    where v.projection_name = p_name and v.projection_version = p_version;
+    insert into seapost.projection_cutover (projection_name, token, phase, from_version,
+        to_version, delivery_set_version, definition_digest, started_at, phase_at, actor, producers)
     values (p_name, v_token, 'draining_shadow', v_from, p_version, p_delivery_set_version, p_definition_digest,
         seapost.clock_now(), seapost.clock_now(), p_actor, coalesce(p_producers, '{}'));
     perform seapost.audit_append(p_actor, 'projection.cutover.begin', p_name || '@' || p_version, p_definition_digest);

@@ -18,7 +18,8 @@ begin
     end if;
     v_cutover := seapost.projection_cutover_hold(p_name, p_token, array['switched']);
     if not v_cutover.activated @> v_cutover.producers then
-        raise exception using errcode = 'SP032', message = 'the delivery set is not active in every producer''s database yet',
+        raise exception using errcode = 'SP032',
+            message = 'the delivery set is not active in every producer''s database yet',
             detail = format('activated: %s of %s', cardinality(v_cutover.activated), cardinality(v_cutover.producers));
     end if;
     perform seapost.projection_cutover_end(v_cutover, 'switched', p_actor);

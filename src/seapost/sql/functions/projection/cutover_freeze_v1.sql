@@ -21,8 +21,11 @@ begin
     v_cutover := seapost.projection_cutover_hold(p_name, p_token, array['draining_shadow', 'catching_up']);
     perform seapost.projection_drain(p_name, array[v_cutover.from_version, v_cutover.to_version]);
     if v_cutover.phase = 'catching_up' then
-        return query select v.claim_token, (select count(*) from seapost.projection_candidate_rest as r where r.projection_name = p_name)
-        from seapost.projection_version as v where v.projection_name = p_name and v.projection_version = v_cutover.to_version;
+        return query
+        select v.claim_token,
+            (select count(*) from seapost.projection_candidate_rest as r where r.projection_name = p_name)
+        from seapost.projection_version as v
+        where v.projection_name = p_name and v.projection_version = v_cutover.to_version;
         return;
     end if;
     select v.receipt_key into v_key from seapost.projection_version as v
@@ -37,10 +40,12 @@ begin
         returning event_id
     )
     select count(*) as n, sum(hash_record_extended(row (s.event_id, s.digest), 1)::numeric) as a,
-           sum(hash_record_extended(row (s.event_id, s.digest), 2)::numeric) as b, (select count(*) from rest) as rest_count
+           sum(hash_record_extended(row (s.event_id, s.digest), 2)::numeric) as b,
+           (select count(*) from rest) as rest_count
     into v_found from source as s;
     v_problem := case
-        when v_found.rest_count > p_rest_max then format('it is more than %s events behind; let it catch up first', p_rest_max)
+        when v_found.rest_count > p_rest_max
+            then format('it is more than %s events behind; let it catch up first', p_rest_max)
         when v_found.n > 0 and v_found.rest_count = v_found.n then 'it is empty' end;
     if v_problem is not null then
         raise exception using errcode = 'SP033', message = 'the version is not ready for cutover', detail = v_problem;

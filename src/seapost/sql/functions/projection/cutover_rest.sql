@@ -10,5 +10,6 @@ as $$
     select count(*) from seapost.projection_candidate_rest as r
     join seapost.projection_version as v on v.projection_name = p_name and v.projection_version = p_version
     where r.projection_name = p_name
-      and not exists (select from seapost.inbox_receipt as i where i.consumer = v.receipt_key and i.event_id = r.event_id)
+      and not exists (select from seapost.inbox_receipt as i
+                      where i.consumer = v.receipt_key and i.event_id = r.event_id)
 $$;

@@ -22,11 +22,14 @@ begin
     if v_set.status <> 'registered' then
         return format('delivery set version %s is %s; a cutover needs a new one', p_delivery_set_version, v_set.status);
     end if;
-    if not exists (select from seapost.delivery_set_member as m where m.definition_id = v_set.definition_id and m.projection_name = p_name) then
+    if not exists (
+        select from seapost.delivery_set_member as m
+        where m.definition_id = v_set.definition_id and m.projection_name = p_name) then
         return format('delivery set version %s routes no events to the projection', p_delivery_set_version);
     end if;
     if exists (select from seapost.delivery_set_member as m
-               where m.definition_id = v_set.definition_id and m.projection_name = p_name and m.projection_version <> p_version) then
+               where m.definition_id = v_set.definition_id and m.projection_name = p_name
+                 and m.projection_version <> p_version) then
         return format('delivery set version %s routes to another version of the projection', p_delivery_set_version);
     end if;
     if exists (select m.event_type, m.schema_version from seapost.delivery_set_member as m

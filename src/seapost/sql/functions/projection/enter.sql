@@ -15,7 +15,8 @@ declare
     v_cutover record;
 begin
     perform pg_advisory_xact_lock_shared(seapost.projection_claim_key(p_name, p_version));
-    perform set_config('seapost.projection', p_name || '@' || p_version, true);  -- completeness_watched counts only writes made under this setting
+    -- completeness_watched counts only writes made under this setting.
+    perform set_config('seapost.projection', p_name || '@' || p_version, true);
     select v.claim_token into v_claim from seapost.projection_version as v
     where v.projection_name = p_name and v.projection_version = p_version and v.state <> 'retired';
     if not found then
@@ -35,9 +36,10 @@ begin
         raise exception using errcode = 'SP034', message = 'a cutover is draining this projection version',
             detail = format('%s version %s', p_name, p_version);
     end if;
-    if v_cutover.from_version = p_version and v_cutover.phase = 'catching_up' and not seapost.projection_within_candidate(
-            p_name, v_cutover.to_version, p_event_ids) then
-        raise exception using errcode = 'SP034', message = 'a cutover restricts this projection version to the events in its snapshot',
+    if v_cutover.from_version = p_version and v_cutover.phase = 'catching_up'
+       and not seapost.projection_within_candidate(p_name, v_cutover.to_version, p_event_ids) then
+        raise exception using errcode = 'SP034',
+            message = 'a cutover restricts this projection version to the events in its snapshot',
             detail = format('%s version %s', p_name, p_version);
     end if;
     if v_cutover.to_version = p_version and (p_event_ids is null or exists (

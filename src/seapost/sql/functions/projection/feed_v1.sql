@@ -19,18 +19,21 @@ declare
     v_key text;
 begin
     if p_limit not between 1 and 10000 or p_slots not between 1 and 64 or p_slot not between 0 and p_slots - 1 then
-        raise exception using errcode = 'SP013', message = 'p_limit must be 1 to 10000, p_slots 1 to 64, and p_slot less than p_slots';
+        raise exception using errcode = 'SP013',
+            message = 'p_limit must be 1 to 10000, p_slots 1 to 64, and p_slot less than p_slots';
     end if;
     v_key := seapost.projection_claimed_key(p_name, p_version, p_token);
     return query
     select s.event_id, s.envelope, s.digest from (
         (select e.event_id, e.envelope, e.digest from seapost.event as e
          where e.event_id > p_after
-           and exists (select from seapost.projection_support as u where u.projection_name = p_name
-               and u.projection_version = p_version and u.event_type = e.event_type and u.schema_version = e.schema_version)
+           and exists (select from seapost.projection_support as u
+               where u.projection_name = p_name and u.projection_version = p_version
+                 and u.event_type = e.event_type and u.schema_version = e.schema_version)
            and (p_slots = 1 or seapost.projection_slot(e.aggregate_kind, e.aggregate_id, p_slots) = p_slot)
            and (p_is_bounded or not exists (select from seapost.delivery_set_member as m
-               where m.definition_id = e.definition_id and m.event_type = e.event_type and m.schema_version = e.schema_version
+               where m.definition_id = e.definition_id
+                 and m.event_type = e.event_type and m.schema_version = e.schema_version
                  and m.mandatory and m.projection_name = p_name and m.projection_version = p_version))
            and not exists (select from seapost.inbox_receipt as i where i.consumer = v_key and i.event_id = e.event_id)
            and (not p_is_bounded or exists (select from seapost.projection_candidate_rest as r
@@ -39,8 +42,9 @@ begin
         union all
         (select a.event_id, a.envelope, a.digest from seapost.accepted_event as a
          where a.event_id > p_after
-           and exists (select from seapost.projection_support as u where u.projection_name = p_name
-               and u.projection_version = p_version and u.event_type = a.event_type and u.schema_version = a.schema_version)
+           and exists (select from seapost.projection_support as u
+               where u.projection_name = p_name and u.projection_version = p_version
+                 and u.event_type = a.event_type and u.schema_version = a.schema_version)
            and (p_slots = 1 or seapost.projection_slot(a.aggregate_kind, a.aggregate_id, p_slots) = p_slot)
            and not exists (select from seapost.inbox_receipt as i where i.consumer = v_key and i.event_id = a.event_id)
            and (not p_is_bounded or exists (select from seapost.projection_candidate_rest as r

@@ -21,7 +21,8 @@ begin
         raise exception using errcode = 'SP013', message = 'array arguments must have the same length, at most 10000';
     end if;
     perform seapost.projection_enter(p_name, p_version, p_token, p_event_ids);
-    insert into seapost.projection_aggregate (projection_name, projection_version, producer, aggregate_kind, aggregate_id, revision)
+    insert into seapost.projection_aggregate (projection_name, projection_version, producer, aggregate_kind,
+        aggregate_id, revision)
     select p_name, p_version, g.producer, g.kind, g.id, 0
     from (select distinct u.producer collate "C" as producer, u.kind collate "C" as kind, u.id collate "C" as id
           from unnest(p_producers, p_kinds, p_ids) as u (producer, kind, id) order by 1, 2, 3) as g

@@ -3,7 +3,8 @@
 -- Locks: the projection_rebuild row, the version row.
 -- Errors: SP030 the rebuild was taken over or paused.
 create or replace function seapost.projection_progress_v1(
-    p_name text, p_version text, p_token uuid, p_cursor uuid, p_applied bigint, p_expected bigint, p_is_caught_up boolean
+    p_name text, p_version text, p_token uuid, p_cursor uuid, p_applied bigint, p_expected bigint,
+    p_is_caught_up boolean
 )
 returns text
 language plpgsql

@@ -14,7 +14,8 @@ begin
     perform seapost.audit_check_actor(p_actor);
     if p_name is null or p_name !~ '^[a-z][a-z0-9_.-]{0,99}$'
        or p_version is null or length(p_version) > 32 or p_version !~ '^[0-9]+(\.[0-9]+)*$' then
-        raise exception using errcode = 'SP013', message = 'p_name and p_version must name a projection and its version';
+        raise exception using errcode = 'SP013',
+            message = 'p_name and p_version must name a projection and its version';
     end if;
     perform pg_advisory_xact_lock(hashtextextended('seapost.projection.register', 0));
     select v.state into v_state from seapost.projection_version as v
@@ -24,8 +25,9 @@ begin
         return v_state;
     end if;
     insert into seapost.projection_version (projection_name, projection_version, state, registered_at, counts_receipts)
-    values (p_name, p_version, case when exists (
-            select from seapost.projection_version as v where v.projection_name = p_name) then 'building' else 'active' end,
+    values (p_name, p_version,
+        case when exists (select from seapost.projection_version as v where v.projection_name = p_name)
+            then 'building' else 'active' end,
         seapost.clock_now(), true)
     returning state into v_state;
     if v_state = 'active' then

@@ -17,16 +17,20 @@ declare
 begin
     if cardinality(p_event_types) is distinct from cardinality(p_schema_versions) or cardinality(p_event_types) > 1000
        or cardinality(p_schemas) is distinct from cardinality(p_tables) or cardinality(p_tables) > 1000 then
-        raise exception using errcode = 'SP013', message = 'paired array arguments must have the same length, at most 1000';
+        raise exception using errcode = 'SP013',
+            message = 'paired array arguments must have the same length, at most 1000';
     end if;
-    if p_receipt_key is null or p_receipt_key <> split_part(p_receipt_key, '@', 1) || '@' || p_name || '@' || p_version then
+    if p_receipt_key is null
+       or p_receipt_key <> split_part(p_receipt_key, '@', 1) || '@' || p_name || '@' || p_version then
         raise exception using errcode = 'SP013', message = 'p_receipt_key must be consumer@projection@version';
     end if;
     v_state := seapost.projection_register_v1(p_name, p_version, p_actor);
     update seapost.projection_version as v set receipt_key = p_receipt_key
     where v.projection_name = p_name and v.projection_version = p_version and v.receipt_key is null;
-    if not exists (select from seapost.projection_support as u where u.projection_name = p_name and u.projection_version = p_version)
-       and not exists (select from seapost.projection_table as t where t.projection_name = p_name and t.projection_version = p_version) then
+    if not exists (select from seapost.projection_support as u
+                   where u.projection_name = p_name and u.projection_version = p_version)
+       and not exists (select from seapost.projection_table as t
+                       where t.projection_name = p_name and t.projection_version = p_version) then
         insert into seapost.projection_support (projection_name, projection_version, event_type, schema_version)
         select p_name, p_version, u.event_type, u.schema_version
         from unnest(p_event_types, p_schema_versions) as u (event_type, schema_version);
@@ -34,19 +38,25 @@ begin
         select p_name, p_version, u.schema_name, u.table_name
         from unnest(p_schemas, p_tables) as u (schema_name, table_name);
     elsif exists (
-        (select u.event_type collate "C", u.schema_version collate "C" from unnest(p_event_types, p_schema_versions) as u (event_type, schema_version)
+        (select u.event_type collate "C", u.schema_version collate "C"
+         from unnest(p_event_types, p_schema_versions) as u (event_type, schema_version)
          except select s.event_type, s.schema_version from seapost.projection_support as s
          where s.projection_name = p_name and s.projection_version = p_version)
         union all
         (select s.event_type, s.schema_version from seapost.projection_support as s
          where s.projection_name = p_name and s.projection_version = p_version
-         except select u.event_type collate "C", u.schema_version collate "C" from unnest(p_event_types, p_schema_versions) as u (event_type, schema_version)))
-       or (select coalesce(array_agg(u.schema_name || '.' || u.table_name order by u.schema_name || '.' || u.table_name), '{}')
+         except select u.event_type collate "C", u.schema_version collate "C"
+         from unnest(p_event_types, p_schema_versions) as u (event_type, schema_version)))
+       or (select coalesce(array_agg(u.schema_name || '.' || u.table_name
+               order by u.schema_name || '.' || u.table_name), '{}')
            from unnest(p_schemas, p_tables) as u (schema_name, table_name))
           is distinct from
-          (select coalesce(array_agg(t.schema_name || '.' || t.table_name order by t.schema_name || '.' || t.table_name), '{}') from seapost.projection_table as t
+          (select coalesce(array_agg(t.schema_name || '.' || t.table_name
+               order by t.schema_name || '.' || t.table_name), '{}')
+           from seapost.projection_table as t
            where t.projection_name = p_name and t.projection_version = p_version) then
-        raise exception using errcode = 'SP035', message = 'the projection version is registered with different events or tables',
+        raise exception using errcode = 'SP035',
+            message = 'the projection version is registered with different events or tables',
             detail = format('%s version %s; register the changed projection as a new version', p_name, p_version);
     end if;
     update seapost.projection_version as v set declared_digest = seapost.completeness_declared(p_name, p_version)

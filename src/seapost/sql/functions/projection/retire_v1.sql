@@ -23,22 +23,26 @@ begin
         return;
     end if;
     v_problem := case
-        when v_version.state is distinct from 'draining' then format('the version is %s', coalesce(v_version.state, 'not registered'))
-        when v_version.rollback_until > seapost.clock_now() then format('its rollback window is open until %s', v_version.rollback_until)
-        when exists (select from seapost.projection_cutover as c where c.projection_name = p_name) then 'a cutover of the '
-            'projection is in progress'
+        when v_version.state is distinct from 'draining'
+            then format('the version is %s', coalesce(v_version.state, 'not registered'))
+        when v_version.rollback_until > seapost.clock_now()
+            then format('its rollback window is open until %s', v_version.rollback_until)
+        when exists (select from seapost.projection_cutover as c where c.projection_name = p_name)
+            then 'a cutover of the projection is in progress'
         when seapost.completeness_unfinished(p_name, p_version) > 0 then 'it has unfinished deliveries'
         when exists (select from seapost.delivery_undelivered as q
-            join seapost.delivery_set_member as m on m.member_id = q.member_id
-            where m.projection_name = p_name and m.projection_version = p_version and not q.is_reviewed) then 'deliveries to it are in quarantine'
-        when exists (select from seapost.delivery_set_member as m join seapost.delivery_set_version as s on s.definition_id = m.definition_id
-            where s.status = 'active' and m.projection_name = p_name and m.projection_version = p_version) then 'the active '
-                'delivery set '
-                'routes to it' end;
+                     join seapost.delivery_set_member as m on m.member_id = q.member_id
+                     where m.projection_name = p_name and m.projection_version = p_version and not q.is_reviewed)
+            then 'deliveries to it are in quarantine'
+        when exists (select from seapost.delivery_set_member as m
+                     join seapost.delivery_set_version as s on s.definition_id = m.definition_id
+                     where s.status = 'active' and m.projection_name = p_name and m.projection_version = p_version)
+            then 'the active delivery set routes to it' end;
     if v_problem is not null then
         raise exception using errcode = 'SP033', message = 'the version cannot be retired', detail = v_problem;
     end if;
     update seapost.projection_version as v set state = 'retired', retired_at = seapost.clock_now(), claim_token = null
     where v.projection_name = p_name and v.projection_version = p_version;
-    perform seapost.audit_append(p_actor, 'projection.retire', p_name || '@' || p_version || ' confirmed by ' || p_confirmed, null);
+    perform seapost.audit_append(p_actor, 'projection.retire',
+        p_name || '@' || p_version || ' confirmed by ' || p_confirmed, null);
 end $$;

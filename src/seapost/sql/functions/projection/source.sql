@@ -7,6 +7,7 @@ language sql
 stable
 as $$
     select s.event_id, s.digest from seapost.source_events as s
-    join seapost.projection_support as u on u.projection_name operator(pg_catalog.=) p_name and u.projection_version operator(pg_catalog.=) p_version
+    join seapost.projection_support as u
+      on u.projection_name operator(pg_catalog.=) p_name and u.projection_version operator(pg_catalog.=) p_version
      and u.event_type operator(pg_catalog.=) s.event_type and u.schema_version operator(pg_catalog.=) s.schema_version
 $$;

@@ -1,7 +1,9 @@
 -- Purpose: records the event that blocks a rebuild, and the reason. A new claim clears it (F40).
 -- Locks: the version row.
 -- Errors: SP030 the rebuild was taken over or paused.
-create or replace function seapost.projection_stall_v1(p_name text, p_version text, p_token uuid, p_event_id uuid, p_reason text)
+create or replace function seapost.projection_stall_v1(
+    p_name text, p_version text, p_token uuid, p_event_id uuid, p_reason text
+)
 returns void
 language plpgsql
 security definer

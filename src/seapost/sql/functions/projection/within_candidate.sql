@@ -10,7 +10,8 @@ set search_path = pg_catalog, pg_temp
 as $$
     select p_event_ids is not null and not exists (
         select from unnest(p_event_ids) as u (event_id)
-        where not exists (select from seapost.projection_candidate_rest as r where r.projection_name = p_name and r.event_id = u.event_id)
+        where not exists (select from seapost.projection_candidate_rest as r
+                          where r.projection_name = p_name and r.event_id = u.event_id)
           and not exists (select from seapost.inbox_receipt as i
               where i.consumer = (select v.receipt_key from seapost.projection_version as v
                   where v.projection_name = p_name and v.projection_version = p_version)

@@ -2,7 +2,9 @@
 -- audited. The delivery stays quarantined (REF-08, RTY-06).
 -- Locks: the delivery_quarantine row.
 -- Errors: SP013 invalid argument, SP020 acknowledged already, SP022 no such quarantine.
-create or replace function seapost.quarantine_acknowledge_v1(p_event_id uuid, p_destination text, p_case_id text, p_actor text)
+create or replace function seapost.quarantine_acknowledge_v1(
+    p_event_id uuid, p_destination text, p_case_id text, p_actor text
+)
 returns void
 language plpgsql
 security definer
