@@ -7,9 +7,9 @@ language plpgsql
 set search_path = pg_catalog, pg_temp
 as $$
 declare
-    v_owed record;
+    v_route record;
 begin
-    for v_owed in
+    for v_route in
         select m.destination, count(*)::int as deliveries
         from seapost.outbox_envelope_headers(p_envelopes) as h
         join seapost.delivery_set_member as m
@@ -19,6 +19,6 @@ begin
         where not seapost.outbox_is_known(h.event_id)
         group by m.destination order by m.destination
     loop
-        perform seapost.backpressure_admit(v_owed.destination, v_owed.deliveries);
+        perform seapost.backpressure_admit(v_route.destination, v_route.deliveries);
     end loop;
 end $$;

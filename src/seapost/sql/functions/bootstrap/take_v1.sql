@@ -16,9 +16,9 @@ as $$
 #variable_conflict use_column
 declare
     v_definition_id int;
-    v_moment timestamptz;
+    v_now timestamptz;
     v_read int;
-    v_owing int;
+    v_delivery_count int;
     v_expected int;
     v_destinations text[];
     v_events uuid[];
@@ -31,32 +31,32 @@ begin
             message = 'p_migration_id must identify a bootstrap, and p_keys must have at most 10000 items';
     end if;
     perform seapost.bootstrap_leave_room(v_definition_id);
-    v_moment := seapost.clock_now();  -- not now(): see outbox_append_many
+    v_now := seapost.clock_now();  -- not now(): see outbox_append_many
 
-    with judged as materialized (
+    with classified as materialized (
         select * from seapost.bootstrap_judge(
             p_migration_id, v_definition_id, p_keys, p_legacy_ids, p_envelopes, p_published_at)),
     revised as (
         insert into seapost.aggregate_revision (producer, aggregate_kind, aggregate_id, aggregate_revision, event_id)
         select j.producer, j.aggregate_kind, j.aggregate_id, j.aggregate_revision, j.event_id
-        from judged as j where j.result = 'taken'),
+        from classified as j where j.result = 'taken'),
     appended as (
         insert into seapost.event (event_id, definition_id, mandatory_count, created_at, occurred_at,
             aggregate_revision, event_type, schema_version, aggregate_kind, aggregate_id, envelope)
-        select j.event_id, v_definition_id, j.mandatory_count, v_moment, j.occurred_at,
+        select j.event_id, v_definition_id, j.mandatory_count, v_now, j.occurred_at,
             j.aggregate_revision, j.event_type, j.schema_version, j.aggregate_kind, j.aggregate_id, j.envelope
-        from judged as j where j.result = 'taken' order by j.event_id
+        from classified as j where j.result = 'taken' order by j.event_id
         returning event_id, event_type, schema_version, mandatory_count, digest,
             seapost.delivery_tenant_hash(envelope) as tenant_hash),
     published as (
         insert into seapost.publication (event_id, published_at)
-        select j.event_id, j.published_at from judged as j where j.result = 'taken' and j.published_at is not null),
+        select j.event_id, j.published_at from classified as j where j.result = 'taken' and j.published_at is not null),
     recorded as (
         insert into seapost.bootstrap_row (migration_id, outcome, was_published, event_id, legacy_key, legacy_id)
         select p_migration_id, case j.result when 'taken' then 1 else 2 end,
             j.result = 'taken' and j.published_at is not null, j.event_id, j.legacy_key, j.legacy_id
-        from judged as j where j.result in ('taken', 'repeated')),
-    owed as materialized (
+        from classified as j where j.result in ('taken', 'repeated')),
+    routed as materialized (
         select a.event_id, a.digest, m.destination, m.member_id,
             coalesce((select a.tenant_hash % f.fair_lanes from seapost.destination_setting as f
                       where f.destination = m.destination), 0) as lane
@@ -66,23 +66,23 @@ begin
          and m.mandatory),
     delivered as (
         insert into seapost.delivery (event_id, created_at, member_id, destination)
-        select o.event_id, v_moment, o.member_id, o.destination from owed as o),
+        select o.event_id, v_now, o.member_id, o.destination from routed as o),
     waiting as (
         insert into seapost.delivery_ready (event_id, available_at, created_at, member_id, attempt_count,
             failure_count, lost_count, event_digest, destination, lane)
-        select o.event_id, v_moment, v_moment, o.member_id, 0, 0, 0, o.digest, o.destination, o.lane from owed as o
+        select o.event_id, v_now, v_now, o.member_id, 0, 0, 0, o.digest, o.destination, o.lane from routed as o
         returning event_id, destination)
-    select (select count(*) from judged), (select coalesce(sum(a.mandatory_count), 0) from appended as a), count(*),
+    select (select count(*) from classified), (select coalesce(sum(a.mandatory_count), 0) from appended as a), count(*),
         array_agg(distinct w.destination), array_agg(w.event_id),
-        (select array_agg(j.legacy_key) from judged as j where j.result not in ('taken', 'repeated')),
-        (select array_agg(j.result) from judged as j where j.result not in ('taken', 'repeated'))
-    into v_read, v_expected, v_owing, v_destinations, v_events, v_keys, v_classes
+        (select array_agg(j.legacy_key) from classified as j where j.result not in ('taken', 'repeated')),
+        (select array_agg(j.result) from classified as j where j.result not in ('taken', 'repeated'))
+    into v_read, v_expected, v_delivery_count, v_destinations, v_events, v_keys, v_classes
     from waiting as w;
 
     if v_read <> cardinality(p_keys) then
         raise exception using errcode = 'SP013',
             message = 'the arrays must have the same length and no duplicate envelopes';
-    elsif v_owing <> v_expected then
+    elsif v_delivery_count <> v_expected then
         raise exception using errcode = 'SP007',
             message = 'an event must have exactly one delivery per mandatory destination';
     end if;

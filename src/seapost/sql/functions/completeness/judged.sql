@@ -10,17 +10,17 @@ as $$
 declare
     v_has_gap constant boolean := (p_inputs ->> 'openGaps')::bigint + (p_inputs ->> 'affectingQuarantine')::bigint
         + (p_inputs ->> 'unsupportedSchema')::bigint > 0;
-    v_is_sound constant boolean := p_inputs #>> '{semanticCheck,state}' = 'passed'
+    v_is_intact constant boolean := p_inputs #>> '{semanticCheck,state}' = 'passed'
         and coalesce((p_inputs ->> 'rehashed')::bigint, 0) = 0
         and p_inputs ->> 'declaration' = 'as_registered' and p_inputs #>> '{aggregates,state}' = 'consistent'
         and not p_inputs -> 'viewTables' @> '[{"state": "altered"}]'
         and 'altered' not in (p_inputs #>> '{receipts,state}', p_inputs #>> '{sources,1,state}',
             p_inputs #>> '{observationReceipts,state}');
 begin
-    integrity := case when v_is_sound and not v_has_gap then 'passed' else 'failed' end;
+    integrity := case when v_is_intact and not v_has_gap then 'passed' else 'failed' end;
     completeness := case
         when v_has_gap then 'partial_source_gap'
-        when v_is_sound
+        when v_is_intact
              and (p_inputs ->> 'unfinishedMandatoryDeliveries')::bigint + (p_inputs ->> 'eventReceiptAntiJoin')::bigint
                  + (p_inputs ->> 'observationReceiptAntiJoin')::bigint = 0
              and p_inputs #> '{sources,0,setDigest}' = p_inputs #> '{receipts,setDigest}'

@@ -15,7 +15,7 @@ declare
     v_receipts record;
     v_aggregates record;
     v_observations record;
-    v_is_bound boolean;
+    v_in_cutover boolean;
     v_is_same_set boolean;
 begin
     if current_setting('transaction_isolation') not in ('repeatable read', 'serializable') then
@@ -29,7 +29,7 @@ begin
             message = 'the projection version is not registered with a receipt key',
             detail = format('%s version %s', p_name, p_version);
     end if;
-    v_is_bound := seapost.completeness_candidate(p_name, p_version) is not null;
+    v_in_cutover := seapost.completeness_candidate(p_name, p_version) is not null;
     select * into v_source from seapost.completeness_source(p_name, p_version);
     select * into v_receipts from seapost.completeness_receipts(v_version.receipt_key);
     select * into v_aggregates from seapost.completeness_aggregates(p_name, p_version);
@@ -51,7 +51,7 @@ begin
                 and (not v_is_same_set or coalesce(v_source.places = v_aggregates.places, true))
                 then 'consistent' else 'altered' end),
         'viewTables', seapost.completeness_tables(p_name, p_version),
-        'unfinishedMandatoryDeliveries', case when v_is_bound then 0
+        'unfinishedMandatoryDeliveries', case when v_in_cutover then 0
             else seapost.completeness_unfinished(p_name, p_version) end,
         'eventReceiptAntiJoin', case when v_is_same_set then 0
             else seapost.completeness_anti_join(p_name, p_version, v_version.receipt_key) end,

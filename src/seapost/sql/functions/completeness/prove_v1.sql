@@ -14,11 +14,11 @@ set search_path = pg_catalog, pg_temp
 as $$
 declare
     v_inputs jsonb;
-    v_judged record;
+    v_result record;
     v_candidate constant bytea := sha256(seapost.completeness_candidate(p_name, p_version));
     v_definition bytea;
     v_snapshot_id constant uuid := gen_random_uuid();
-    v_moment constant timestamptz := seapost.clock_now();
+    v_now constant timestamptz := seapost.clock_now();
     v_manifest bytea;
 begin
     perform seapost.completeness_check_semantic(p_semantic);
@@ -30,20 +30,20 @@ begin
             (select v.receipt_key from seapost.projection_version as v
              where v.projection_name = p_name and v.projection_version = p_version)));
     end if;
-    select * into v_judged from seapost.completeness_judged(v_inputs);
+    select * into v_result from seapost.completeness_judged(v_inputs);
     v_definition := seapost.completeness_definition_digest(p_name, p_version, p_semantic);
     v_manifest := seapost.canonical_json_v1(v_inputs || jsonb_build_object(
         'completenessProofManifestSchemaVersion', '1', 'snapshotId', v_snapshot_id,
-        'evaluatedAt', to_char(v_moment at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
+        'evaluatedAt', to_char(v_now at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
         'projectionName', p_name, 'projectionVersion', p_version,
         'queryDefinition', jsonb_build_object('id', 'seapost.completeness', 'version', '2',
             'digest', encode(v_definition, 'hex')),
         'semanticDefinition', p_semantic - 'state' - 'resultDigest',
         'candidateDigest', coalesce(encode(v_candidate, 'hex'), 'none'),
         'rehashed', coalesce(v_inputs -> 'rehashed', '"not_asked"'),
-        'integrity', v_judged.integrity, 'result', v_judged.completeness));
+        'integrity', v_result.integrity, 'result', v_result.completeness));
     insert into seapost.completeness_snapshot (snapshot_id, evaluated_at, projection_name,
         projection_version, definition_digest, candidate_digest, result, manifest)
-    values (v_snapshot_id, v_moment, p_name, p_version, v_definition, v_candidate, v_judged.completeness, v_manifest);
+    values (v_snapshot_id, v_now, p_name, p_version, v_definition, v_candidate, v_result.completeness, v_manifest);
     return v_manifest;
 end $$;

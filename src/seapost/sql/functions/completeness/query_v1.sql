@@ -13,7 +13,7 @@ declare
     v_snapshot seapost.completeness_snapshot;
     v_manifest jsonb;
     v_inputs jsonb;
-    v_judged record;
+    v_result record;
     v_reason text;
 begin
     select * into v_snapshot from seapost.completeness_snapshot as c
@@ -40,16 +40,16 @@ begin
     v_inputs := seapost.completeness_measure(p_name, p_version)
         || jsonb_build_object('semanticCheck',
             jsonb_build_object('state', p_semantic -> 'state', 'digest', p_semantic -> 'resultDigest'));
-    select * into v_judged from seapost.completeness_judged(v_inputs);
+    select * into v_result from seapost.completeness_judged(v_inputs);
     return jsonb_build_object('verificationState', 'verified',
         'completenessAsOf', jsonb_build_object(
             'snapshotId', v_snapshot.snapshot_id, 'evaluatedAt', v_manifest -> 'evaluatedAt'),
         'integrity', v_manifest -> 'integrity', 'verificationReason', null)
         || case when v_manifest @> v_inputs and v_inputs -> 'viewTables' = v_manifest -> 'viewTables'
             -- The stored result may be weaker, because a proof with p_rehash checks more.
-            and v_judged.completeness in (v_manifest ->> 'result', 'complete_for_supported_scope') then
+            and v_result.completeness in (v_manifest ->> 'result', 'complete_for_supported_scope') then
             jsonb_build_object('snapshotCurrency', 'verified_current', 'projectionCompleteness', v_manifest -> 'result')
         else jsonb_build_object('snapshotCurrency', 'stale',
-            'projectionCompleteness', case when v_judged.completeness = 'partial_source_gap'
+            'projectionCompleteness', case when v_result.completeness = 'partial_source_gap'
                 then 'partial_source_gap' else 'unknown' end) end;
 end $$;

@@ -21,19 +21,19 @@ set plan_cache_mode = force_generic_plan  -- otherwise calls with short arrays a
 as $$
 #variable_conflict use_column
 declare
-    v_moment timestamptz := seapost.clock_now();
-    v_taken_over constant int[] := array(select b.definition_id from seapost.bootstrap as b);
-    v_again constant uuid[] := array(  -- later generations, which redelivery_acknowledge records
+    v_now timestamptz := seapost.clock_now();
+    v_imported constant int[] := array(select b.definition_id from seapost.bootstrap as b);
+    v_redelivered constant uuid[] := array(  -- later generations, which redelivery_acknowledge records
         select g.event_id from seapost.delivery_generation as g
         where g.destination = p_destination and g.outcome is null and g.event_id = any (p_event_ids));
     v_members int[];
-    v_alone int[];
-    v_several int[];
+    v_single_routes int[];
+    v_shared_routes int[];
     v_consumers text[];
     v_projection_names text[];
     v_projection_versions text[];
-    v_usual text[];
-    v_accepted bigint[];
+    v_templates text[];
+    v_repeat_indexes bigint[];
     v_done bigint[];
     v_shared uuid[];
     v_events uuid[];
@@ -50,75 +50,76 @@ begin
     -- route that is the event's only mandatory one, that statement also publishes the event. Imported events use
     -- delivery_publish instead, which keeps their original publication time (AMB-40).
     select array_agg(m.member_id),
-        array_agg(m.member_id) filter (where m.siblings = 1 and m.definition_id <> all (v_taken_over)),
-        array_agg(m.member_id) filter (where m.siblings > 1 or m.definition_id = any (v_taken_over)),
+        array_agg(m.member_id) filter (where m.siblings = 1 and m.definition_id <> all (v_imported)),
+        array_agg(m.member_id) filter (where m.siblings > 1 or m.definition_id = any (v_imported)),
         array_agg(m.consumer_name), array_agg(m.projection_name), array_agg(m.projection_version),
         array_agg(seapost.delivery_usual_receipt(
             m.destination, m.consumer_name, m.projection_name, m.event_type, m.schema_version))
-    into v_members, v_alone, v_several, v_consumers, v_projection_names, v_projection_versions, v_usual
+    into v_members, v_single_routes, v_shared_routes, v_consumers, v_projection_names, v_projection_versions,
+        v_templates
     from seapost.delivery_set_member as m
     where m.destination = p_destination and m.expected_receipt_type = p_receipt_type
       and m.expected_receipt_schema_version = p_receipt_schema_version and p_receipt_algorithm = 'jcs-sha256-v1';
-    if v_several is not null then
-        v_shared := seapost.delivery_lock_publications(p_destination, p_event_ids, v_several);
+    if v_shared_routes is not null then
+        v_shared := seapost.delivery_lock_publications(p_destination, p_event_ids, v_shared_routes);
     end if;
 
     with given as materialized (
         select g.*
         from unnest(p_event_ids, p_attempt_ids, p_tokens, p_event_digests, p_receipt_refs, p_receipt_candidates)
-            with ordinality as g (event_id, attempt_id, token, event_digest, receipt_ref, receipt_candidate, place)
+            with ordinality as g (event_id, attempt_id, token, event_digest, receipt_ref, receipt_candidate, ordinal)
         order by event_id),
     held as materialized (  -- LATERAL forces one index probe per argument, even if the statistics show an empty table
         select g.event_id, g.attempt_id, g.receipt_ref, sha256(g.receipt_candidate) as receipt_digest, l.member_id,
-            g.place, g.event_digest, l.attempt_count, g.event_id = any (v_again) as is_again
+            g.ordinal, g.event_digest, l.attempt_count, g.event_id = any (v_redelivered) as is_again
         from given as g
         cross join lateral (
-            select l.member_id, l.attempt_count, array_position(v_members, l.member_id) as line
+            select l.member_id, l.attempt_count, array_position(v_members, l.member_id) as route_index
             from seapost.delivery_lease as l
             where l.event_id = g.event_id and l.destination = p_destination and l.attempt_id = g.attempt_id
               and l.token = g.token and l.event_digest = g.event_digest and l.member_id = any (v_members)
             for update) as l
         cross join lateral (  -- fast path: a receipt with exactly the expected bytes is not parsed
-            select g.receipt_candidate = convert_to(v_usual[l.line][1] || encode(g.event_digest, 'hex')
-                || '","eventId":"' || g.event_id || v_usual[l.line][2], 'UTF8') as is_usual offset 0) as u
+            select g.receipt_candidate = convert_to(v_templates[l.route_index][1] || encode(g.event_digest, 'hex')
+                || '","eventId":"' || g.event_id || v_templates[l.route_index][2], 'UTF8') as is_exact offset 0) as u
         cross join lateral (
-            select case when u.is_usual then null else convert_from(g.receipt_candidate, 'UTF8')::jsonb end as content
+            select case when u.is_exact then null else convert_from(g.receipt_candidate, 'UTF8')::jsonb end as content
             offset 0) as r
-        where u.is_usual or seapost.delivery_receipt_matches(r.content, g.event_id, g.event_digest, p_destination,
-            v_consumers[l.line], v_projection_names[l.line], v_projection_versions[l.line])),
+        where u.is_exact or seapost.delivery_receipt_matches(r.content, g.event_id, g.event_digest, p_destination,
+            v_consumers[l.route_index], v_projection_names[l.route_index], v_projection_versions[l.route_index])),
     moved as (  -- by key, never by ctid: a renewal updates these rows
         delete from seapost.delivery_lease as l
         where l.event_id = any (array(select h.event_id from held as h)) and l.destination = p_destination
         returning l.attempt_id, l.event_id),
     finished as (
         insert into seapost.delivery_attempt_finish (event_id, attempt_id, finished_at, outcome)
-        select h.event_id, h.attempt_id, v_moment, 1 from held as h),
-    frozen as (
+        select h.event_id, h.attempt_id, v_now, 1 from held as h),
+    acknowledged as (
         insert into seapost.delivery_acknowledgement (event_id, attempt_id, acknowledged_at, destination,
             receipt_digest, receipt_ref)
-        select h.event_id, h.attempt_id, v_moment, p_destination, h.receipt_digest, h.receipt_ref
+        select h.event_id, h.attempt_id, v_now, p_destination, h.receipt_digest, h.receipt_ref
         from held as h where not h.is_again),
     latest as (  -- a first attempt if there is one, because its receipt is certainly new
         insert into seapost.latest_receipt (acknowledged_at, event_id, member_id, is_repeat, destination, event_digest,
             receipt_digest, receipt_ref)
-        select v_moment, h.event_id, h.member_id, h.is_again or h.attempt_count > 1, p_destination, h.event_digest,
+        select v_now, h.event_id, h.member_id, h.is_again or h.attempt_count > 1, p_destination, h.event_digest,
             h.receipt_digest, h.receipt_ref
         from held as h where p_receipt_type not in ('WebhookReceipt', 'PublishReceipt')
         order by 4, 2 desc limit 1
         on conflict do nothing),
     published as (
         insert into seapost.publication (event_id, published_at)
-        select h.event_id, v_moment from held as h where h.member_id = any (v_alone) and not h.is_again)
+        select h.event_id, v_now from held as h where h.member_id = any (v_single_routes) and not h.is_again)
     select array_agg(m.attempt_id), array_agg(m.event_id), (select count(*) from held),
-        (select array_agg(h.place) from held as h where h.is_again)
-    into v_done, v_events, v_held, v_accepted from moved as m;
+        (select array_agg(h.ordinal) from held as h where h.is_again)
+    into v_done, v_events, v_held, v_repeat_indexes from moved as m;
     if coalesce(cardinality(v_done), 0) <> v_held then
         raise exception using errcode = 'SP011', message = 'a lease was settled more than once',
             detail = 'destination ' || p_destination;
     end if;
-    if v_accepted is not null then
-        perform seapost.redelivery_acknowledge(p_destination, v_accepted, p_event_ids, p_attempt_ids, p_receipt_refs,
-            p_receipt_candidates, v_moment);
+    if v_repeat_indexes is not null then
+        perform seapost.redelivery_acknowledge(p_destination, v_repeat_indexes, p_event_ids, p_attempt_ids,
+            p_receipt_refs, p_receipt_candidates, v_now);
     end if;
     if v_shared is not null then
         perform seapost.delivery_publish(v_shared);

@@ -17,25 +17,25 @@ as $$
 declare
     v_left int := p_limit;
     v_share int;
-    v_places tid[] := '{}';
+    v_row_ids tid[] := '{}';
     v_round tid[];
     -- The shards that may have more rows, in serving order, and the index key at which each scan resumes.
     v_lanes int[] := array(
         select (s.step + p_first_lane) % p_lanes from generate_series(0, p_lanes - 1) as s (step) order by s.step);
     v_available timestamptz[] := array(
-        select coalesce(p_low[l.lane + 1], '-infinity') from unnest(v_lanes) with ordinality as l (lane, line)
-        order by l.line);
+        select coalesce(p_low[l.lane + 1], '-infinity') from unnest(v_lanes) with ordinality as l (lane, ordinal)
+        order by l.ordinal);
     v_created timestamptz[] := array_fill('-infinity'::timestamptz, array[p_lanes]);
     v_events uuid[] := array_fill('00000000-0000-0000-0000-000000000000'::uuid, array[p_lanes]);
 begin
     while v_left > 0 and cardinality(v_lanes) > 0 loop
         v_share := greatest(1, v_left / cardinality(v_lanes));
         with found as materialized (
-            select h.line, h.lane, r.place, r.available_at, r.created_at, r.event_id
+            select h.ordinal, h.lane, r.row_id, r.available_at, r.created_at, r.event_id
             from unnest(v_lanes, v_available, v_created, v_events)
-                with ordinality as h (lane, available_at, created_at, event_id, line)
+                with ordinality as h (lane, available_at, created_at, event_id, ordinal)
             cross join lateral (
-                select r.ctid as place, r.available_at, r.created_at, r.event_id
+                select r.ctid as row_id, r.available_at, r.created_at, r.event_id
                 from seapost.delivery_ready as r
                 where r.destination = p_destination and r.suspect = p_suspects and r.lane = h.lane
                   and r.available_at <= p_moment and not r.blocked and not r.scheduled
@@ -45,19 +45,19 @@ begin
                 for update skip locked) as r
             limit v_left),
         ends as (
-            select distinct on (f.line) f.line, f.lane, f.available_at, f.created_at, f.event_id,
-                count(*) over (partition by f.line) as number
+            select distinct on (f.ordinal) f.ordinal, f.lane, f.available_at, f.created_at, f.event_id,
+                count(*) over (partition by f.ordinal) as number
             from found as f
-            order by f.line, f.available_at desc, f.created_at desc, f.event_id desc)
-        select (select array_agg(f.place) from found as f),
-            array_agg(e.lane order by e.line), array_agg(e.available_at order by e.line),
-            array_agg(e.created_at order by e.line), array_agg(e.event_id order by e.line)
+            order by f.ordinal, f.available_at desc, f.created_at desc, f.event_id desc)
+        select (select array_agg(f.row_id) from found as f),
+            array_agg(e.lane order by e.ordinal), array_agg(e.available_at order by e.ordinal),
+            array_agg(e.created_at order by e.ordinal), array_agg(e.event_id order by e.ordinal)
         into v_round, v_lanes, v_available, v_created, v_events
         from ends as e
         where e.number = v_share;
-        v_places := v_places || v_round;
-        v_left := p_limit - cardinality(v_places);
+        v_row_ids := v_row_ids || v_round;
+        v_left := p_limit - cardinality(v_row_ids);
     end loop;
     -- Page order is nearly time order, which gives the caller's index writes better locality than shard order.
-    return array(select u.place from unnest(v_places) as u (place) order by u.place);
+    return array(select u.row_id from unnest(v_row_ids) as u (row_id) order by u.row_id);
 end $$;

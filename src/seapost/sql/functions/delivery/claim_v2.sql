@@ -27,14 +27,14 @@ set timezone = 'UTC'  -- makes an interval of one day 24 hours in any session ti
 as $$
 #variable_conflict use_column
 declare
-    v_moment timestamptz := seapost.clock_now();
+    v_now timestamptz := seapost.clock_now();
     -- Random: a restored or promoted database must not reissue an old worker's token.
     v_token uuid := gen_random_uuid();
     v_setting constant seapost.destination_setting := seapost.destination_read_setting(p_destination);
     v_lanes int := coalesce(v_setting.lanes_claimed, 1);
     v_low timestamptz;
     v_limit int := p_limit;
-    v_places tid[] := '{}';
+    v_row_ids tid[] := '{}';
     v_problem text := case
         when p_destination is null then 'p_destination must not be null'
         when p_owner is null then 'p_owner must not be null'
@@ -50,39 +50,39 @@ begin
     elsif v_setting.paused_at is not null or v_setting.ordered and v_setting.receipts_lost_at is not null then
         return;
     end if;
-    p_low := seapost.delivery_prepare_claim(p_destination, v_setting.ordered, p_low, v_moment);
+    p_low := seapost.delivery_prepare_claim(p_destination, v_setting.ordered, p_low, v_now);
     v_low := coalesce(p_low[1], '-infinity');
     if p_suspects then
-        v_limit := seapost.delivery_suspects_allowed(p_destination, p_limit, v_lanes, v_moment);
+        v_limit := seapost.delivery_suspects_allowed(p_destination, p_limit, v_lanes, v_now);
         if v_limit = 0 then
             return;
         end if;
     end if;
     if v_lanes > 1 then
-        v_places := seapost.delivery_choose_fairly(
-            p_destination, v_limit, p_suspects, v_lanes, p_first_lane, p_low, v_moment);
+        v_row_ids := seapost.delivery_choose_fairly(
+            p_destination, v_limit, p_suspects, v_lanes, p_first_lane, p_low, v_now);
         v_limit := 0;
     end if;
     return query
     with candidates as (
-        select c.place, c.event_id
-        from (select r.ctid as place, r.event_id
+        select c.row_id, c.event_id
+        from (select r.ctid as row_id, r.event_id
               from seapost.delivery_ready as r
               where r.destination = p_destination and r.suspect = p_suspects and r.lane = 0
-                and not r.blocked and not r.scheduled and r.available_at <= v_moment and r.available_at >= v_low
+                and not r.blocked and not r.scheduled and r.available_at <= v_now and r.available_at >= v_low
               order by r.available_at, r.created_at, r.event_id
               limit v_limit
               for update skip locked) as c
         union all (  -- interleaves the shards, so that the byte limit affects them equally
-            select u.place, r.event_id
-            from unnest(v_places) as u (place)
-            cross join lateral (select * from seapost.delivery_ready as r where r.ctid = u.place limit 1) as r
+            select u.row_id, r.event_id
+            from unnest(v_row_ids) as u (row_id)
+            cross join lateral (select * from seapost.delivery_ready as r where r.ctid = u.row_id limit 1) as r
             order by row_number() over (partition by r.lane order by r.available_at, r.created_at, r.event_id),
                 r.lane < p_first_lane % v_lanes, r.lane)),
     chosen as materialized (
         -- MATERIALIZED applies the limits once under any plan; octet_length does not detoast the envelope.
-        select s.place, s.envelope
-        from (select c.place, e.envelope, sum(octet_length(e.envelope)) over (rows unbounded preceding) as bytes
+        select s.row_id, s.envelope
+        from (select c.row_id, e.envelope, sum(octet_length(e.envelope)) over (rows unbounded preceding) as bytes
               from candidates as c
               left join lateral (
                   -- LIMIT forces one probe per row; a join planned on an empty table would read every event.
@@ -92,23 +92,23 @@ begin
                   where x.event_id = c.event_id and x.destination = p_destination
                   limit 1) as e on true) as s
         where (s.bytes > p_bytes_max and s.bytes > octet_length(s.envelope)) is not true
-        order by case when v_lanes > 1 then s.place end),  -- restores the page order of delivery_choose_fairly
+        order by case when v_lanes > 1 then s.row_id end),  -- restores the page order of delivery_choose_fairly
     taken as (  -- by ctid, since the rows are locked; one updated after the snapshot is left for the next claim
-        delete from seapost.delivery_ready as r using chosen as c where r.ctid = c.place
+        delete from seapost.delivery_ready as r using chosen as c where r.ctid = c.row_id
         returning r.event_id, r.available_at, r.created_at, r.member_id, r.attempt_count + 1 as attempt_number,
             r.failure_count, r.lost_count, r.event_digest, r.lane, c.envelope,
             nextval('seapost.attempt_id') as attempt_id),
     leased as (
         insert into seapost.delivery_lease (event_id, attempt_id, token, expires_at, created_at, member_id,
             attempt_count, failure_count, lost_count, company, event_digest, destination, lane)
-        select t.event_id, t.attempt_id, v_token, v_moment + p_lease, t.created_at, t.member_id,
+        select t.event_id, t.attempt_id, v_token, v_now + p_lease, t.created_at, t.member_id,
             t.attempt_number, t.failure_count, t.lost_count, (select count(*)::int from chosen),
             t.event_digest, p_destination, t.lane
         from taken as t),
     started as (
         insert into seapost.delivery_attempt_start (event_id, attempt_id, token, started_at,
             attempt_number, destination, owner)
-        select t.event_id, t.attempt_id, v_token, v_moment, t.attempt_number, p_destination, p_owner from taken as t)
+        select t.event_id, t.attempt_id, v_token, v_now, t.attempt_number, p_destination, p_owner from taken as t)
     select t.event_id, t.attempt_id, v_token, t.attempt_number, t.failure_count, t.lost_count,
         (select count(*)::int from chosen), t.member_id, t.event_digest, t.envelope, t.available_at, t.lane
     from taken as t

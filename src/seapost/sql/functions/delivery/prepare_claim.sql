@@ -13,14 +13,14 @@ set enable_bitmapscan = off
 set plan_cache_mode = force_generic_plan
 as $$
 declare
-    v_matured constant tid[] := array(
+    v_due constant tid[] := array(
         select r.ctid from seapost.delivery_ready as r
         where r.destination = p_destination and r.scheduled and r.available_at <= p_moment
         order by r.available_at limit 10000 for update skip locked);
 begin
-    if cardinality(v_matured) > 0 then  -- due from now, so that a scan starting at p_low finds them
+    if cardinality(v_due) > 0 then  -- due from now, so that a scan starting at p_low finds them
         update seapost.delivery_ready as r set scheduled = false, available_at = p_moment
-        where r.ctid = any (v_matured);
+        where r.ctid = any (v_due);
     end if;
     if p_ordered is not true then
         return p_low;

@@ -14,7 +14,7 @@ set enable_seqscan = off
 as $$
 #variable_conflict use_column
 declare
-    v_moment timestamptz := seapost.clock_now();
+    v_now timestamptz := seapost.clock_now();
     v_done bigint[];
     v_held int;
 begin
@@ -29,7 +29,7 @@ begin
         select * from unnest(p_event_ids, p_attempt_ids, p_tokens, p_codes, p_refs)
             as g (event_id, attempt_id, token, code, ref) order by event_id),
     held as materialized (
-        select g.event_id, g.attempt_id, g.code, g.ref, l.event_digest, n.address,
+        select g.event_id, g.attempt_id, g.code, g.ref, l.event_digest, n.row_id,
             coalesce(n.generation, 1) as generation
         from given as g
         cross join lateral (
@@ -38,7 +38,7 @@ begin
               and l.attempt_id = g.attempt_id and l.token = g.token
             for update) as l
         left join lateral (  -- only the holder of the lease updates an open generation, so its ctid is stable
-            select n.ctid as address, n.generation from seapost.delivery_generation as n
+            select n.ctid as row_id, n.generation from seapost.delivery_generation as n
             where n.event_id = g.event_id and n.destination = p_destination and n.outcome is null
             limit 1) as n on true),
     moved as (
@@ -47,15 +47,15 @@ begin
         returning l.attempt_id),
     finished as (
         insert into seapost.delivery_attempt_finish (event_id, attempt_id, finished_at, outcome, error_code, error_ref)
-        select h.event_id, h.attempt_id, v_moment, 3, h.code, h.ref from held as h),
+        select h.event_id, h.attempt_id, v_now, 3, h.code, h.ref from held as h),
     closed as (
         update seapost.delivery_generation as g
-        set outcome = 'quarantined', finished_at = v_moment, attempt_id = h.attempt_id
-        from held as h where g.ctid = h.address),
-    isolated as (
+        set outcome = 'quarantined', finished_at = v_now, attempt_id = h.attempt_id
+        from held as h where g.ctid = h.row_id),
+    quarantined as (
         insert into seapost.delivery_quarantine (generation, event_id, attempt_id, quarantined_at, destination, reason,
             error_ref, event_digest)
-        select h.generation, h.event_id, h.attempt_id, v_moment, p_destination, h.code, h.ref, h.event_digest
+        select h.generation, h.event_id, h.attempt_id, v_now, p_destination, h.code, h.ref, h.event_digest
         from held as h)
     select array_agg(m.attempt_id), (select count(*) from held) into v_done, v_held from moved as m;
     if coalesce(cardinality(v_done), 0) <> v_held then

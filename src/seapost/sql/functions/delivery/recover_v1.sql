@@ -13,7 +13,7 @@ set timezone = 'UTC'  -- makes an interval of one day 24 hours in any session ti
 as $$
 #variable_conflict use_column
 declare
-    v_moment timestamptz := seapost.clock_now();
+    v_now timestamptz := seapost.clock_now();
 begin
     if p_limit is null or p_limit not between 1 and 10000
        or p_delay is null or p_delay not between interval '0' and interval '1 day' then
@@ -23,7 +23,7 @@ begin
     with expired as materialized (
         select l.event_id, l.destination, l.attempt_id
         from seapost.delivery_lease as l
-        where l.expires_at <= v_moment
+        where l.expires_at <= v_now
         order by l.expires_at, l.event_id
         limit p_limit
         for update skip locked),
@@ -35,11 +35,11 @@ begin
         returning l.*),
     finished as (
         insert into seapost.delivery_attempt_finish (event_id, attempt_id, finished_at, outcome, error_code)
-        select m.event_id, m.attempt_id, v_moment, 4, 'lease_expired' from moved as m),
+        select m.event_id, m.attempt_id, v_now, 4, 'lease_expired' from moved as m),
     waiting as (
         insert into seapost.delivery_ready (event_id, available_at, created_at, member_id, attempt_count,
             failure_count, lost_count, event_digest, destination, lane)
-        select m.event_id, v_moment + p_delay, m.created_at, m.member_id, m.attempt_count,
+        select m.event_id, v_now + p_delay, m.created_at, m.member_id, m.attempt_count,
             m.failure_count + (m.company = 1)::int, m.lost_count + 1, m.event_digest, m.destination, m.lane
         from moved as m)
     select m.destination, count(*) from moved as m group by m.destination;

@@ -17,7 +17,7 @@ set timezone = 'UTC'  -- makes an interval of one day 24 hours in any session ti
 as $$
 #variable_conflict use_column
 declare
-    v_moment timestamptz := seapost.clock_now();
+    v_now timestamptz := seapost.clock_now();
     v_done bigint[];
     v_held int;
     v_events uuid[];
@@ -54,11 +54,11 @@ begin
         returning l.attempt_id),
     finished as (
         insert into seapost.delivery_attempt_finish (event_id, attempt_id, finished_at, outcome, error_code, error_ref)
-        select h.event_id, h.attempt_id, v_moment, 2, h.code, h.ref from held as h),
+        select h.event_id, h.attempt_id, v_now, 2, h.code, h.ref from held as h),
     waiting as (
         insert into seapost.delivery_ready (event_id, available_at, created_at, member_id, attempt_count,
             failure_count, lost_count, event_digest, destination, lane)
-        select h.event_id, v_moment + h.delay, h.created_at, h.member_id, h.attempt_count,
+        select h.event_id, v_now + h.delay, h.created_at, h.member_id, h.attempt_count,
             h.failure_count + (h.counted and (not h.lost or h.company = 1))::int,
             case when h.lost then h.lost_count + 1 else 0 end, h.event_digest, p_destination, h.lane
         from held as h)

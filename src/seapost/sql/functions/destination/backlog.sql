@@ -9,7 +9,7 @@ set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 as $$
 declare
-    v_moment constant timestamptz := seapost.clock_now();
+    v_now constant timestamptz := seapost.clock_now();
 begin
     return (select count(*) from (  -- one branch per partial index
         select from seapost.delivery_ready as r
@@ -19,6 +19,6 @@ begin
         where r.destination = p_destination and r.order_key is not null and r.blocked and not r.scheduled
         union all
         select from seapost.delivery_ready as r
-        where r.destination = p_destination and r.scheduled and r.available_at <= v_moment
+        where r.destination = p_destination and r.scheduled and r.available_at <= v_now
         limit p_limit) as c);
 end $$;

@@ -11,17 +11,17 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
 declare
-    v_moment constant timestamptz := seapost.clock_now();
+    v_now constant timestamptz := seapost.clock_now();
     v_count int;
 begin
     perform seapost.destination_check(p_destination, p_actor);
     if p_limit is null or p_limit not between 1 and 1000000 then
         raise exception using errcode = 'SP013', message = 'p_limit must be 1 to 1000000';
     end if;
-    update seapost.delivery_ready as u set available_at = v_moment
+    update seapost.delivery_ready as u set available_at = v_now
     where u.ctid = any (array(
         select r.ctid from seapost.delivery_ready as r
-        where r.destination = p_destination and not r.blocked and not r.scheduled and r.available_at > v_moment
+        where r.destination = p_destination and not r.blocked and not r.scheduled and r.available_at > v_now
           and (p_event_id is null or r.event_id = p_event_id)
         limit p_limit for update skip locked));
     get diagnostics v_count = row_count;

@@ -14,7 +14,7 @@ declare
     v_signals_max constant int := 10000;
     v_signals int;
     v_keys text[];
-    v_yielding uuid[];
+    v_superseded uuid[];
 begin
     if current_setting('transaction_isolation') <> 'read committed' then
         raise exception using errcode = 'SP012',
@@ -32,7 +32,7 @@ begin
     if v_keys is null then
         return;
     end if;
-    select array_agg(p.event_id) into v_yielding
+    select array_agg(p.event_id) into v_superseded
     from (select h.event_id from seapost.ordering_head as h
           where h.destination = p_destination and h.order_key = any (v_keys) and h.revision > (
               select r.revision from seapost.delivery_ready as r
@@ -41,8 +41,8 @@ begin
     cross join lateral (
         select r.event_id from seapost.delivery_ready as r
         where r.event_id = y.event_id and r.destination = p_destination for update skip locked) as p;
-    if v_yielding is not null then
-        perform seapost.ordering_enqueue(p_destination, v_yielding);
+    if v_superseded is not null then
+        perform seapost.ordering_enqueue(p_destination, v_superseded);
     end if;
     perform seapost.ordering_advance(p_destination, v_keys, p_moment);
     if v_signals = v_signals_max then

@@ -23,7 +23,7 @@ begin
             (order_key, revision) = (select k.order_key, k.revision from seapost.ordering_key_of(r.event_id) as k)
         where r.event_id = any (p_event_ids) and r.destination = p_destination
         returning r.event_id, r.order_key),
-    given_up as (
+    demoted as (
         delete from seapost.ordering_head as h
         where h.event_id = any (array(select q.event_id from queued as q)) and h.destination = p_destination)
     select array_agg(distinct q.order_key) into v_keys from queued as q;

@@ -11,7 +11,7 @@ set enable_bitmapscan = off
 set plan_cache_mode = force_generic_plan
 as $$
 declare
-    v_moment constant timestamptz := seapost.clock_now();
+    v_now constant timestamptz := seapost.clock_now();
     v_keys text[];
     v_advanced text[];
 begin
@@ -21,7 +21,7 @@ begin
             where h.event_id = any (p_event_ids) and h.destination = p_destination
             returning h.order_key)
         select array_agg(f.order_key) into v_keys from freed as f;
-        v_advanced := seapost.ordering_advance(p_destination, v_keys, v_moment);
+        v_advanced := seapost.ordering_advance(p_destination, v_keys, v_now);
         -- An append may commit before this transaction, and a claim that still sees the old head discards its signal.
         insert into seapost.ordering_signal (destination, order_key)
         select p_destination, k.order_key
@@ -32,13 +32,13 @@ begin
         if not found then
             return;
         end if;
-        update seapost.delivery_ready as u set available_at = v_moment
-        where u.available_at > v_moment and u.ctid = any (array(
-            select n.place
+        update seapost.delivery_ready as u set available_at = v_now
+        where u.available_at > v_now and u.ctid = any (array(
+            select n.row_id
             from unnest(p_event_ids) as e (event_id)
             cross join lateral seapost.ordering_key_of(e.event_id) as k
             cross join lateral (
-                select r.ctid as place from seapost.delivery_ready as r
+                select r.ctid as row_id from seapost.delivery_ready as r
                 where r.destination = p_destination and r.order_key = k.order_key and r.revision > k.revision
                 order by r.revision limit 1 for update skip locked) as n));
     end if;

@@ -14,9 +14,9 @@ declare
     v_fair boolean;
     v_limited boolean;
     v_ordered text[];
-    v_moment timestamptz;
+    v_now timestamptz;
     v_new int;
-    v_owing int;
+    v_delivery_count int;
     v_expected int;
     v_destinations text[];
 begin
@@ -42,12 +42,12 @@ begin
             where not p_delayed ? h.event_id::text) end, v_active);
     end if;
     -- Not now(): a long transaction would put its rows far below the timestamp at which claims start scanning.
-    v_moment := seapost.clock_now();
+    v_now := seapost.clock_now();
 
     with appended as (
         insert into seapost.event (event_id, definition_id, mandatory_count, created_at, occurred_at,
             aggregate_revision, event_type, schema_version, aggregate_kind, aggregate_id, envelope)
-        select i.event_id, v_active, s.mandatory_count, v_moment, i.occurred_at,
+        select i.event_id, v_active, s.mandatory_count, v_now, i.occurred_at,
             i.aggregate_revision, i.event_type, i.schema_version, i.aggregate_kind, i.aggregate_id, i.envelope
         from seapost.outbox_envelope_headers(p_envelopes) as i
         cross join lateral (  -- a plain join may scan the batch once for each event type of the delivery set
@@ -60,9 +60,9 @@ begin
         on conflict (event_id) do nothing
         returning event_id, event_type, schema_version, mandatory_count, digest, aggregate_kind, aggregate_id,
             aggregate_revision, case when v_fair then seapost.delivery_tenant_hash(envelope) end as tenant_hash),
-    owed as materialized (
+    routed as materialized (
         select a.event_id, a.digest, m.destination, m.member_id,
-            greatest(v_moment,
+            greatest(v_now,
                 case when p_delayed is not null then (p_delayed ->> a.event_id::text)::timestamptz end) as due_at,
             case when m.destination = any (v_ordered) then a.aggregate_kind || '/' || a.aggregate_id end as order_key,
             case when m.destination = any (v_ordered) then a.aggregate_revision end as revision,
@@ -74,23 +74,23 @@ begin
          and m.mandatory),
     delivered as (
         insert into seapost.delivery (event_id, created_at, member_id, destination)
-        select o.event_id, v_moment, o.member_id, o.destination from owed as o),
+        select o.event_id, v_now, o.member_id, o.destination from routed as o),
     signalled as (
         insert into seapost.ordering_signal (destination, order_key)
-        select distinct o.destination, o.order_key from owed as o where o.order_key is not null),
+        select distinct o.destination, o.order_key from routed as o where o.order_key is not null),
     waiting as (
         insert into seapost.delivery_ready (event_id, available_at, created_at, member_id, attempt_count,
             failure_count, lost_count, event_digest, destination, lane, scheduled, blocked, order_key, revision)
         select o.event_id, o.due_at, o.due_at, o.member_id, 0, 0, 0, o.digest, o.destination, coalesce(o.lane, 0),
-            o.due_at > v_moment, o.order_key is not null, o.order_key, o.revision
-        from owed as o
+            o.due_at > v_now, o.order_key is not null, o.order_key, o.revision
+        from routed as o
         returning destination)
     select (select count(*) from appended), (select coalesce(sum(mandatory_count), 0) from appended), count(*),
            array_agg(distinct w.destination)
-    into v_new, v_expected, v_owing, v_destinations
+    into v_new, v_expected, v_delivery_count, v_destinations
     from waiting as w;
 
-    if v_owing <> v_expected then
+    if v_delivery_count <> v_expected then
         raise exception using errcode = 'SP007',
             message = 'an event must have exactly one delivery per mandatory destination';
     end if;

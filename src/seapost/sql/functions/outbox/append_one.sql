@@ -27,9 +27,9 @@ declare
     v_members int[];
     v_destinations text[];
     v_lanes int[];
-    v_moment timestamptz;
+    v_now timestamptz;
     v_digest bytea;
-    v_owing int;
+    v_delivery_count int;
 begin
     begin
         v_document := convert_from(p_envelope, 'UTF8')::jsonb;
@@ -81,10 +81,10 @@ begin
         perform seapost.backpressure_admit(u.destination, 1) from unnest(v_destinations) as u (destination);
     end if;
 
-    v_moment := seapost.clock_now();  -- not now(): see outbox_append_many
+    v_now := seapost.clock_now();  -- not now(): see outbox_append_many
     insert into seapost.event (event_id, definition_id, mandatory_count, created_at, occurred_at, aggregate_revision,
         event_type, schema_version, aggregate_kind, aggregate_id, envelope)
-    values (v_event_id, v_definition_id, v_mandatory_count, v_moment, v_occurred_at, v_revision, v_event_type,
+    values (v_event_id, v_definition_id, v_mandatory_count, v_now, v_occurred_at, v_revision, v_event_type,
         v_schema_version, v_aggregate ->> 'kind', v_aggregate ->> 'id', p_envelope)
     on conflict do nothing  -- only the key can conflict, and naming it costs a catalog lookup per row
     returning digest into v_digest;
@@ -92,7 +92,7 @@ begin
         return false;
     end if;
     insert into seapost.delivery (event_id, created_at, member_id, destination)
-    select v_event_id, v_moment, o.member_id, o.destination
+    select v_event_id, v_now, o.member_id, o.destination
     from unnest(v_members, v_destinations) as o (member_id, destination);
     if v_fair then
         select array_agg(
@@ -104,13 +104,13 @@ begin
     end if;
     insert into seapost.delivery_ready (event_id, available_at, created_at, member_id, attempt_count,
         failure_count, lost_count, event_digest, destination, lane)
-    select v_event_id, v_moment, v_moment, o.member_id, 0, 0, 0, v_digest, o.destination, coalesce(o.lane, 0)
+    select v_event_id, v_now, v_now, o.member_id, 0, 0, 0, v_digest, o.destination, coalesce(o.lane, 0)
     from unnest(v_members, v_destinations, v_lanes) as o (member_id, destination, lane);
-    get diagnostics v_owing = row_count;
-    if v_owing <> v_mandatory_count then
+    get diagnostics v_delivery_count = row_count;
+    if v_delivery_count <> v_mandatory_count then
         raise exception using errcode = 'SP007',
             message = 'an event must have exactly one delivery per mandatory destination';
     end if;
     -- Always true. An expression costs a third of PERFORM, which starts an executor.
-    return v_owing = 0 or seapost.outbox_notify_sleepers(v_destinations) is not null;
+    return v_delivery_count = 0 or seapost.outbox_notify_sleepers(v_destinations) is not null;
 end $$;

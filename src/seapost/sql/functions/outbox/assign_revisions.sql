@@ -21,18 +21,18 @@ declare
     v_revision bigint;
 begin
     for v_event in
-        select g.*, lag(g.line) over w is null as opens, lead(g.line) over w is null as closes,
-            min(g.line) over (partition by g.event_id) as first_line
-        from (select u.line, h.event_id, h.event_type, h.aggregate_kind as kind, h.aggregate_id as id,
+        select g.*, lag(g.ordinal) over w is null as is_first, lead(g.ordinal) over w is null as is_last,
+            min(g.ordinal) over (partition by g.event_id) as first_ordinal
+        from (select u.ordinal, h.event_id, h.event_type, h.aggregate_kind as kind, h.aggregate_id as id,
                   h.aggregate_revision as minimum,
                   coalesce(convert_from(h.envelope, 'UTF8')::jsonb ->> 'producer', '') as producer
-              from unnest(p_envelopes, p_generated) with ordinality as u (envelope, generated, line)
+              from unnest(p_envelopes, p_generated) with ordinality as u (envelope, generated, ordinal)
               cross join lateral seapost.outbox_envelope_headers(array[u.envelope]) as h
               where u.generated & 4 <> 0) as g
-        window w as (partition by g.producer, g.kind, g.id order by g.line)
-        order by g.producer, g.kind, g.id, g.line
+        window w as (partition by g.producer, g.kind, g.id order by g.ordinal)
+        order by g.producer, g.kind, g.id, g.ordinal
     loop
-        if v_event.opens then
+        if v_event.is_first then
             insert into seapost.aggregate_counter as c (revision, producer, aggregate_kind, aggregate_id)
             values (0, v_event.producer, v_event.kind, v_event.id)
             on conflict (producer, aggregate_kind, aggregate_id) do update set revision = c.revision
@@ -49,15 +49,15 @@ begin
                 join seapost.delivery_set_version as v on v.definition_id = m.definition_id
                 where v.status = 'active' and m.event_type = v_event.event_type and m.projection_name is not null);
         end if;
-        v_revision := coalesce(v_revisions[v_event.first_line],
+        v_revision := coalesce(v_revisions[v_event.first_ordinal],
             (select k.revision from seapost.ordering_key_of(v_event.event_id) as k),
             greatest(v_last + 1, v_skipped + 1, v_event.minimum));
-        v_revisions[v_event.line] := v_revision;
+        v_revisions[v_event.ordinal] := v_revision;
         v_last := greatest(v_last, v_revision);
         -- `aggregate` is the first member of a canonical envelope, and no string can contain these unescaped quotes.
-        v_envelopes[v_event.line] := convert_to(regexp_replace(convert_from(v_envelopes[v_event.line], 'UTF8'),
+        v_envelopes[v_event.ordinal] := convert_to(regexp_replace(convert_from(v_envelopes[v_event.ordinal], 'UTF8'),
             ',"revision":[0-9]+}', ',"revision":' || v_revision || '}'), 'UTF8');
-        if v_event.closes then
+        if v_event.is_last then
             update seapost.aggregate_counter as c set revision = v_last
             where c.producer = v_event.producer and c.aggregate_kind = v_event.kind and c.aggregate_id = v_event.id;
         end if;

@@ -10,7 +10,7 @@ set search_path = pg_catalog, pg_temp
 as $$
 declare
     c_too_deep constant jsonpath := 'strict $.**{63} ? (@.type() == "object" || @.type() == "array")';
-    c_unusual constant jsonpath :=
+    c_extreme constant jsonpath :=
         'strict $.** ? (@.type() == "number").abs() ? (@ > 9007199254740991 || @ < 5e-324 && @ > 0)';
     c_too_large constant jsonpath := 'strict $.** ? (@.type() == "number").abs() ? (@ > 9007199254740991 && @ < 1e21)';
     c_no_double constant jsonpath :=
@@ -24,7 +24,7 @@ begin
     elsif v_payload @? c_too_deep then
         v_broken := c_too_deep;
         v_rule := 'makes the envelope more than 64 levels deep';
-    elsif v_payload @? c_unusual then
+    elsif v_payload @? c_extreme then
         if v_payload @? c_too_large then
             v_broken := c_too_large;
             v_rule := 'contains an integer outside -(2^53-1) to 2^53-1; send it as a string';

@@ -32,7 +32,7 @@ begin
     where v.projection_name = p_name and v.projection_version = v_cutover.to_version;
     with source as materialized (  -- one statement, one snapshot
         select s.event_id, s.digest from seapost.projection_source(p_name, v_cutover.to_version) as s
-    ), rest as (
+    ), remaining as (
         insert into seapost.projection_candidate_rest (projection_name, event_id, event_digest)
         select p_name, s.event_id, s.digest from source as s
         where not exists (select from seapost.inbox_receipt as i where i.consumer = v_key and i.event_id = s.event_id)
@@ -41,7 +41,7 @@ begin
     )
     select count(*) as n, sum(hash_record_extended(row (s.event_id, s.digest), 1)::numeric) as a,
            sum(hash_record_extended(row (s.event_id, s.digest), 2)::numeric) as b,
-           (select count(*) from rest) as rest_count
+           (select count(*) from remaining) as rest_count
     into v_found from source as s;
     v_problem := case
         when v_found.rest_count > p_rest_max

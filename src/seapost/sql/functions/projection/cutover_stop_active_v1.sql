@@ -12,17 +12,17 @@ set search_path = pg_catalog, pg_temp
 as $$
 declare
     v_cutover seapost.projection_cutover;
-    v_rest bigint;
+    v_remaining bigint;
 begin
     v_cutover := seapost.projection_cutover_hold(p_name, p_token, array['catching_up', 'draining_active']);
     if v_cutover.phase = 'draining_active' then
         return;
     end if;
     perform pg_advisory_xact_lock(seapost.projection_claim_key(p_name, v_cutover.to_version));
-    v_rest := seapost.projection_cutover_rest(p_name, v_cutover.to_version);
-    if v_rest > 0 then
+    v_remaining := seapost.projection_cutover_rest(p_name, v_cutover.to_version);
+    if v_remaining > 0 then
         raise exception using errcode = 'SP033', message = 'the version has not caught up to the cutover snapshot',
-            detail = format('%s events in the cutover snapshot have no receipt', v_rest);
+            detail = format('%s events in the cutover snapshot have no receipt', v_remaining);
     end if;
     update seapost.projection_version as v set claim_token = null
     where v.projection_name = p_name and v.projection_version = v_cutover.to_version;
