@@ -139,7 +139,7 @@ def _append_session(session: Session, batch: Batch) -> int:
 
 def _append(connection: Connection, batch: Batch) -> int:
     _require_driver(connection)
-    if _commits_by_itself(connection):
+    if _is_autocommit(connection):
         raise AppendOutsideTransaction(
             "Append needs an open transaction: the connection has the isolation level AUTOCOMMIT; "
             "use another one for the business change and the append"
@@ -164,7 +164,7 @@ def _require_driver(connection: Connection) -> None:
         )
 
 
-def _commits_by_itself(connection: Connection) -> bool:
+def _is_autocommit(connection: Connection) -> bool:
     return bool(getattr(connection.connection.dbapi_connection, "autocommit", False))
 
 
@@ -354,7 +354,7 @@ def _watched(session: Session, connection: Connection) -> Generator[SessionWatch
         link.monitor.observe(statement)
 
     link = pooled.info[_LINK_KEY] = Link(driver, evict=None if connection.dialect.is_async else evict)
-    with _kept_open(connection), ExitStack() as stack:
+    with _commit_blocked(connection), ExitStack() as stack:
         if connection.dialect.driver == "asyncpg":
             link.monitor.floor = Scope.DATA
             events.listen(connection, "before_cursor_execute", observe)
@@ -366,13 +366,13 @@ def _watched(session: Session, connection: Connection) -> Generator[SessionWatch
 
 
 @contextmanager
-def _kept_open(connection: Connection) -> Generator[None]:
+def _commit_blocked(connection: Connection) -> Generator[None]:
     """Within the block, an attempt to commit the connection's transaction rolls it back instead.
 
     A rollback needs no guard: later statements run in another transaction, in which no receipt can be written.
     """
     _require_driver(connection)
-    if _commits_by_itself(connection) or isinstance(connection.get_transaction(), TwoPhaseTransaction):
+    if _is_autocommit(connection) or isinstance(connection.get_transaction(), TwoPhaseTransaction):
         raise InvalidSetting("Inbox sessions must not use AUTOCOMMIT or two-phase transactions.")
 
     def refuse(refused: Connection) -> None:

@@ -62,23 +62,23 @@ _SORTED: Final = orjson.OPT_SORT_KEYS  # by code point, which is the order of UT
 _CONTAINERS: Final = frozenset({dict, list, tuple})
 
 
-class _LeaveFastPath(Exception):
+class _SlowPathRequired(Exception):
     """The document needs the slow path, which decides whether it is valid."""
 
 
 def _members(pairs: list[tuple[str, JSONValue]]) -> dict[str, JSONValue]:
     document = dict(pairs)
     if len(document) != len(pairs):
-        raise _LeaveFastPath
+        raise _SlowPathRequired
     return document
 
 
 def _integer(digits: str) -> int:
     if len(digits) > INTEGER_DIGITS_MAX + 1:
-        raise _LeaveFastPath
+        raise _SlowPathRequired
     number = int(digits)
     if not -INTEGER_MAX <= number <= INTEGER_MAX:
-        raise _LeaveFastPath
+        raise _SlowPathRequired
     return number
 
 
@@ -86,16 +86,16 @@ def _number(digits: str) -> int | float:
     number = float(digits)
     size = abs(number)
     if size == inf or (INTEGER_MAX < size < EXPONENT_MIN and number.is_integer()):
-        raise _LeaveFastPath
+        raise _SlowPathRequired
     return int(number) if size <= INTEGER_MAX and number.is_integer() else number
 
 
-def _leave(_: str) -> NoReturn:
-    raise _LeaveFastPath
+def _require_slow_path(_: str) -> NoReturn:
+    raise _SlowPathRequired
 
 
 _PARSER: Final = json.JSONDecoder(
-    object_pairs_hook=_members, parse_int=_integer, parse_float=_number, parse_constant=_leave
+    object_pairs_hook=_members, parse_int=_integer, parse_float=_number, parse_constant=_require_slow_path
 )
 
 
@@ -125,17 +125,17 @@ def encode(value: object, *, limits: Limits = DEFAULT_LIMITS) -> bytes:
     """
     if not _is_plain(value, limits):
         examine_value(value, limits)
-        return _within(_exact(value), limits)
+        return _check_size(_encode_reference(value), limits)
     try:
         data = orjson.dumps(value, option=_SORTED)
     except orjson.JSONEncodeError:  # a lone surrogate, or nesting beyond orjson's limit
         examine_value(value, limits)
-        return _within(_exact(value), limits)
+        return _check_size(_encode_reference(value), limits)
     if len(data) > limits.string_max or _has_nul(data):
         examine_value(value, limits)
     if not data.isascii() and _ASTRAL.search(data) and _has_astral_name(value):
-        data = _exact(value)
-    return _within(data, limits)
+        data = _encode_reference(value)
+    return _check_size(data, limits)
 
 
 def write_plain(value: object) -> bytes:
@@ -202,10 +202,10 @@ def _parse(text: bytes | str, limits: Limits) -> JSONValue:
     document = _decoded(text, limits)
     try:
         value: JSONValue = _PARSER.decode(document)
-    except (_LeaveFastPath, ValueError, RecursionError):
+    except (_SlowPathRequired, ValueError, RecursionError):
         examine_text(document, limits)
         raise  # unreachable: `examine_text` rejects everything that the parser rejects
-    if _is_doubtful(document, limits):
+    if _needs_validation(document, limits):
         examine_value(value, limits)
     return value
 
@@ -233,7 +233,7 @@ def _decoded(text: bytes | str, limits: Limits) -> str:
     return document
 
 
-def _is_doubtful(document: str, limits: Limits) -> bool:
+def _needs_validation(document: str, limits: Limits) -> bool:
     """Whether the parsed value needs full validation. False positives are possible, false negatives are not."""
     if "\\u0000" in document or "\\ud" in document or "\\uD" in document:
         return True
@@ -296,11 +296,11 @@ def _is_shallow(value: object, depth_max: int) -> bool:
         opened = [item for item in level if type(item) in _CONTAINERS]
         if not opened:
             return True
-        level = [inner for item in opened for inner in _inside(item)]
+        level = [inner for item in opened for inner in _children(item)]
     return False
 
 
-def _inside(item: object) -> Iterable[object]:
+def _children(item: object) -> Iterable[object]:
     """The values of an object or the items of an array."""
     return cast("dict[str, object]", item).values() if type(item) is dict else cast("list[object]", item)
 
@@ -325,12 +325,12 @@ def _has_astral_name(value: object) -> bool:
     return False
 
 
-def _exact(value: object) -> bytes:
+def _encode_reference(value: object) -> bytes:
     """Serialize a validated value with the reference implementation."""
     return rfc8785.dumps(value)  # pyright: ignore[reportArgumentType]
 
 
-def _within(data: bytes, limits: Limits) -> bytes:
+def _check_size(data: bytes, limits: Limits) -> bytes:
     if len(data) > limits.bytes_max:
         message = f"The document has {len(data)} bytes; at most {limits.bytes_max} are allowed"
         raise LimitExceeded(message, rule="bytes_max")

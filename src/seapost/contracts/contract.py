@@ -127,7 +127,7 @@ class StrictModel(_Base):
         except ValidationError as remaining:
             raise refusal(remaining, rest) from None
         # A name may be computed in one structure and unknown, or an ordinary field, in another.
-        return decoded if unknown <= set(_computed_places(decoded)) else None
+        return decoded if unknown <= set(_computed_pointers(decoded)) else None
 
     def to_json(self) -> dict[str, JSONValue]:
         """The document with its JSON field names; absent optional fields are omitted, never null (REF-02)."""
@@ -163,7 +163,7 @@ def _computed_names(model: type[StrictModel]) -> set[str]:
     return strictness.computed_names(model.__pydantic_core_schema__)
 
 
-def _computed_places(value: object, pointer: str = "") -> Iterator[str]:
+def _computed_pointers(value: object, pointer: str = "") -> Iterator[str]:
     """The pointers of the computed fields inside a decoded value."""
     members: Iterable[tuple[object, object]] = ()
     if isinstance(value, BaseModel):
@@ -177,16 +177,16 @@ def _computed_places(value: object, pointer: str = "") -> Iterator[str]:
     elif isinstance(value, (list, tuple, set, frozenset, deque)):
         members = enumerate(cast("Iterable[object]", value))
     for name, member in members:
-        yield from _computed_places(member, f"{pointer}/{escape(name)}")
+        yield from _computed_pointers(member, f"{pointer}/{escape(name)}")
 
 
-def _without(value: JSONValue, places: set[str], pointer: str = "") -> JSONValue:
+def _without(value: JSONValue, excluded: set[str], pointer: str = "") -> JSONValue:
     """A copy of a document without the object members at these pointers."""
     if isinstance(value, list):
-        return [_without(item, places, f"{pointer}/{index}") for index, item in enumerate(value)]
+        return [_without(item, excluded, f"{pointer}/{index}") for index, item in enumerate(value)]
     if isinstance(value, dict):
         members = ((name, f"{pointer}/{escape(name)}") for name in value)
-        return {name: _without(value[name], places, place) for name, place in members if place not in places}
+        return {name: _without(value[name], excluded, place) for name, place in members if place not in excluded}
     return value
 
 
@@ -199,14 +199,14 @@ def _read(document: bytes | str | dict[str, JSONValue]) -> tuple[JSONValue, byte
 
 def _pointer(problem: ErrorDetails, document: object) -> str:
     """The JSON pointer of an error, without the union branch names that pydantic adds to its location."""
-    pointer, here = "", document
+    pointer, node = "", document
     parts = problem["loc"]
     for position, part in enumerate(parts):
         is_last = position == len(parts) - 1
-        if isinstance(here, dict) and (part in here or (is_last and problem["type"] == "missing")):
-            here = here.get(part)  # pyright: ignore[reportUnknownMemberType, reportUnknownVariableType]
-        elif isinstance(here, (list, tuple)) and isinstance(part, int):
-            here = here[part] if part < len(here) else None  # pyright: ignore[reportUnknownVariableType, reportUnknownArgumentType]
+        if isinstance(node, dict) and (part in node or (is_last and problem["type"] == "missing")):
+            node = node.get(part)  # pyright: ignore[reportUnknownMemberType, reportUnknownVariableType]
+        elif isinstance(node, (list, tuple)) and isinstance(part, int):
+            node = node[part] if part < len(node) else None  # pyright: ignore[reportUnknownVariableType, reportUnknownArgumentType]
         else:
             continue
         pointer = f"{pointer}/{escape(part)}"

@@ -18,7 +18,7 @@ import uuid_utils.compat
 
 from seapost.contracts import round_trip
 from seapost.contracts.canonical import check_canonical, encode
-from seapost.contracts.envelope_text import EnvelopeText, around, payload_text_of, scan_envelope
+from seapost.contracts.envelope_text import EnvelopeText, fields_of, payload_text_of, scan_envelope
 from seapost.contracts.events import DEFAULT_PRODUCERS, UNNAMED_PRODUCER, Event, reader_of
 from seapost.contracts.examination import INTEGER_MAX, JSONValue, escape
 from seapost.contracts.identifiers import (
@@ -311,7 +311,7 @@ def whole(opened: EnvelopeText) -> Envelope:
     """Return all fields of a result of `open_envelope`."""
     if opened.head is None or opened.tail is None:
         return read_exactly(opened.text)
-    fields = around(opened.head, opened.tail)
+    fields = fields_of(opened.head, opened.tail)
     return Envelope(
         event_id=UUID(opened.event_id),
         event_type=opened.event_type,

@@ -30,7 +30,7 @@ _EVENT_ID: Final = r"[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9
 _VERSION: Final = r'(?=[0-9.]{1,32}")[0-9]+(?:\.[0-9]+)*'
 _EVENT_TYPE: Final = r'(?=[^"]{1,200}")[a-z][a-z0-9._-]*(?:@[0-9]+(?:\.[0-9]+)*)?'
 _DATE_LENGTH: Final = len("2026-03-29")
-_MOMENT: Final = r"[0-9]{4}-[0-9]{2}-[0-9]{2}T(?:[01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]\.[0-9]{6}Z"
+_TIMESTAMP: Final = r"[0-9]{4}-[0-9]{2}-[0-9]{2}T(?:[01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]\.[0-9]{6}Z"
 CACHE_MAX: Final = 4_096
 
 _HEAD: Final = re.compile(
@@ -38,7 +38,7 @@ _HEAD: Final = re.compile(
     rf'"correlation":\{{(?:"causationId":"(?P<causation>{_IDENTIFIER})",)?"correlationId":"(?P<correlation>{_IDENTIFIER})"'
     rf'(?:,"operationId":"(?P<operation>{_IDENTIFIER})")?(?:,"traceparent":"(?P<trace>{_TRACEPARENT})")?\}},'
     rf'"eventId":"(?P<id>{_EVENT_ID})","eventSchemaVersion":"(?P<version>{_VERSION})",'
-    rf'"eventType":"(?P<type>{_EVENT_TYPE})","occurredAt":"(?P<moment>{_MOMENT})","payload":'.encode()
+    rf'"eventType":"(?P<type>{_EVENT_TYPE})","occurredAt":"(?P<timestamp>{_TIMESTAMP})","payload":'.encode()
 )
 _HEAD_END: Final = b',"payload":'
 _TAIL_START: Final = b',"producer":"'
@@ -76,7 +76,7 @@ class EnvelopeText:
 
 
 @dataclass(frozen=True, slots=True)
-class Around:
+class EnvelopeFields:
     """The envelope fields that only some consumers need."""
 
     aggregate_id: str
@@ -102,8 +102,8 @@ def scan_envelope(text: bytes) -> EnvelopeText | None:
     tail = _read_tail(text[end:]) if end > 0 else None
     if tail is None:
         return None
-    event_id, version, event_type, traceparent, moment = head.group("id", "version", "type", "trace", "moment")
-    if not _is_date(moment[:_DATE_LENGTH]):
+    event_id, version, event_type, traceparent, timestamp = head.group("id", "version", "type", "trace", "timestamp")
+    if not _is_date(timestamp[:_DATE_LENGTH]):
         return None
     payload_text = text[head.end() : end]
     payload = read_plain(payload_text, _PAYLOAD_LIMITS)
@@ -127,11 +127,11 @@ def payload_text_of(text: bytes) -> bytes:
     return text[text.index(_HEAD_END) + len(_HEAD_END) : text.rindex(_TAIL_START)]
 
 
-def around(head: re.Match[bytes], tail: re.Match[bytes]) -> Around:
+def fields_of(head: re.Match[bytes], tail: re.Match[bytes]) -> EnvelopeFields:
     """The fields before and after the payload."""
     texts = {name: None if part is None else part.decode() for name, part in head.groupdict().items()}
     producer, project_id, tenant_id, tenant_kind, workspace_id = tail.groups()
-    return Around(
+    return EnvelopeFields(
         aggregate_id=head["key"].decode(),
         aggregate_kind=head["kind"].decode(),
         aggregate_revision=int(head["revision"]),
@@ -143,7 +143,7 @@ def around(head: re.Match[bytes], tail: re.Match[bytes]) -> Around:
         tenant_id=tenant_id.decode(),
         tenant_kind=tenant_kind.decode(),
         workspace_id=workspace_id.decode(),
-        occurred_at=datetime.fromisoformat(head["moment"].decode()),
+        occurred_at=datetime.fromisoformat(head["timestamp"].decode()),
     )
 
 

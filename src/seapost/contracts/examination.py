@@ -98,7 +98,7 @@ class _Examination:
     limits: Limits
     items: int = field(default=0)
 
-    def visit(self, value: object, pointer: str, room: int) -> None:
+    def visit(self, value: object, pointer: str, depth_left: int) -> None:
         match value:
             case None | bool():
                 return
@@ -109,12 +109,12 @@ class _Examination:
             case float():
                 self._float(value, pointer, str(value))
             case _Members():
-                self._object(value, pointer, room)
+                self._object(value, pointer, depth_left)
             case dict():
                 members: list[tuple[object, object]] = list(value.items())  # pyright: ignore[reportUnknownArgumentType]
-                self._object(members, pointer, room)
+                self._object(members, pointer, depth_left)
             case list() | tuple():
-                self._array(list(value), pointer, room)  # pyright: ignore[reportUnknownArgumentType]
+                self._array(list(value), pointer, depth_left)  # pyright: ignore[reportUnknownArgumentType]
             case _:
                 message = f"A value of type {type(value).__name__} is not JSON serializable"
                 raise CanonicalError(message, pointer=pointer, rule="unsupported_type")
@@ -131,8 +131,8 @@ class _Examination:
             case _:
                 self._string(text, pointer)
 
-    def _object(self, members: list[tuple[object, object]] | _Members, pointer: str, room: int) -> None:
-        self._open(len(members), pointer, room)
+    def _object(self, members: list[tuple[object, object]] | _Members, pointer: str, depth_left: int) -> None:
+        self._open(len(members), pointer, depth_left)
         names: set[str] = set()
         for name, value in members:
             if not isinstance(name, str):
@@ -144,15 +144,15 @@ class _Examination:
                 message = "The object has a duplicate key"
                 raise CanonicalError(message, pointer=place, rule="duplicate_name")
             names.add(name)
-            self.visit(value, place, room - 1)
+            self.visit(value, place, depth_left - 1)
 
-    def _array(self, values: list[object], pointer: str, room: int) -> None:
-        self._open(len(values), pointer, room)
+    def _array(self, values: list[object], pointer: str, depth_left: int) -> None:
+        self._open(len(values), pointer, depth_left)
         for index, value in enumerate(values):
-            self.visit(value, f"{pointer}/{index}", room - 1)
+            self.visit(value, f"{pointer}/{index}", depth_left - 1)
 
-    def _open(self, count: int, pointer: str, room: int) -> None:
-        if room == 0:
+    def _open(self, count: int, pointer: str, depth_left: int) -> None:
+        if depth_left == 0:
             raise _too_deep(pointer, self.limits)
         self.items += count
         if self.items > self.limits.items_max:
@@ -182,9 +182,9 @@ class _Examination:
         if not -INTEGER_MAX <= number <= INTEGER_MAX:
             raise _out_of_range(pointer)
 
-    def _float(self, number: float, pointer: str, spelling: str) -> None:
+    def _float(self, number: float, pointer: str, literal: str) -> None:
         if not isfinite(number):
-            raise _not_finite(spelling[:32], pointer)
+            raise _not_finite(literal[:32], pointer)
         if number.is_integer() and INTEGER_MAX < abs(number) < EXPONENT_MIN:
             raise _out_of_range(pointer)
 

@@ -21,13 +21,13 @@ from seapost.contracts.identifiers import check_event_type, check_name, check_ve
 TEXTS_MAX: Final = 1024
 
 _DIGEST_LENGTH: Final = 64
-_MOMENT_LENGTH: Final = len("2026-03-29T01:30:00.000000Z")
+_TIMESTAMP_LENGTH: Final = len("2026-03-29T01:30:00.000000Z")
 
-_MOMENT: Final = re.compile(rb"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}\.[0-9]{6}Z")
+_TIMESTAMP: Final = re.compile(rb"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}\.[0-9]{6}Z")
 _REFERENCE: Final = re.compile(rb"(?! )[ !#-\[\]-~]{1,200}(?<! )")
 
 _ALGORITHM: Final = "jcs-sha256-v1"
-_BEFORE_MOMENT: Final = b'{"committedAt":"'
+_BEFORE_TIMESTAMP: Final = b'{"committedAt":"'
 _BEFORE_REFERENCE: Final = f'","consumerReceiptDigestAlgorithmVersion":"{_ALGORITHM}","consumerReceiptRef":"'.encode()
 _AFTER_REFERENCE: Final = b'","consumerReceiptSchemaVersion":"1",'
 _ACK_START: Final = b'{"appliedReceipt":{"consumerReceiptDigest":"'
@@ -55,7 +55,7 @@ class ConsumerReceiptTexts(NamedTuple):
         """The canonical receipt. `reference` must need no JSON escaping; the digests are in hexadecimal."""
         return b"".join(
             (
-                _BEFORE_MOMENT,
+                _BEFORE_TIMESTAMP,
                 moment,
                 self.receipt_name,
                 receipt_digest,
@@ -93,12 +93,12 @@ class ConsumerReceiptTexts(NamedTuple):
 
         The rest of the text is not validated: the caller must rebuild it with `receipt` and compare.
         """
-        start = len(_BEFORE_MOMENT)
-        moment = receipt[start : start + _MOMENT_LENGTH]
-        start += _MOMENT_LENGTH + len(self.receipt_name) + _DIGEST_LENGTH + len(_BEFORE_REFERENCE)
+        start = len(_BEFORE_TIMESTAMP)
+        moment = receipt[start : start + _TIMESTAMP_LENGTH]
+        start += _TIMESTAMP_LENGTH + len(self.receipt_name) + _DIGEST_LENGTH + len(_BEFORE_REFERENCE)
         reference = receipt[start : receipt.find(b'"', start)]
-        is_usual = reference == self.reference_head + event_id
-        if not (is_usual or _REFERENCE.fullmatch(reference)) or not _is_moment(moment):
+        is_default = reference == self.reference_head + event_id
+        if not (is_default or _REFERENCE.fullmatch(reference)) or not _is_timestamp(moment):
             return None
         return reference, moment
 
@@ -168,9 +168,9 @@ def is_event_id(text: bytes) -> bool:
 
 
 @lru_cache(maxsize=TEXTS_MAX)  # the receipts of one transaction share a timestamp
-def _is_moment(text: bytes) -> bool:
+def _is_timestamp(text: bytes) -> bool:
     """Whether the text is a valid date and time in the contract timestamp format."""
-    if _MOMENT.fullmatch(text) is None:
+    if _TIMESTAMP.fullmatch(text) is None:
         return False
     try:
         _ = datetime.fromisoformat(text.decode())

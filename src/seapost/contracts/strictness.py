@@ -102,7 +102,7 @@ def _tightened(part: Any) -> Any:  # noqa: ANN401 - core schemas are untyped tre
         node["serialization"] = {**node["serialization"], "schema": _tightened(node["serialization"]["schema"])}
     if node["type"] == "model-field":
         return _omittable(node)
-    return _one_form(node) if node["type"] in _FORMS else adjusted(node)
+    return _single_format(node) if node["type"] in _FORMS else adjusted(node)
 
 
 def _omittable(field: _Node) -> _Node:
@@ -115,13 +115,13 @@ def _omittable(field: _Node) -> _Node:
     return {**field, "schema": {**inner, "schema": either}, "serialization_exclude_if": is_absent}
 
 
-def _one_form(node: _Node) -> CoreSchema:
+def _single_format(node: _Node) -> CoreSchema:
     """Restrict a scalar that JSON carries as a string to one format."""
     kind: str = node["type"]
     pattern, form = _FORMS[kind]
     matches = re.compile(pattern, re.ASCII).fullmatch
 
-    def spelled(value: object) -> object:
+    def check_format(value: object) -> object:
         if isinstance(value, str) and matches(value) is not None:
             return value
         raise PydanticCustomError("spelling", "The value must be {form}", {"form": form})
@@ -134,7 +134,7 @@ def _one_form(node: _Node) -> CoreSchema:
     lax = cast("CoreSchema", {**node, "strict": False})
     published = {"pydantic_js_functions": [_published(kind, pattern)]}
     return core_schema.json_or_python_schema(
-        json_schema=core_schema.no_info_before_validator_function(spelled, lax, metadata=published),
+        json_schema=core_schema.no_info_before_validator_function(check_format, lax, metadata=published),
         python_schema=strict,
     )
 

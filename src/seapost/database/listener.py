@@ -106,7 +106,7 @@ class Listener:
         self._role = role
         self._times = times
         self._session: _Session | None = None
-        self._heard_at = -math.inf
+        self._active_at = -math.inf
         self._connections = 0
         self._last_error: str | None = None
 
@@ -121,7 +121,7 @@ class Listener:
     @property
     def age_seconds(self) -> float:
         """Seconds since the last notification, query result or probe response; infinite before the first."""
-        return time.monotonic() - self._heard_at
+        return time.monotonic() - self._active_at
 
     @property
     def connections(self) -> int:
@@ -159,23 +159,23 @@ class Listener:
 
         The registration ends with the session. Returns False while disconnected.
         """
-        return await self._ask(self._declare, destination)
+        return await self._call(self._declare, destination)
 
     async def withdraw(self, destination: str) -> bool:
         """Undo `declare`; return False if the session has no such registration."""
-        return await self._ask(self._withdraw, destination)
+        return await self._call(self._withdraw, destination)
 
-    async def _ask(self, question: Declaration | None, destination: str) -> bool:
-        if question is None:
+    async def _call(self, query: Declaration | None, destination: str) -> bool:
+        if query is None:
             raise InvalidSetting("This listener was created without sleep and wake declarations.")
         session = self._session
         if session is None:
             return False
-        asking = asyncio.ensure_future(session.ask(lambda connection: question(connection, destination)))
-        asking.add_done_callback(_hear_out)
+        running = asyncio.ensure_future(session.execute(lambda connection: query(connection, destination)))
+        running.add_done_callback(_retrieve_exception)
         # Shielded: interrupting the query on cancellation would leave the session's state unknown.
         try:
-            return await asyncio.shield(asking)
+            return await asyncio.shield(running)
         except (OSError, psycopg.OperationalError, TimeoutError):
             return False  # the session is lost; `run` detects that too and reconnects
 
@@ -184,11 +184,11 @@ class Listener:
         async with await self._connect() as connection:
             async with asyncio.timeout(self._times.probe_timeout_seconds):
                 await cut_when_cancelled(connection, self._open(connection))
-            async with _watched(connection, self._hear, self._times.probe_timeout_seconds) as session:
+            async with _watched(connection, self._notify, self._times.probe_timeout_seconds) as session:
                 self._session = session
                 self._connections += 1
                 self._last_error = None
-                self._heard()
+                self._record_activity()
                 if self._on_connected is not None:
                     self._on_connected()
                 try:
@@ -216,17 +216,17 @@ class Listener:
                     await session.lost.wait()
             if session.lost.is_set():
                 raise psycopg.OperationalError("the listening session was closed by the server")
-            answer = await session.ask(lambda connection: connection.execute("select 1"))
+            answer = await session.execute(lambda connection: connection.execute("select 1"))
             if is_read_only(answer.connection):
                 raise psycopg.OperationalError("the server is read-only, so no notification can arrive")
-            self._heard()
+            self._record_activity()
 
-    def _hear(self, payload: str) -> None:
-        self._heard()
+    def _notify(self, payload: str) -> None:
+        self._record_activity()
         self._on_notify(payload)
 
-    def _heard(self) -> None:
-        self._heard_at = time.monotonic()
+    def _record_activity(self) -> None:
+        self._active_at = time.monotonic()
 
 
 class _Session:
@@ -238,34 +238,34 @@ class _Session:
         self._connection = connection
         self._socket = watched_socket
         self._timeout_seconds = timeout_seconds
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self._loop = asyncio.get_running_loop()
 
     def watch(self) -> None:
         """Read pending notifications, then register the socket with the event loop."""
-        self._take()
+        self._read_notifications()
         if not self.lost.is_set():
-            self._loop.add_reader(self._socket, self._take)
+            self._loop.add_reader(self._socket, self._read_notifications)
 
-    def look_away(self) -> None:
+    def unwatch(self) -> None:
         self._loop.remove_reader(self._socket)
 
     def end(self) -> None:
         """Reject further queries and abort a running one, which would otherwise delay closing the connection."""
-        if self._turn.locked():
-            self._hang_up()
-        self.look_away()
+        if self._lock.locked():
+            self._shut_down()
+        self.unwatch()
         self.lost.set()
 
-    async def ask(self, question: Callable[[AsyncConnection], Awaitable[ResultT]]) -> ResultT:
+    async def execute(self, query: Callable[[AsyncConnection], Awaitable[ResultT]]) -> ResultT:
         """Run a query with exclusive use of the socket. A timeout ends the session."""
-        async with self._turn:
+        async with self._lock:
             if self.lost.is_set():
                 raise psycopg.OperationalError("the listening session was lost")
-            self.look_away()
-            overdue = self._loop.call_later(self._timeout_seconds, self._hang_up)
+            self.unwatch()
+            overdue = self._loop.call_later(self._timeout_seconds, self._shut_down)
             try:
-                return await question(self._connection)
+                return await query(self._connection)
             finally:
                 overdue.cancel()
                 if self._connection.closed or self.lost.is_set():
@@ -273,7 +273,7 @@ class _Session:
                 else:
                     self.watch()
 
-    def _take(self) -> None:
+    def _read_notifications(self) -> None:
         """Read the socket without blocking, and pass notifications to psycopg's handler."""
         pgconn = self._connection.pgconn
         try:
@@ -282,11 +282,11 @@ class _Session:
                 if pgconn.notify_handler is not None:
                     pgconn.notify_handler(notification)
         except psycopg.OperationalError:
-            self._hang_up()
+            self._shut_down()
 
-    def _hang_up(self) -> None:
+    def _shut_down(self) -> None:
         """Shut the socket down, so that a running query fails at once instead of waiting for a dead peer."""
-        self.look_away()
+        self.unwatch()
         self.lost.set()
         with suppress(OSError):
             self._socket.shutdown(socket.SHUT_RDWR)
@@ -294,12 +294,12 @@ class _Session:
 
 @asynccontextmanager
 async def _watched(
-    connection: AsyncConnection, hear: Callable[[str], None], timeout_seconds: float
+    connection: AsyncConnection, on_notify: Callable[[str], None], timeout_seconds: float
 ) -> AsyncGenerator[_Session]:
     """Watch the connection's socket through a duplicate descriptor, because psycopg (un)registers its own."""
 
     def handle(notification: Notify) -> None:
-        hear(notification.payload)
+        on_notify(notification.payload)
 
     connection.add_notify_handler(handle)
     with socket.socket(fileno=_duplicate(connection)) as watched_socket:
@@ -312,10 +312,10 @@ async def _watched(
             connection.remove_notify_handler(handle)
 
 
-def _hear_out(asking: asyncio.Future[bool]) -> None:
+def _retrieve_exception(running: asyncio.Future[bool]) -> None:
     """Retrieve the query's exception, since its caller may have been cancelled."""
-    if not asking.cancelled():
-        asking.exception()
+    if not running.cancelled():
+        running.exception()
 
 
 def _duplicate(connection: AsyncConnection) -> int:

@@ -88,8 +88,8 @@ class Slots:
         if limit is None:
             return False
         with _LOCK:
-            rivals = [pool for pool in _POOLS if pool.scope(limit[1]) == self.scope(limit[1])]
-            largest = max(rivals, key=lambda pool: pool.count, default=self)
+            peers = [pool for pool in _POOLS if pool.scope(limit[1]) == self.scope(limit[1])]
+            largest = max(peers, key=lambda pool: pool.count, default=self)
             if largest.count > self.count + 1:
                 largest.release_one()
             else:

@@ -38,7 +38,7 @@ def wheel_user() -> SystemUser:
     failure: Exception | None = None
     for _ in range(USER_TRIES_MAX):
         try:
-            with _turn_to_make_users():
+            with _user_creation_lock():
                 entry = _find_or_make_user()
         except (OSError, subprocess.CalledProcessError) as error:
             failure = error
@@ -52,7 +52,7 @@ def wheel_user() -> SystemUser:
 
 
 @contextmanager
-def _turn_to_make_users() -> Generator[None]:
+def _user_creation_lock() -> Generator[None]:
     """Hold a machine-wide lock, on a directory that always exists, so that no lock file is needed."""
     folder = os.open(tempfile.gettempdir(), os.O_RDONLY)
     try:

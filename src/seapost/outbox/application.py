@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from seapost.model.delivery_set import ProjectionTarget
 
 FAIR_LANES_MAX: Final = 256
-USUAL_RECEIPT: Final = ("ConsumerReceipt", "1")
-USUAL_PROJECTION_RECEIPT: Final = ("ProjectionAppliedReceipt", "1")
+DEFAULT_RECEIPT: Final = ("ConsumerReceipt", "1")
+DEFAULT_PROJECTION_RECEIPT: Final = ("ProjectionAppliedReceipt", "1")
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,8 +131,8 @@ class Application:
         for given in destinations:
             destination = Destination(given) if isinstance(given, str) else given
             member = self._member(event, destination)
-            place = (member.event_type, member.event_schema_version, member.destination)
-            known = self._members.setdefault(place, member)
+            route_key = (member.event_type, member.event_schema_version, member.destination)
+            known = self._members.setdefault(route_key, member)
             if known != member:
                 message = (
                     f"Destination {destination.name} of {member.event_type} is already routed with different options"
@@ -160,11 +160,11 @@ class Application:
         return iter(sorted(self._members.values(), key=DeliverySetMember.key))
 
     def _member(self, event: type[Event], destination: Destination) -> DeliverySetMember:
-        usual = USUAL_RECEIPT if destination.projection is None else USUAL_PROJECTION_RECEIPT
+        default_receipt = DEFAULT_RECEIPT if destination.projection is None else DEFAULT_PROJECTION_RECEIPT
         if destination.webhook or destination.publish_only:
             own = WEBHOOK_RECEIPT if destination.webhook else PUBLISH_RECEIPT
-            usual = (own.name, own.schema_version)
-        receipt_type, receipt_version = destination.receipt or usual
+            default_receipt = (own.name, own.schema_version)
+        receipt_type, receipt_version = destination.receipt or default_receipt
         types = {one.expected_receipt_type for one in self._members.values() if one.destination == destination.name}
         for option, name in (("webhook", WEBHOOK_RECEIPT.name), ("publish_only", PUBLISH_RECEIPT.name)):
             if types and (name in types) != (receipt_type == name):

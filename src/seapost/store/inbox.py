@@ -90,20 +90,20 @@ def record(connection: psycopg.Connection[Any], *, consumer: str, receipts: Sequ
     Raises:
         psycopg.errors.UniqueViolation: an event already has a receipt.
     """
-    [(moment,)] = call(connection, _RECORD, receipt_arguments(consumer, receipts))
-    return moment
+    [(timestamp,)] = call(connection, _RECORD, receipt_arguments(consumer, receipts))
+    return timestamp
 
 
 def committed_at(connection: psycopg.Connection[Any]) -> datetime:
     """The time that receipts written by this transaction carry."""
-    [(moment,)] = call(connection, _COMMITTED_AT)
-    return moment
+    [(timestamp,)] = call(connection, _COMMITTED_AT)
+    return timestamp
 
 
 async def committed_at_async(connection: psycopg.AsyncConnection[Any]) -> datetime:
     """The same as `committed_at`, on an async connection."""
-    [(moment,)] = await call_async(connection, _COMMITTED_AT)
-    return moment
+    [(timestamp,)] = await call_async(connection, _COMMITTED_AT)
+    return timestamp
 
 
 async def read(
@@ -136,8 +136,8 @@ def read_sync(
 
 def _known_at(rows: list[Row]) -> tuple[dict[UUID, KnownReceipt], datetime]:
     """Every row has the timestamp. If no receipt was known, there is one row without an event."""
-    moment: datetime = rows[0][0]
-    return {row[1]: KnownReceipt(*row[1:]) for row in rows if row[1] is not None}, moment
+    timestamp: datetime = rows[0][0]
+    return {row[1]: KnownReceipt(*row[1:]) for row in rows if row[1] is not None}, timestamp
 
 
 def receipt_arguments(consumer: str, receipts: Sequence[NewReceipt]) -> tuple[object, ...]:

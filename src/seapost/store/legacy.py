@@ -29,7 +29,7 @@ _PREPARE: Final = (
     " ('timezone', 'UTC'), ('extra_float_digits', '1'), ('bytea_output', 'hex'), ('enable_hashjoin', 'off'),"
     " ('enable_mergejoin', 'off'), ('enable_seqscan', 'off'), ('enable_bitmapscan', 'off')) as s (name, value)"
 )
-_WHOLE: Final = "select set_config('enable_hashjoin', 'on', true), set_config('enable_seqscan', 'on', true)"
+_ENABLE_FULL_SCANS: Final = "select set_config('enable_hashjoin', 'on', true), set_config('enable_seqscan', 'on', true)"
 _COLUMNS: Final = (
     "select a.attname::text from pg_catalog.pg_attribute as a"
     " where a.attrelid = pg_catalog.to_regclass(%b) and a.attnum > 0 and not a.attisdropped order by a.attnum"
@@ -126,7 +126,7 @@ class LegacyTable:
             "select count(*) from {table} as {row} where not exists (select from seapost.bootstrap_rows as r"
             " where r.migration_id = %s::int and r.legacy_key = {key}::text)"
         )
-        with _whole(connection):
+        with _full_scans(connection):
             return self._run(connection, query, (migration_id,))[0][0]
 
     def gone(self, connection: psycopg.Connection[Any], *, migration_id: int, after: str, limit: int) -> list[str]:
@@ -137,7 +137,7 @@ class LegacyTable:
             " (select from {table} as {row} where {key}::text = r.legacy_key)"
             " order by r.legacy_key limit %s::int"
         )
-        with _whole(connection):
+        with _full_scans(connection):
             return [key for (key,) in self._run(connection, query, (migration_id, after, limit))]
 
     def set_aside(self, connection: psycopg.Connection[Any], rows: Sequence[Outside], *, migration_id: int) -> None:
@@ -175,8 +175,8 @@ class LegacyTable:
 
 
 @contextmanager
-def _whole(connection: psycopg.Connection[Any]) -> Generator[None]:
+def _full_scans(connection: psycopg.Connection[Any]) -> Generator[None]:
     """Allow full scans, for a query over all rows. Batch queries must never scan the whole joined table."""
     with connection.transaction():
-        _ = call(connection, _WHOLE)
+        _ = call(connection, _ENABLE_FULL_SCANS)
         yield

@@ -59,19 +59,19 @@ def translated_cause() -> Generator[None]:
     try:
         yield
     except Exception as error:
-        said = driver_error(error)
-        ours = None if said is None else _error_for(said)
+        cause = driver_error(error)
+        ours = None if cause is None else _error_for(cause)
         if ours is None:
             raise
-        raise ours from said
+        raise ours from cause
 
 
 def _error_for(error: BaseException) -> SeapostError | None:
     """The Seapost error for a driver error; asyncpg keeps message and detail on the error, the others in `diag`."""
-    said = getattr(error, "diag", None)
-    if said is None:
+    diagnostic = getattr(error, "diag", None)
+    if diagnostic is None:
         return error_of(sqlstate_of(error), getattr(error, "message", None), getattr(error, "detail", None))
-    return error_of(sqlstate_of(error), said.message_primary, said.message_detail)
+    return error_of(sqlstate_of(error), diagnostic.message_primary, diagnostic.message_detail)
 
 
 async def append(

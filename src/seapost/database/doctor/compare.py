@@ -34,11 +34,11 @@ def _parts(name: str, expected: Parts, found: Parts) -> Iterator[Finding]:
 def _properties(subject: str, expected: Properties, found: Properties) -> Iterator[Finding]:
     for about in sorted(expected.keys() | found.keys()):
         ours, theirs = expected.get(about), found.get(about)
-        if ours != theirs and not (about == "columns" and _told_by_column(ours, theirs)):
+        if ours != theirs and not (about == "columns" and _is_reported_per_column(ours, theirs)):
             yield drift(subject, about, ours, theirs)
 
 
-def _told_by_column(expected: Json, found: Json) -> bool:
+def _is_reported_per_column(expected: Json, found: Json) -> bool:
     """Whether two column lists differ by more than order; such differences are reported per column."""
     return isinstance(expected, list) and isinstance(found, list) and set(map(str, expected)) != set(map(str, found))
 

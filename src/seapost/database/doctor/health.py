@@ -133,8 +133,8 @@ async def login_findings(connection: AsyncConnection, bundle: SchemaBundle) -> l
             text = f"role {name}, a member of {', '.join(roles)}, is a superuser: it can bypass grants and triggers"
             found.append(Finding(FindingKind.WARNING, f"role {name}", text))
         elif bundle.tree.owner in roles and len(roles) > 1:
-            works = ", ".join(one for one in roles if one != bundle.tree.owner)
-            text = f"role {name} is a member of {works} and can SET ROLE to {bundle.tree.owner}"
+            other_roles = ", ".join(one for one in roles if one != bundle.tree.owner)
+            text = f"role {name} is a member of {other_roles} and can SET ROLE to {bundle.tree.owner}"
             found.append(Finding(FindingKind.WARNING, f"role {name}", text))
     return found
 

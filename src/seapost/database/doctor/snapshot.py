@@ -82,7 +82,7 @@ async def read_snapshot(connection: AsyncConnection, bundle: SchemaBundle) -> Sn
     objects: Objects = {}
     for query in _QUERIES:
         for name, part, properties in await (await connection.execute(query, parameters)).fetchall():
-            objects.setdefault(name, {})[part] = _one_by_one(properties)
+            objects.setdefault(name, {})[part] = _flattened(properties)
     partitions: dict[str, list[Partition]] = {}
     for table, name, bound, detaching, size in await (
         await connection.execute(catalog.PARTITIONED, parameters)
@@ -93,7 +93,7 @@ async def read_snapshot(connection: AsyncConnection, bundle: SchemaBundle) -> Sn
     return Snapshot(objects, {table: tuple(known) for table, known in partitions.items()})
 
 
-def _one_by_one(properties: Properties) -> Properties:
+def _flattened(properties: Properties) -> Properties:
     """Make each grantee, option and setting a separate property, so that differences are reported individually."""
     shown: Properties = {}
     for name, value in properties.items():

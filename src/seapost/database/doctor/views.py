@@ -46,7 +46,7 @@ async def view_findings(
         if live is None:
             continue
         try:
-            wanted = await _written_by_server(connection, _statement(tree, one), live)
+            wanted = await _deparsed(connection, _statement(tree, one), live)
         except _Refused as refused:
             yield Finding(FindingKind.UNSEEN, "views", f"the definitions of views could not be compared: {refused}")
             return
@@ -68,7 +68,7 @@ def _statement(tree: SqlTree, one: SqlObject) -> str:
     raise ValueError(f"the file of {one.label} creates no view of that name")
 
 
-async def _written_by_server(connection: AsyncConnection, statement: str, live: str) -> str:
+async def _deparsed(connection: AsyncConnection, statement: str, live: str) -> str:
     """Deparse `statement`; deparse the result again to match a view that has been dumped and restored."""
     async with _temporary_view(connection, statement) as first:
         if first == live:
