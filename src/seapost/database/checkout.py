@@ -15,7 +15,7 @@ from threading import Lock
 from typing import TYPE_CHECKING, Any, Final
 
 import psycopg
-from psycopg import AsyncConnection, BaseConnection, Connection
+from psycopg import AsyncConnection, AsyncCursor, BaseConnection, Connection, Cursor
 from psycopg_pool import AsyncConnectionPool, ConnectionPool
 
 from seapost.database.cutting import cut_when_cancelled
@@ -118,7 +118,12 @@ class _Supervised:
         connector.checked_at = now
         return True
 
-    def _passed_freeze_check(self, connection: BaseConnection[Any], *, is_frozen: bool) -> bool:
+    def _passed_freeze_check(self, connection: BaseConnection[Any], result: Cursor | AsyncCursor | None) -> bool:
+        """Evaluate the result of `FROZEN`. None means that the query failed, which does not count as a freeze.
+
+        The role may be denied access to the catalog; a connection that was lost is replaced.
+        """
+        is_frozen = result is not None and result.rowcount > 0
         if is_frozen and self.connector is not None:
             self.connector.frozen_at = time.monotonic()
         return not (is_frozen or connection.closed)
@@ -181,18 +186,17 @@ class AsyncPool(AsyncConnectionPool[AsyncConnection], _Supervised):
     async def _is_current(self, connection: AsyncConnection, deadline: float) -> bool:
         if not self._is_freeze_check_due(connection):
             return True
-        autocommit, is_frozen = connection.autocommit, False
+        autocommit, result = connection.autocommit, None
         await connection.set_autocommit(True)
         try:
-            with suppress(psycopg.Error):  # a lost connection is replaced; the catalog may be closed to this role
+            with suppress(psycopg.Error):
                 async with asyncio.timeout(deadline - time.monotonic()):
-                    cursor = await cut_when_cancelled(connection, connection.execute(FROZEN, prepare=False))
-                is_frozen = cursor.rowcount > 0
+                    result = await cut_when_cancelled(connection, connection.execute(FROZEN, prepare=False))
         except TimeoutError:
             return False
         if not connection.closed:
             await connection.set_autocommit(autocommit)
-        return self._passed_freeze_check(connection, is_frozen=is_frozen)
+        return self._passed_freeze_check(connection, result)
 
     async def putconn(self, conn: AsyncConnection) -> None:
         """Return a connection."""
@@ -235,12 +239,13 @@ class SyncPool(ConnectionPool[Connection], _Supervised):
     def _is_current(self, connection: Connection) -> bool:
         if not self._is_freeze_check_due(connection):
             return True
-        autocommit, connection.autocommit, is_frozen = connection.autocommit, True, False
+        autocommit, result = connection.autocommit, None
+        connection.autocommit = True
         with suppress(psycopg.Error):
-            is_frozen = connection.execute(FROZEN, prepare=False).rowcount > 0
+            result = connection.execute(FROZEN, prepare=False)
         if not connection.closed:
             connection.autocommit = autocommit
-        return self._passed_freeze_check(connection, is_frozen=is_frozen)
+        return self._passed_freeze_check(connection, result)
 
     def putconn(self, conn: Connection) -> None:
         """Return a connection."""
