@@ -36,6 +36,7 @@ from oceanway.execution import transactions as execution
 from oceanway.gateway import documents as evidence
 from oceanway.gateway import transactions as gateway
 from oceanway.installation.layout import Database
+from oceanway.works.loop import Later, LeaseWorker
 from seapost.contracts import write_timestamp
 from seapost.database import SyncPool
 from seapost.telemetry.logging import get_logger
@@ -121,41 +122,52 @@ class _Run:
         return attempts.eligibility_fact(self.attempt, outcome, finalized_at=self.now)
 
 
-class Forwarder:
+class Forwarder(LeaseWorker[_Run, _Run]):
     """The API's background work. Any number of forwarders can run at once."""
 
     def __init__(self, pools: Mapping[Database, SyncPool], *, lease: timedelta) -> None:
+        super().__init__()
         self._pools = pools
         self._lease = lease
 
-    def step(self, limit: int) -> int:
-        """Forward up to `limit` runs, and return how many there were."""
+    def claim(self, limit: int) -> list[_Run]:
+        """Lease the runs that are due."""
         with self._transaction(Database.BILLING) as connection:
             rows = call(connection, "forward_claim_v1", limit, self._lease)
-        if rows:
-            now = write_timestamp(datetime.now(UTC))
-            route = evidence.route_snapshot(DEPLOYMENT, DEPLOYMENT, [], captured_at=now)
-            self._forward_or_split([_Run(route, now, **row) for row in rows])
-        return len(rows)
+        now = write_timestamp(datetime.now(UTC))
+        route = evidence.route_snapshot(DEPLOYMENT, DEPLOYMENT, [], captured_at=now)
+        return [_Run(route, now, **row) for row in rows]
+
+    def evaluate(self, works: Sequence[_Run], now: str) -> Sequence[_Run]:
+        """A run needs no reads: its documents follow from the stored row."""
+        _ = now
+        return works
+
+    def write(self, outcomes: Sequence[_Run]) -> None:
+        """Pass the runs to the services, and record that."""
+        self._forward(outcomes)
+        self._finish(outcomes, None)
+
+    def write_failed(self, outcome: _Run, error: Exception) -> Later[_Run]:
+        """Retry the run after any error."""
+        _log.error("forward_failed", run_id=outcome.id, exc_info=error)
+        return Later(outcome, type(error).__name__)
+
+    def retry(self, later: Sequence[Later[_Run]]) -> None:
+        """Store the errors. The leases stay, as the retry delay."""
+        for one in later:
+            self._finish([one.work], one.reason)
+
+    def is_outage(self, error: Exception) -> bool:
+        """Timeouts and deadlocks count too, because clients can see the error of a run."""
+        return isinstance(error, psycopg.OperationalError | psycopg.errors.ReadOnlySqlTransaction)
 
     def purge(self, limit: int) -> int:
         """Delete up to `limit` expired idempotency keys."""
         with self._transaction(Database.BILLING) as connection:
             return call(connection, "request_purge_v1", limit)[0]["value"]
 
-    def _forward_or_split(self, runs: Sequence[_Run]) -> None:
-        failure = None
-        try:
-            self._forward(runs)
-        except (psycopg.OperationalError, psycopg.errors.ReadOnlySqlTransaction):
-            raise
-        except Exception as error:  # noqa: BLE001 - one bad run must not hold up the others
-            if len(runs) > 1:
-                for run in runs:
-                    self._forward_or_split([run])
-                return
-            failure = type(error).__name__
-            _log.error("forward_failed", run_id=runs[0].id, exc_info=error)
+    def _finish(self, runs: Sequence[_Run], failure: str | None) -> None:
         with self._transaction(Database.BILLING) as connection:
             call(connection, "forward_finish_v1", [run.id for run in runs], [run.revision for run in runs], failure)
 
