@@ -1,15 +1,12 @@
-"""`oceanway`: reads the command line, runs one command, and turns whatever happens into an exit code (F85).
+"""The commands of the `oceanway` program.
 
-Each command loads what it needs when it runs, so that a process of one owner never loads another one's code.
+Each command imports what it needs when it runs, so that one owner's process never loads another owner's code.
 """
 
 from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
-from typing import Annotated
-
-import typer
 
 from oceanway.cli.commands import (
     bench,
@@ -29,35 +26,13 @@ from oceanway.cli.commands import (
 )
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.failures import failure_of
-from seapost.runtime.cli import leave, run_program, write_stdout
+from seapost.runtime.cli import leave, new_program, run_program
 
-app = typer.Typer(
-    name="oceanway",
-    help="A metering and billing pipeline for prepaid usage, built on Seapost.",
-    epilog="OCEANWAY_… variables override the TOML settings file. The CLI reference lists the exit codes.",
-    no_args_is_help=True,
-    rich_markup_mode="markdown",
-    add_completion=False,
-    pretty_exceptions_enable=False,
-    context_settings={"help_option_names": ["-h", "--help"]},
+app = new_program(
+    "oceanway",
+    "A metering and billing pipeline for prepaid usage, built on Seapost.",
+    "OCEANWAY_… variables override the TOML settings file.",
 )
-
-
-def _version(asked: bool) -> None:
-    if asked:
-        from seapost.telemetry.metrics import release  # noqa: PLC0415 - for this option alone
-
-        write_stdout(f"oceanway {release()}\n")
-        raise typer.Exit
-
-
-@app.callback()
-def _root(
-    version: Annotated[
-        bool, typer.Option("--version", callback=_version, is_eager=True, help="Show the version and exit.")
-    ] = False,
-) -> None:
-    pass
 
 
 app.command("up")(up.up)

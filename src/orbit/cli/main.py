@@ -1,12 +1,9 @@
-"""The `orbit` program: parses the command line, runs one command and maps the outcome to an exit code (F85)."""
+"""The commands of the `orbit` program."""
 
 from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
-from typing import Annotated
-
-import typer
 
 from orbit.cli.commands import (
     bench,
@@ -27,34 +24,13 @@ from orbit.cli.commands import (
 )
 from orbit.cli.exit_codes import ExitCode
 from orbit.cli.failures import failure_of
-from seapost.runtime.cli import leave, run_program, write_stdout
-from seapost.telemetry.metrics import release
+from seapost.runtime.cli import leave, new_program, run_program
 
-app = typer.Typer(
-    name="orbit",
-    help="A task queue on PostgreSQL with durable subscriptions to task results.",
-    epilog="Select the database with --dsn or ORBIT_DATABASE_URL. The CLI reference lists the exit codes.",
-    no_args_is_help=True,
-    rich_markup_mode="markdown",
-    add_completion=False,
-    pretty_exceptions_enable=False,
-    context_settings={"help_option_names": ["-h", "--help"]},
+app = new_program(
+    "orbit",
+    "A task queue on PostgreSQL with durable subscriptions to task results.",
+    "Select the database with --dsn or ORBIT_DATABASE_URL.",
 )
-
-
-def _version(asked: bool) -> None:
-    if asked:
-        write_stdout(f"orbit {release()}\n")
-        raise typer.Exit
-
-
-@app.callback()
-def _root(
-    version: Annotated[
-        bool, typer.Option("--version", callback=_version, is_eager=True, help="Show the version and exit.")
-    ] = False,
-) -> None:
-    pass
 
 
 app.command("dev")(dev.dev)

@@ -1,6 +1,6 @@
-"""`seapost`: reads the command line, runs one command, and turns whatever happens into an exit code (F85).
+"""The commands of the `seapost` program.
 
-Only the module of the command that is asked for is loaded: the others would double the time to start.
+Only the requested command's module is imported; importing all of them would double the start-up time.
 """
 
 from __future__ import annotations
@@ -8,14 +8,13 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 from importlib import import_module
-from typing import Annotated, Final
+from typing import Final
 
 import typer
 
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.failures import failure_of
-from seapost.runtime.cli.output import write_stdout
-from seapost.runtime.cli.program import leave, run_program
+from seapost.runtime.cli.program import leave, new_program, run_program
 
 COMMANDS: Final = (
     "demo",
@@ -46,36 +45,13 @@ COMMANDS: Final = (
 """In the order of the help. Each is a module of `commands`, with a function of its name, or an `app` of several."""
 
 
-def _version(asked: bool) -> None:
-    if asked:
-        from seapost.telemetry.metrics import release  # noqa: PLC0415 - for this option alone
-
-        write_stdout(f"seapost {release()}\n")
-        raise typer.Exit
-
-
-def _root(
-    version: Annotated[
-        bool, typer.Option("--version", callback=_version, is_eager=True, help="Show the version and exit.")
-    ] = False,
-) -> None:
-    pass
-
-
 def program(commands: Sequence[str] = COMMANDS) -> typer.Typer:
     """The program with these commands."""
-    app = typer.Typer(
-        name="seapost",
-        help="A transactional outbox and inbox for PostgreSQL.",
-        epilog="Flags override SEAPOST_* environment variables, which override the settings file. "
-        "The CLI reference lists the exit codes.",
-        no_args_is_help=True,
-        add_completion=False,
-        rich_markup_mode="markdown",  # reflows docstring paragraphs to the terminal's width
-        pretty_exceptions_enable=False,
-        context_settings={"help_option_names": ["-h", "--help"]},
+    app = new_program(
+        "seapost",
+        "A transactional outbox and inbox for PostgreSQL.",
+        "Flags override SEAPOST_* environment variables, which override the settings file.",
     )
-    _ = app.callback()(_root)
     for name in commands:
         module = import_module(f"seapost.cli.commands.{name}")
         if hasattr(module, "app"):

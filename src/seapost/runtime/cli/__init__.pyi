@@ -3,7 +3,7 @@ from .failures import Failure, failure_of
 from .findings import AuditOption, examination_blocks
 from .options import JsonOption, LogLevelOption
 from .output import Block, Fields, Output, Table, inert, rendered, write_stderr, write_stdout
-from .program import leave, run_program
+from .program import leave, new_program, run_program
 
 __all__ = [
     "AuditOption",
@@ -19,6 +19,7 @@ __all__ = [
     "failure_of",
     "inert",
     "leave",
+    "new_program",
     "rendered",
     "run_program",
     "write_stderr",

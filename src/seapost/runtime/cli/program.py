@@ -1,6 +1,6 @@
-"""What every program of this project does around its commands: run one, and turn whatever happens into an exit code.
+"""The entry point that `seapost`, `orbit` and `oceanway` share: runs one command and maps its end to an exit code.
 
-A person meets one line and never a traceback; a program meets an exit code and, with `--json`, one document (F85).
+A failure prints one line and no traceback; with `--json` it also prints one document (F85).
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import sys
 import traceback
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Final, NoReturn
+from typing import Annotated, Final, NoReturn
 
 import typer
 from typer.main import get_command
@@ -24,6 +24,38 @@ INTERRUPTED: Final = 130
 """The three exit codes that mean the same in every program."""
 
 
+def new_program(name: str, summary: str, epilog: str) -> typer.Typer:
+    """Return a program with `--help` and `--version`, to which the caller adds its commands."""
+    app = typer.Typer(
+        name=name,
+        help=summary,
+        epilog=f"{epilog} The CLI reference lists the exit codes.",
+        no_args_is_help=True,
+        add_completion=False,
+        rich_markup_mode="markdown",  # reflows docstring paragraphs to the terminal's width
+        pretty_exceptions_enable=False,
+        context_settings={"help_option_names": ["-h", "--help"]},
+    )
+    _ = app.callback()(_root)
+    return app
+
+
+def _version(context: typer.Context, asked: bool) -> None:
+    if asked:
+        from seapost.telemetry.metrics import release  # noqa: PLC0415 - for this option alone
+
+        write_stdout(f"{context.command.name} {release()}\n")
+        raise typer.Exit
+
+
+def _root(
+    version: Annotated[
+        bool, typer.Option("--version", callback=_version, is_eager=True, help="Show the version and exit.")
+    ] = False,
+) -> None:
+    pass
+
+
 def run_program(
     app: typer.Typer, name: str, arguments: Sequence[str], failure_of: Callable[[BaseException], Failure]
 ) -> int:
@@ -31,9 +63,9 @@ def run_program(
 
     Args:
         app: the commands.
-        name: the program's name, which opens each line of standard error.
+        name: the program's name, which prefixes each line on standard error.
         arguments: the command line without the program.
-        failure_of: what to tell about an exception.
+        failure_of: maps an exception to its message and exit code.
     """
     try:
         answer = get_command(app).main(args=list(arguments), prog_name=name, standalone_mode=False)
@@ -42,14 +74,14 @@ def run_program(
         _silence_stdout()
         return DONE
     except SystemExit as exit_:
-        if isinstance(exit_.__context__, BrokenPipeError):  # the help text met a closed pipe
+        if isinstance(exit_.__context__, BrokenPipeError):  # the help text was written to a closed pipe
             _silence_stdout()
             return DONE
         return DONE if exit_.code in {None, 0} else FAILED
     except (KeyboardInterrupt, typer.Abort):
         write_stderr(f"{name}: interrupted")
         return INTERRUPTED
-    except BaseException as error:  # noqa: BLE001 - the border of the program: a person must not meet a traceback
+    except BaseException as error:  # noqa: BLE001 - report every failure without a traceback
         return _report(name, error, failure_of(error), as_json="--json" in arguments)
     if answer == INTERRUPTED:
         write_stderr(f"{name}: interrupted")
@@ -57,7 +89,7 @@ def run_program(
 
 
 def leave(code: int) -> NoReturn:
-    """End the process; what a library left unflushed must not change the exit code at the very end."""
+    """Exit the process. A failure to flush standard output at shutdown does not replace a non-zero code."""
     if code != DONE:
         _silence_stdout()
     sys.exit(code)
@@ -68,12 +100,12 @@ def _report(name: str, error: BaseException, failure: Failure, *, as_json: bool)
         traceback.print_exception(error)
     write_stderr(f"{name}: {failure.message}")
     if as_json:
-        with suppress(Exception):  # the exit code already tells; a lost output changes nothing more
+        with suppress(Exception):  # the exit code reports the failure even if this output is lost
             write_stdout(to_json(failure.to_json()) + "\n")
     return int(failure.code)
 
 
 def _silence_stdout() -> None:
-    """Let the interpreter's last flush go nowhere instead of failing."""
+    """Redirect standard output to the null device, so that the interpreter's final flush cannot fail."""
     with suppress(OSError, ValueError):
         os.dup2(os.open(os.devnull, os.O_WRONLY), 1)
