@@ -8,10 +8,10 @@ from fastapi.exceptions import RequestValidationError
 from starlette.exceptions import HTTPException
 
 from oceanway.api.keys import find_key
-from oceanway.api.problems import MEDIA_TYPE, REJECTIONS, problem, problem_of
+from oceanway.api.problems import REJECTIONS, problem, problem_of
 from oceanway.api.routes import router
 from seapost.database import SyncPool, is_read_only
-from seapost.server import TITLES, Refusal
+from seapost.server import TITLES, Refusal, problem_response
 
 
 def create_app(pool: SyncPool) -> FastAPI:
@@ -55,4 +55,4 @@ async def _respond(_request: Request, error: Exception) -> Response:
             found, headers = problem(503, "The database is read-only."), {"retry-after": "1"}
         case _:
             found = problem_of(error) if isinstance(error, REJECTIONS) else problem(500)
-    return Response(found.model_dump_json(exclude_none=True), found.status, headers, MEDIA_TYPE)
+    return problem_response(found.model_dump(exclude_none=True), headers)

@@ -1,4 +1,4 @@
-"""Maps errors to problem details (RFC 9457)."""
+"""The HTTP status and problem type of each error."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ from typing import Final
 from oceanway.client.models import Problem
 from oceanway.contracts.errors import InvalidArgument, NotCovered, NotFound, OwnerConflict
 
-MEDIA_TYPE: Final = "application/problem+json"
 DETAIL_LENGTH_MAX: Final = 500
 TITLES: Final = {
     400: "Malformed request",

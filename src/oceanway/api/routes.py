@@ -9,12 +9,12 @@ from fastapi import APIRouter, Query, Response, Security
 from fastapi.security import HTTPBearer
 from pydantic import BeforeValidator
 
-from oceanway.api import accounts, problems, records, runs, statements
+from oceanway.api import accounts, records, runs, statements
 from oceanway.api.requests import AuthenticatedRoute, Manager, Meter, Reader
 from oceanway.client import models
 from oceanway.client.models import Id
 
-_PROBLEM: Final = {problems.MEDIA_TYPE: {"schema": {"$ref": "#/components/schemas/Problem"}}}
+_PROBLEM: Final = {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
 
 router: Final = APIRouter(
     prefix="/v1",

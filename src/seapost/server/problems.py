@@ -1,9 +1,11 @@
-"""Errors of the endpoint itself, as problem details (RFC 9457): a stable type, a sentence, never a stack trace."""
+"""Problem details (RFC 9457): the error response of all three packages, and the receiver's own problem types."""
 
 from __future__ import annotations
 
+import json
+from collections.abc import Mapping
 from http import HTTPStatus
-from typing import Final
+from typing import Any, Final
 
 from pydantic import BaseModel, ConfigDict, Field
 from starlette.responses import JSONResponse
@@ -41,6 +43,13 @@ class Problem(BaseModel):
     reference: str | None = Field(default=None, description="opaque id of a log record")
 
 
+class _ProblemResponse(JSONResponse):
+    media_type = MEDIA_TYPE
+
+    def render(self, content: object) -> bytes:
+        return json.dumps(content, separators=(",", ":")).encode()  # ASCII, because a detail may quote a lone surrogate
+
+
 def problem(
     status: int,
     name: str,
@@ -53,9 +62,12 @@ def problem(
     document = Problem(
         type=f"urn:seapost:problem:{name}", title=TITLES[name], status=status, detail=detail, reference=reference
     )
-    return JSONResponse(
-        document.model_dump(exclude_none=True), status_code=status, media_type=MEDIA_TYPE, headers=headers
-    )
+    return problem_response(document.model_dump(exclude_none=True), headers)
+
+
+def problem_response(members: Mapping[str, Any], headers: Mapping[str, str] | None = None) -> JSONResponse:
+    """The HTTP response for a problem document, with the status that the document names."""
+    return _ProblemResponse(members, members["status"], headers)
 
 
 def problem_of_status(status: int, headers: dict[str, str] | None = None) -> JSONResponse:

@@ -15,7 +15,8 @@ from uuid_utils import uuid7
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.store.answer import Answer
-from orbit.wire.problems import MEDIA_TYPE, problem_of
+from orbit.wire.problems import problem_of
+from seapost.server import problem_response
 
 REQUEST_ID: Final = "Orbit-Request-Id"
 REPLAYED: Final = "Idempotency-Replayed"
@@ -90,8 +91,7 @@ def problem(scope: Scope, error: OrbitError, headers: Mapping[str, str] | None =
         given["Retry-After"] = str(_RETRY_AFTER_SECONDS[error.code])
     if error.code in _UNREAD_BODY:
         given["Connection"] = "close"
-    members = problem_members(scope, error)
-    return Response(json.dumps(members), members["status"], given, MEDIA_TYPE)
+    return problem_response(problem_members(scope, error), given)
 
 
 def problem_members(scope: Scope, error: OrbitError) -> dict[str, Any]:
