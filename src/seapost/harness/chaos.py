@@ -9,7 +9,7 @@ from collections.abc import Callable, Generator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from seapost.harness.supervisor import Supervisor
+from seapost.harness.supervisor import DemoFailed, Supervisor
 
 __all__ = ["KILL", "ChaosLoop", "Deadline", "Fault", "Incident", "Steps", "schedule", "until"]
 
@@ -96,8 +96,12 @@ class ChaosLoop(ABC):
             yield from self._inject(fault)
 
     def _kill(self, name: str, effect: str = "") -> None:
-        if self._supervisor.kill(name):
-            self._note(KILL, name, effect)
+        """A run with fewer kills than planned must not pass as one that survived them."""
+        if not self._supervisor.kill(name):
+            self._supervisor.tend()  # restarts a process that has just exited
+            if not self._supervisor.kill(name):
+                raise DemoFailed(f"{name} was not running, so its planned kill could not be injected")
+        self._note(KILL, name, effect)
 
     def _note(self, what: str, target: str, effect: str) -> None:
         self.incidents.append(Incident(time.monotonic() - self._started, what, target, effect))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from types import SimpleNamespace
 from typing import cast
 
 import pytest
@@ -79,3 +80,11 @@ def test_evidence_holds_only_without_any_defect(wrong: str) -> None:
     broken = Evidence(cast("Audited", Figures(**{wrong: 1})), kills=12)
     assert not broken.holds
     assert f"{wrong}=1" in broken.line()
+
+
+def test_a_demo_fails_if_a_planned_kill_cannot_be_injected() -> None:
+    """Otherwise a run without any kill could exit with 0."""
+    stopped = SimpleNamespace(kill=lambda _name: False, tend=lambda: None)
+    chaos = Chaos([Fault(0, KILL, NAMES[0])], cast("Supervisor", stopped), list)
+    with pytest.raises(DemoFailed, match=NAMES[0]):
+        chaos.tend()
