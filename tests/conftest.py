@@ -24,7 +24,7 @@ pytest_plugins = [
     "tests.orbit.kit.schema_histories",
     "tests.orbit.kit.sdk_flavours",
     "tests.kit.pgbouncer",
-    "tests.kit.sampling",
+    "tests.kit.suites",
     "tests.kit.sessions",
     "tests.kit.sql_files",
     "tests.kit.trace",

@@ -57,10 +57,19 @@ def _command_faults(text):
             yield f"{match[1]}: {fault}"
 
 
+def _make_fault(words):
+    rules = "".join((ROOT / name).read_text(encoding="utf-8") for name in ("Makefile", "tasks.mk"))
+    what = next((word.removeprefix("WHAT=") for word in words if word.startswith("WHAT=")), None)
+    pattern = rf"^{words[0]}:"
+    if what and what != "list":
+        pattern = rf"^{what}-demo:" if words[0] == "demo" else rf"^(test-|bench-)?{what}:.*##{words[0]} "
+    return None if re.search(pattern, rules, re.MULTILINE) else "unknown target"
+
+
 def _fault(line, *, complete):
     name, *words = line
     if name == "make":
-        return None if f"\n{words[0]}:" in (ROOT / "Makefile").read_text(encoding="utf-8") else "unknown target"
+        return _make_fault(words)
     command = _programs()[name]
     while words and hasattr(command, "commands") and not words[0].startswith("-"):
         command = command.commands.get(words.pop(0))

@@ -2,39 +2,14 @@
 
 from __future__ import annotations
 
-import ast
-import shutil
-from functools import cache
 from pathlib import Path
 
 import pytest
 
-from tests.mutants.catalogue import ROOT, SOURCE, Mutant, StaleMutant, load
+from tests.mutants.catalogue import SOURCE, Mutant, StaleMutant, load
 from tests.mutants.verdict import judge
 
 MUTANTS = load()
-
-
-@cache
-def _functions(file: str) -> frozenset[str]:
-    """The names of a file's functions; many mutants share a file."""
-    tree = ast.parse((ROOT / file).read_text(encoding="utf-8"))
-    return frozenset(node.name for node in ast.walk(tree) if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef))
-
-
-@pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
-def test_a_mutant_fits_its_file_and_names_tests_that_exist(mutant: Mutant, tmp_path: Path) -> None:
-    """Its text stands exactly once, the result still parses, and its killers are real."""
-    copy = tmp_path / mutant.file
-    copy.parent.mkdir(parents=True)
-    shutil.copy(SOURCE / mutant.file, copy)
-    mutant.apply(tmp_path)
-    assert copy.read_text(encoding="utf-8") != (SOURCE / mutant.file).read_text(encoding="utf-8")
-    if copy.suffix == ".py":
-        ast.parse(copy.read_text(encoding="utf-8"))
-    for killer in mutant.killers:
-        file, _, test = killer.partition("::")
-        assert test.partition("[")[0] in _functions(file), f"{mutant.name}: no test {killer}"
 
 
 def test_the_catalogue_holds_enough_and_no_name_twice() -> None:

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 import pglast
-import pytest
+from pglast.parser import ParseError
 
-from tests.kit.tree import ROOT, SQL_ROOTS, SqlObject, sql_files, sql_objects
+from tests.kit.tree import ROOT, SQL_ROOTS, sql_files, sql_objects
 
 FUNCTIONS = sql_objects("function", *SQL_ROOTS)
 SQL_FILES = sql_files(*SQL_ROOTS)
+TEXTS = {path.relative_to(ROOT / "src").as_posix(): path.read_text(encoding="utf-8") for path in SQL_FILES}
+COLUMNS_MAX = 120
 HEADER_LINE = re.compile(r"-- \S")
 
 
@@ -30,8 +31,11 @@ def _header(text: str) -> list[str]:
     return lines
 
 
-def _named(path: Path) -> str:
-    return path.relative_to(ROOT / "src").as_posix()
+def _syntax_error(parse, text):
+    try:
+        return None if parse(text) else "is empty"
+    except ParseError as error:
+        return str(error)
 
 
 def test_there_is_sql_to_check() -> None:
@@ -39,39 +43,47 @@ def test_there_is_sql_to_check() -> None:
     assert len(SQL_FILES) > len(FUNCTIONS) > 0
 
 
-@pytest.mark.parametrize("path", SQL_FILES, ids=_named)
-def test_statements_parse(path: Path) -> None:
-    """PostgreSQL's own parser accepts every statement of the file."""
-    assert pglast.parse_sql(path.read_text(encoding="utf-8"))
+def test_statements_parse() -> None:
+    """PostgreSQL's own parser accepts every statement of every file."""
+    assert not {name: error for name, text in TEXTS.items() if (error := _syntax_error(pglast.parse_sql, text))}
 
 
-@pytest.mark.parametrize("function", FUNCTIONS, ids=str)
-def test_function_body_parses(function: SqlObject) -> None:
-    """PL/pgSQL's own parser accepts the body, which the statement parser sees only as a string."""
-    if "language plpgsql" in function.text:
-        assert pglast.parse_plpgsql(_without_catalog(function.text))
-    else:
-        assert "language sql" in function.text
+def test_function_bodies_parse() -> None:
+    """PL/pgSQL's own parser accepts each body, which the statement parser sees only as a string."""
+    bodies = {str(one): _without_catalog(one.text) for one in FUNCTIONS if "language plpgsql" in one.text}
+    assert not {name: error for name, text in bodies.items() if (error := _syntax_error(pglast.parse_plpgsql, text))}
+    assert not [str(one) for one in FUNCTIONS if str(one) not in bodies and "language sql" not in one.text]
 
 
-@pytest.mark.parametrize("path", SQL_FILES, ids=_named)
-def test_file_opens_with_its_purpose(path: Path) -> None:
-    """The file opens with a comment that says what it is for."""
-    header = _header(path.read_text(encoding="utf-8"))
-    assert header
-    assert HEADER_LINE.match(header[0])
+def test_files_open_with_their_purpose() -> None:
+    """Each file opens with a comment that says what it is for."""
+    assert not [name for name, text in TEXTS.items() if not HEADER_LINE.match(text)]
 
 
-@pytest.mark.parametrize("function", FUNCTIONS, ids=str)
-def test_function_names_its_locks_and_errors(function: SqlObject) -> None:
+def test_functions_name_their_locks_and_errors() -> None:
     """The header of a function has a line for the locks it takes, in order, and one for the errors it raises."""
-    header = "\n".join(_header(function.text))
-    assert re.search(r"^-- Locks: \S", header, re.MULTILINE)
-    assert re.search(r"^-- Errors: \S", header, re.MULTILINE)
+    assert not [
+        f"{one}: {label}"
+        for one in FUNCTIONS
+        for label in ("Locks", "Errors")
+        if not any(re.match(rf"-- {label}: \S", line) for line in _header(one.text))
+    ]
 
 
-@pytest.mark.parametrize("function", FUNCTIONS, ids=str)
-def test_definer_pins_its_search_path(function: SqlObject) -> None:
+def test_definers_pin_their_search_path() -> None:
     """A function that runs with its owner's rights resolves names in `pg_catalog` first, never in a caller's schema."""
-    if "security definer" in function.text:
-        assert re.search(r"^set search_path = pg_catalog, (?:seapost, )?pg_temp$", function.text, re.MULTILINE)
+    pinned = re.compile(r"^set search_path = pg_catalog, (?:seapost, )?pg_temp$", re.MULTILINE)
+    assert not [str(one) for one in FUNCTIONS if "security definer" in one.text and not pinned.search(one.text)]
+
+
+def test_lines_are_narrow() -> None:
+    """No line has more than 120 columns, except in released migrations, which cannot be edited."""
+    listings = (ROOT / "tests/compat/surface").glob("*/migrations.txt")
+    released = "".join(path.read_text(encoding="utf-8") for path in listings)
+    assert not [
+        f"{name}:{number}"
+        for name, text in TEXTS.items()
+        if f"{name}:" not in released
+        for number, line in enumerate(text.splitlines(), start=1)
+        if len(line) > COLUMNS_MAX
+    ]

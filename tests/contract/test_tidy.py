@@ -1,24 +1,23 @@
-"""The house is tidy: small files and functions, names that tell where a thing is, nothing from one machine."""
+"""Lint rules for the repository: sizes, names, current mutants, and no machine paths."""
 
 from __future__ import annotations
 
 import ast
 import re
+import shutil
 from itertools import groupby
 from pathlib import Path
-
-import pytest
 
 from tests.kit.tree import (
     ROOT,
     SQL_ROOTS,
-    SqlObject,
     python_files,
     relative,
     sql_files,
     sql_objects,
     tracked_files,
 )
+from tests.mutants.catalogue import SOURCE, StaleMutant, load
 
 FUNCTIONS = sql_objects("function", *SQL_ROOTS)
 VIEWS = sql_objects("view", *SQL_ROOTS)
@@ -139,10 +138,9 @@ def test_no_module_is_named_after_nothing() -> None:
     assert not named
 
 
-@pytest.mark.parametrize("sql_object", [*FUNCTIONS, *VIEWS], ids=str)
-def test_sql_object_is_named_after_its_file(sql_object: SqlObject) -> None:
+def test_sql_objects_are_named_after_their_files() -> None:
     """A file under functions/ or views/ creates exactly one object, and folder and file spell its name."""
-    assert sql_object.names == [sql_object.expected_name]
+    assert not {str(one): one.names for one in [*FUNCTIONS, *VIEWS] if one.names != [one.expected_name]}
 
 
 def test_a_version_is_never_skipped() -> None:
@@ -164,3 +162,28 @@ def test_nothing_belongs_to_one_machine() -> None:
             continue
         named += [f"{relative(path)}: {match[0]}" for match in FOREIGN.finditer(text)]
     assert not named
+
+
+def test_mutants_fit_their_files(tmp_path: Path) -> None:
+    """The text that a mutant replaces occurs exactly once, and the result differs and still parses."""
+    stale = []
+    for mutant in load():
+        copy = tmp_path / mutant.file
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(SOURCE / mutant.file, copy)
+        try:
+            mutant.apply(tmp_path)
+        except StaleMutant as error:
+            stale.append(str(error))
+            continue
+        assert copy.read_bytes() != (SOURCE / mutant.file).read_bytes(), mutant.name
+        if copy.suffix == ".py":
+            ast.parse(copy.read_text(encoding="utf-8"), mutant.name)
+    assert not stale, "\n".join(stale)
+
+
+def test_mutants_name_tests_that_exist() -> None:
+    """Each test that should detect a mutant is defined in the file that the catalogue names."""
+    killers = {killer.partition("[")[0] for mutant in load() for killer in mutant.killers}
+    files = {killer.partition("::")[0] for killer in killers}
+    assert not killers - {f"{file}::{name}" for file in files for name, _ in _function_lines(ROOT / file)}

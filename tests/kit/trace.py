@@ -82,11 +82,11 @@ def _marked(item: pytest.Item) -> Iterator[str]:
 
 
 def main(arguments: list[str]) -> int:
-    """Write the trace page from one result file; return 1 when something claimed is not proved."""
-    if len(arguments) != 1:
-        print("usage: python -m tests.kit.trace RESULT.json", file=sys.stderr)  # noqa: T201
+    """Write the trace page from the result files; return 1 when something claimed is not proved."""
+    if not arguments:
+        print("usage: python -m tests.kit.trace RESULT.json...", file=sys.stderr)  # noqa: T201
         return 2
-    evidence = Evidence.read(Path(arguments[0]))
+    evidence = Evidence.read(*map(Path, arguments))
     specification = load_specification()
     scope: Scope = load_scope()
     REPORT.parent.mkdir(parents=True, exist_ok=True)

@@ -33,11 +33,11 @@ class Evidence:
     outcomes: dict[str, dict[str, frozenset[str]]]
 
     @classmethod
-    def read(cls, result: Path) -> Evidence:
-        """Read the file that `--trace-json` wrote."""
-        content = cast("_Result", json.loads(result.read_text(encoding="utf-8")))
+    def read(cls, *results: Path) -> Evidence:
+        """Read the files that `--trace-json` wrote."""
+        runs = [cast("_Result", json.loads(result.read_text(encoding="utf-8"))) for result in results]
         found: defaultdict[str, defaultdict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
-        for name, test in content["tests"].items():
+        for name, test in (entry for run in runs for entry in run["tests"].items()):
             for requirement in test["req"]:
                 found[requirement][name.split("[", 1)[0]].add(test["outcome"])
         return cls({key: {name: frozenset(seen) for name, seen in tests.items()} for key, tests in found.items()})

@@ -11,7 +11,7 @@ import pytest
 from oceanway.demo.chaos import HOLDER, Chaos, make_plan
 from oceanway.demo.report import Audited, Evidence
 from seapost.harness.chaos import KILL, Fault
-from seapost.harness.supervisor import Supervisor
+from seapost.harness.supervisor import DemoFailed, Supervisor
 
 NAMES = [f"worker-{number}" for number in range(5)]
 

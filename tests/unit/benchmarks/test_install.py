@@ -14,7 +14,8 @@ def test_a_failed_installation_is_tried_again(tmp_path, pip, npm, is_done):
     """The real Makefile and script, with installers that only exit."""
     for folder in ("benchmarks/systems", "requirements"):
         shutil.copytree(ROOT / folder, tmp_path / folder)
-    shutil.copy(ROOT / "Makefile", tmp_path)
+    for name in ("Makefile", "tasks.mk"):
+        shutil.copy(ROOT / name, tmp_path)
     programs = tmp_path / "build/bench-venv/bin"
     programs.mkdir(parents=True)
     for name, code in (("python", pip), ("npm", npm)):

@@ -1,0 +1,188 @@
+# The targets behind `make demo`, `make verify`, `make bench` and `make generate`. Each can also be named directly.
+# A description after `##verify` or `##bench` puts a target into that command's list.
+
+MUTANTS ?=
+ROUNDS ?=
+SEEDS ?= 200
+FAULT ?=
+OPERATIONS ?= 100000
+KILLS ?= 200
+FAULTS ?= 10000
+EVENTS ?= 1000000
+
+TESTED := $(shell find src tests examples benchmarks docs/spec -name '*.py' -o -name '*.sql' -o -name '*.toml' -o -name '*.json' 2>/dev/null)
+
+# Database tests that another server cannot change: those of files, of the demo and of their own servers.
+ABOUT_NO_SERVER := archive/test_places.py archive/test_verify.py examples test_embedded.py test_system_user.py testing
+
+# Each layer's main path; no fault injection, demos or documentation.
+QUICK_TESTS := tests/compat/test_surface.py \
+	$(addprefix tests/unit/,contracts dispatcher inbox server transport) \
+	$(addprefix tests/db/,delivery/test_claim.py delivery/test_acknowledge.py runtime test_projection_rebuild.py) \
+	tests/conformance/test_sqlalchemy.py tests/oceanway/e2e/test_settlement_chain.py tests/orbit/e2e/test_conformance.py
+
+LOWEST := build/lowest
+# At least one real use of every library that users install.
+LOWEST_TESTS := tests/durability tests/compat/test_dependencies.py tests/compat/test_stored_data.py tests/conformance/test_append.py \
+	tests/conformance/test_django.py tests/conformance/test_sqlalchemy.py tests/db/archive/test_places.py \
+	tests/db/test_sessions_and_pools.py tests/db/test_alembic.py tests/e2e/test_django_app.py \
+	tests/db/inbox/test_quick_replies.py tests/db/test_spans.py tests/nats/test_command.py \
+	tests/db/runtime tests/db/testing tests/orbit/contract/test_event_socket.py \
+	tests/orbit/e2e/test_conformance.py tests/orbit/e2e/test_http_problems.py \
+	$(addprefix tests/unit/,cli console contracts server telemetry transport)
+
+$(LOWEST)/.installed: requirements/lowest.txt pyproject.toml | $(BIN)/python
+	@$(BIN)/python -c 'import sys; sys.exit(sys.version_info >= (3, 13) and "The lowest versions have wheels for Python 3.11 and 3.12 only")'
+	@echo "setting up $(LOWEST)"
+	@$(BIN)/python -m venv --clear $(LOWEST)
+	@$(LOWEST)/bin/pip -qq install --no-compile --require-hashes --no-deps --only-binary :all: -r requirements/lowest.txt
+	@$(LOWEST)/bin/pip -qq install --no-deps --no-build-isolation --editable .
+	@touch $@
+
+build/.rivals: requirements/bench.txt benchmarks/systems/node/package.json benchmarks/systems/install
+	@echo "installing the comparison systems"
+	@benchmarks/systems/install
+	@touch $@
+
+rivals: build/.rivals
+
+# Demos -----------------------------------------------------------------------------------------------
+
+seapost-demo: runtime # Deliver a month of flight data to two consumers while killing processes (FLIGHTS=all, SEED=n, TRANSPORT=nats)
+	@TRANSPORT=$(TRANSPORT) FLIGHTS=$(FLIGHTS) SEED=$(SEED) $(BIN)/python -m examples.flights
+
+orbit-demo: runtime # Deliver task results to three subscribers while killing processes (TASKS=n, SEED=n)
+	@$(BIN)/python -c 'from orbit.cli.main import main; main()' demo --flights $(TASKS) --seed $(SEED)
+
+oceanway-demo: runtime # Meter and bill a day's runs while killing processes, then audit (RUNS=n, SEED=n, REBUILD=1)
+	@$(BIN)/python -c 'from oceanway.cli.main import main; main()' demo --runs $(RUNS) --seed $(SEED) $(if $(REBUILD),--rebuild)
+
+# Checks ----------------------------------------------------------------------------------------------
+
+test-quick: venv ##verify Run the main paths of all three packages, in about a minute
+	@$(PYTEST) $(PYTEST_ARGS) $(QUICK_TESTS)
+
+test-pg: venv ##verify Run the database tests on the server SEAPOST_TEST_DSN, or else on the system's PostgreSQL 15
+	@$(TEST_ENV) $(BIN)/python -m tests.kit.system_servers $(WORKERS) $(BIN)/python -m pytest -n $(WORKERS) $(PYTEST_ARGS) \
+		$(addprefix --ignore=tests/db/,$(ABOUT_NO_SERVER)) \
+		tests/db tests/race tests/oceanway/db tests/oceanway/race tests/orbit/db tests/orbit/race
+
+test-pgbouncer: venv ##verify Run append, inbox and dispatcher through PgBouncer (Debian: apt-get install pgbouncer)
+	@PATH="$$PATH:/usr/sbin" command -v pgbouncer >/dev/null || { echo "pgbouncer is not installed" >&2; exit 2; }
+	@SEAPOST_TEST_PGBOUNCER=1 $(PYTEST) $(PYTEST_ARGS) \
+		-k "plain or prepared" tests/conformance tests/pgbouncer
+
+test-lowest: $(LOWEST)/.installed ##verify Run a selection of the tests with the declared minimum of every dependency
+	@$(TEST_ENV) $(LOWEST)/bin/python -m pytest -n $(WORKERS) $(PYTEST_ARGS) $(LOWEST_TESTS)
+
+test-install: venv ##verify Install from a wheel and a git URL, then run the first tutorial and `seapost demo` there
+	@.ci/install
+
+test-browser: venv ##verify Test the console in Chromium (Debian: apt-get install chromium)
+	@$(TEST_ENV) $(BIN)/python -m pytest $(PYTEST_ARGS) tests/browser
+
+test-monitoring: venv ##verify Test the alert rules and the dashboard (Debian: apt-get install prometheus)
+	@$(TEST_ENV) $(BIN)/python -m pytest $(PYTEST_ARGS) tests/prometheus
+
+test-size: venv ##verify Check query plans with a backlog of a million deliveries
+	@SEAPOST_PLAN_ROWS=1000000 $(BIN)/python -m pytest -n 0 tests/db/test_plans_at_size.py
+
+trace: build/trace-fast.json build/trace-slow.json ##verify Map requirements to tests in build/trace.md; fail if one has no passing test
+	@$(BIN)/python -m tests.kit.trace $^
+
+# A result is valid until a file that it tested changes.
+build/trace-fast.json: $(TESTED) | venv
+	@$(MAKE) --no-print-directory test
+
+build/trace-slow.json: $(TESTED) | venv
+	@$(MAKE) --no-print-directory test-slow
+
+contracts: venv ##verify Verify the goldens, compile the exported TypeScript, reproduce the digests in Node
+	@bash .ci/contracts
+
+model: venv ##verify Model-check the delivery protocol and its mutants
+	@$(BIN)/python -m tests.model
+
+fencing: venv ##verify Check that every operation and driver rejects stale fencing tokens (OPERATIONS=100000)
+	@OPERATIONS=$(OPERATIONS) $(BIN)/python -m tests.fencing
+
+fencing-rivals: venv rivals ##verify Compare how Seapost and other queues handle a stale acknowledgement
+	@$(BIN)/python -m benchmarks.fencing
+
+operations: venv ##verify Check random sequences of operator actions against a model (SEED=n SEEDS=n)
+	@$(TEST_ENV) $(BIN)/python -m tests.operations --seed $(SEED) --seeds $(SEEDS) --jobs $(WORKERS)
+
+faults: venv $(if $(FAULT),,operations) ##verify Run `operations` and the fault-injection matrix; over 30 min (SEED=n ROUNDS=n FAULT=name)
+	@$(BIN)/python -m tests.fault.matrix --seed $(SEED) --rounds $(or $(ROUNDS),20) $(addprefix --fault ,$(FAULT))
+
+mutants: venv ##verify Inject known protocol bugs; fail unless the named test detects each (MUTANTS=a,b)
+	@$(BIN)/python -m tests.mutants --jobs $(WORKERS) --only "$(MUTANTS)"
+
+proof-faults: venv ##verify Check that projection verification detects corrupted rows; 5 min (FAULTS=n, SEED=n)
+	@FAULTS=$(FAULTS) SEAPOST_SEED=$(SEED) $(BIN)/python -m tests.proof
+
+bootstrap-trial: venv ##verify Backfill a damaged legacy outbox while killing the process (ROWS=300000, SEED=n, KILLS=n)
+	@ROWS=$(or $(ROWS),300000) $(if $(filter command line environment,$(origin SEED)),SEAPOST_SEED=$(SEED)) \
+		$(BIN)/python -m tests.bootstrap
+
+archive-drill: runtime ##verify Run the demo, archive it, restore it on a second server and compare (FLIGHTS=n, SEED=n)
+	@DRILL=1 FLIGHTS=$(FLIGHTS) SEED=$(SEED) $(BIN)/python -m examples.flights
+
+orbit-crash: venv ##verify Crash PostgreSQL while workers confirm results, with and without fenced commit (ROUNDS=n)
+	@ORBIT_CRASH_ROUNDS=$(or $(ROUNDS),200) $(BIN)/python -m pytest -n 0 $(PYTEST_ARGS) tests/orbit/fault/test_fence_crash.py
+
+orbit-kills: venv ##verify SIGKILL Orbit's inbox example 200 times on SQLite and PostgreSQL; 2 to 3 min (KILLS=n, SEED=n)
+	@$(BIN)/python -m tests.orbit.fault.kills --kills $(KILLS) --seed $(SEED)
+
+orbit-stress: venv ##verify Stress one Orbit namespace, then check its invariants (SECONDS=n)
+	@ORBIT_STRESS_SECONDS=$(or $(SECONDS),60) $(BIN)/python -m pytest -n 0 tests/orbit/race/test_subscription_stress.py
+
+# Benchmarks ------------------------------------------------------------------------------------------
+
+bench-all: venv rivals ##bench Benchmark Seapost and other PostgreSQL queues; about 20 min (SECTIONS="writes large", BENCH_DSN=...)
+	@$(BIN)/python -m benchmarks $(SECTIONS)
+
+bench-quick: venv rivals ##bench Run shorter, less precise benchmarks
+	@$(BIN)/python -m benchmarks --quick
+
+bench-handlers: venv rivals ##bench Benchmark realistic handlers against PgQueuer (WORKLOADS="insert no-op")
+	@$(BIN)/python -m $(if $(WORKLOADS),benchmarks.pair --scale 1 $(WORKLOADS),benchmarks writes transports waits)
+
+bench-ordering: venv ##bench Compare ordered with unordered delivery; fail below 0.7 times the rate (BENCH_DSN=...)
+	@$(BIN)/python -m benchmarks.ordering
+
+bench-proof: venv ##bench Benchmark projection verification on a million events; 3 min (EVENTS=n, BENCH_DSN=...)
+	@$(BIN)/python -m benchmarks.completeness --events $(EVENTS)
+
+bench-cutover: venv ##bench Benchmark 100 projection cutovers under read load; 2 min (BENCH_DSN=...)
+	@$(BIN)/python -m benchmarks.cutover
+
+bench-rebuild: venv rivals ##bench Benchmark projection rebuilds against the eventsourcing package (BENCH_DSN=...)
+	@$(BIN)/python -m benchmarks.rebuild
+
+bench-retention: venv ##bench Measure append latency while a partition is purged; 5 min (EVENTS=n, BENCH_DSN=...)
+	@$(BIN)/python -m benchmarks.retention --rows $(EVENTS)
+
+bench-orbit: venv rivals ##bench Benchmark Orbit into build/bench/orbit.md; about 9 min (BENCH_DSN=...)
+	@$(BIN)/python -m benchmarks.orbit
+
+bench-oceanway: venv ##bench Benchmark OceanWay (RUNS=n)
+	@$(BIN)/python -c 'from oceanway.cli.main import main; main()' bench --runs $(RUNS)
+
+bench-counters: venv ##bench Compare per-delivery WAL and round trips with benchmarks/baseline.json; fail if 10 % worse
+	@$(BIN)/python -m benchmarks.gate
+
+bench-baseline: venv ##bench Record the current counters as the baseline
+	@$(BIN)/python -m benchmarks.gate --write
+
+bench-publish: venv ##bench Generate the benchmark pages, chart and README table from the last full run
+	@$(BIN)/python -m benchmarks.publish
+
+# Generators ------------------------------------------------------------------------------------------
+
+manifest: venv # Generate each sql/manifest.json, the expected schemas for `doctor`
+	@$(BIN)/python -m tests.kit.manifest
+
+orbit-docs: venv # Generate Orbit's OpenAPI, AsyncAPI, JSON Schema and reference pages
+	@$(BIN)/python -m orbit.server.http.publish docs
+	@$(BIN)/python -m orbit.wire.publish docs

@@ -1,0 +1,23 @@
+"""The division of the tests among `make test`, `make test-slow` and `make check`."""
+
+from tests.kit.suites import SUITE_OF, TESTS, divide
+
+
+def test_every_entry_names_existing_tests():
+    """A renamed slow test would otherwise return to `make test` unnoticed."""
+    for entry in SUITE_OF:
+        path, _, function = entry.partition("::")
+        assert (TESTS / path).exists(), entry
+        assert not function or f"def {function}(" in (TESTS / path).read_text(encoding="utf-8"), entry
+
+
+def test_a_matrix_keeps_one_case_and_the_others_are_slow():
+    """Unit tests keep all their cases, and a listed directory keeps none."""
+
+    def suites(name):
+        return sorted(divide([f"tests/{name}.py::test_it[{case}]" for case in "abc"]).values())
+
+    assert suites("db/test_new") == ["fast", "slow", "slow"]
+    assert suites("orbit/unit/test_new") == ["fast"] * 3
+    assert suites("fault/test_new") == ["slow"] * 3
+    assert suites("contract/test_tidy") == ["lint"] * 3
