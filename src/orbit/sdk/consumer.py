@@ -156,7 +156,8 @@ class AsyncEventConsumer(BaseConsumer):
         while self._is_finishing:
             self._nudge.clear()
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self._nudge.wait(), LOOK_SECONDS)
+                async with asyncio.timeout(LOOK_SECONDS):
+                    await self._nudge.wait()
 
     async def _serve(self) -> None:
         """Connect, serve the connection, and reconnect."""

@@ -18,7 +18,7 @@ import psycopg
 from psycopg import AsyncConnection, AsyncCursor, BaseConnection, Connection, Cursor
 from psycopg_pool import AsyncConnectionPool, ConnectionPool
 
-from seapost.database.cutting import cut_when_cancelled
+from seapost.database.cutting import cut_when_cancelled, keeping_cancellation
 from seapost.database.parameters import FROZEN, is_read_only
 from seapost.database.sessions import AsyncSession, Session, SessionOptions, SessionState, connect, connect_async
 from seapost.database.slots import ConnectionLimitReached, Slots
@@ -172,12 +172,13 @@ class AsyncPool(AsyncConnectionPool[AsyncConnection], _Supervised):
                 finally:
                     await self.resize(size_min, self.max_size)
         while True:  # psycopg's own `check` sleeps between connections, for seconds after a restart
-            connection = await super().getconn(deadline - time.monotonic())
-            is_usable = False
+            connection, is_usable = None, False
             try:
+                with keeping_cancellation():
+                    connection = await super().getconn(deadline - time.monotonic())
                 is_usable = self._check_out(connection) and await self._is_current(connection, deadline)
             finally:
-                if not is_usable:
+                if connection is not None and not is_usable:
                     await connection.close()
                     await super().putconn(connection)
             if is_usable:

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import Coroutine
-from contextlib import suppress
+from collections.abc import Coroutine, Generator
+from contextlib import contextmanager, suppress
 from typing import Any, TypeVar
 
 import psycopg
@@ -22,6 +22,20 @@ def cut(connection: BaseConnection[Any]) -> None:
     """Shut the socket down through a duplicate descriptor; psycopg still closes the connection."""
     with suppress(OSError, psycopg.Error), socket.socket(fileno=socket.dup(connection.pgconn.socket)) as duplicate:
         duplicate.shutdown(socket.SHUT_RDWR)
+
+
+@contextmanager
+def keeping_cancellation() -> Generator[None]:
+    """Raise `CancelledError` after a block that ended normally although its task was cancelled.
+
+    psycopg and its pool wait with `asyncio.wait_for`. Before Python 3.12, that drops a cancellation which arrives
+    together with the awaited result.
+    """
+    task = asyncio.current_task()
+    requested = task.cancelling() if task else 0
+    yield
+    if task and task.cancelling() > requested:
+        raise asyncio.CancelledError
 
 
 async def cut_when_cancelled(connection: AsyncConnection[Any], statements: Coroutine[Any, Any, ResultT]) -> ResultT:

@@ -15,7 +15,7 @@ from typing import Any, Final
 import psycopg
 from psycopg_pool import AsyncConnectionPool
 
-from seapost.database.cutting import cut
+from seapost.database.cutting import cut, keeping_cancellation
 from seapost.database.sessions import with_parameters
 
 Pool = AsyncConnectionPool[Any]
@@ -44,26 +44,27 @@ async def session(pool: Pool, seconds_max: float, in_use: set[Connection]) -> As
 
     It is listed in `in_use` during the block.
     """
-    async with asyncio.timeout(seconds_max), pool.connection() as connection:
-        in_use.add(connection)
-        try:
-            if not connection.autocommit:
-                await connection.set_autocommit(True)
-            async with with_parameters(connection):
-                yield connection
-        finally:
-            in_use.discard(connection)
+    with keeping_cancellation():
+        async with asyncio.timeout(seconds_max), pool.connection() as connection:
+            in_use.add(connection)
+            try:
+                if not connection.autocommit:
+                    await connection.set_autocommit(True)
+                async with with_parameters(connection):
+                    yield connection
+            finally:
+                in_use.discard(connection)
 
 
-async def hang_up(in_use: set[Connection], patience_seconds: float) -> None:
-    """Wait `patience_seconds` for running statements, then close their sockets so that they fail at once."""
-    for _ in range(round(patience_seconds / HANG_UP_SECONDS)):
+async def hang_up(in_use: set[Connection], timeout_seconds: float) -> None:
+    """Wait `timeout_seconds` for running statements, then close their sockets so that they fail at once."""
+    for _ in range(round(timeout_seconds / HANG_UP_SECONDS)):
         if not in_use:
             return
         await asyncio.sleep(HANG_UP_SECONDS)
     for connection in list(in_use):
         cut(connection)
-    await asyncio.sleep(HANG_UP_SECONDS)  # the loop tells the waiting calls
+    await asyncio.sleep(HANG_UP_SECONDS)  # lets the waiting calls see the closed sockets
 
 
 def is_transient(error: BaseException) -> bool:
