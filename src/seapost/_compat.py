@@ -33,10 +33,14 @@ MODULES: Final = {
     "seapost.cli.layers": "seapost.runtime.settings.layers",
     "seapost.cli.loading": "seapost.runtime.user_code",
     "seapost.cli.workers": "seapost.runtime.assembly",
+    "seapost.database.cutting": "seapost.database.cancellation",
     "seapost.dispatcher.pulse": "seapost.dispatcher.liveness",
     "seapost.inbox.decided": "seapost.inbox.deciding_receipts",
     "seapost.inbox.received": "seapost.inbox.metadata",
     "seapost.model.aliases": "seapost._compat",
+    "seapost.projections.feeding": "seapost.projections.batch_reader",
+    "seapost.projections.fold": "seapost.projections.apply_batch",
+    "seapost.projections.sense": "seapost.projections.semantic_check",
     "seapost.runtime.loading": "seapost.runtime.user_code",
     "seapost.runtime.maintenance_settings": "seapost.runtime.settings.maintenance",
     "seapost.runtime.operating": "seapost.runtime.operator",
@@ -46,7 +50,12 @@ MODULES: Final = {
 
 NAMES: Final = {
     "seapost.cli.commands.event": {"MASK": "seapost.runtime.masking:MASK"},
+    "seapost.cli.commands.status": {"DEFECTS_SHOWN": "seapost.runtime.operator.overview:DEFECTS_MAX"},
+    "seapost.contracts.envelope": {"whole": "to_envelope"},
     "seapost.database": {"Shipment": "SchemaBundle"},
+    "seapost.database.cancellation": {"cut": "abort_connection", "cut_when_cancelled": "abort_on_cancel"},
+    "seapost.database.doctor.finding": {"spoken": "format_value"},
+    "seapost.database.doctor.snapshot": {"write_plainly": "pin_output_settings"},
     "seapost.database.installer.tree": {"Shipment": "SchemaBundle"},
     "seapost.dispatcher": {"Pulse": "LoopHeartbeat", "Turn": "LoopStatus"},
     "seapost.dispatcher.liveness": {"Pulse": "LoopHeartbeat", "Turn": "LoopStatus", "LoopHeartbeat.turn": "status"},
@@ -56,15 +65,20 @@ NAMES: Final = {
         "Postpone": "RetryDecision",
         "accuses_consumer": "is_consumer_failure",
     },
+    "seapost.projections": {"Sense": "CheckResult"},
+    "seapost.projections.semantic_check": {"Sense": "CheckResult"},
+    "seapost.runtime.cli.output": {"spoken": "format_value"},
     "seapost.runtime.operator": {"Operator": "seapost.runtime.operator.client:Operator"},
     "seapost.runtime.settings.layers": {
         name: f"seapost.runtime.settings.loader:{name}" for name in ("environment_layer", "file_layer", "merged")
     },
     "seapost.store.delivery": {"Isolation": "QuarantineRequest", "Postponement": "RetryRequest"},
+    "seapost.store.inbox": {"meet": "lock_events"},
     "seapost.store.uuids": {
         "UUID_OID": "seapost._compat:UUID_OID",
         "UuidLoader": "psycopg.types.uuid:UUIDBinaryLoader",
     },
+    "seapost.telemetry.catalog": {"SET_ASIDE": "LEGACY_QUARANTINED"},
 }
 """Module -> old name -> present name, which is in the same module or class unless it is written `module:name`."""
 

@@ -5,12 +5,13 @@ from importlib import import_module, resources
 
 import pytest
 
+from oceanway._compat import MODULES as OCEANWAY_MODULES
 from seapost import _compat
 
 
 def test_a_moved_module_is_the_same_object_under_both_names():
     """Patching or subclassing through the old path affects the module that the package uses."""
-    moved = _compat.MODULES | {f"{name}.demo.processes": "seapost.harness" for name in ("orbit", "oceanway")}
+    moved = _compat.MODULES | OCEANWAY_MODULES | {"orbit.demo.processes": "seapost.harness"}
     assert [old for old, new in moved.items() if import_module(old) is not import_module(new)] == []
 
 

@@ -4,7 +4,7 @@ import pytest
 
 import seapost
 from seapost.inbox.receive import Receiving
-from seapost.projections.feeding import OnPoison
+from seapost.projections.batch_reader import OnPoison
 from tests.conformance.inbox_rig import PLAIN_KINDS, Handle, in_style_of, rig_of
 from tests.kit import accounts, builders, consumer, deciding
 from tests.kit.eventually import eventually_async

@@ -14,7 +14,7 @@ from psycopg import sql
 from seapost.model.errors import InvalidSetting, WrongIsolation
 from seapost.projections.completeness import Comparison, compare, prove
 from seapost.projections.observations import Observation, accept, apply_observations
-from seapost.projections.sense import Sense
+from seapost.projections.semantic_check import CheckResult
 from seapost.store import completeness as store
 from seapost.telemetry import metrics
 from seapost.telemetry.catalog import APPLY_SECONDS, NOT_APPLIED, REVISION_GAPS, SCHEMA_REJECTS
@@ -121,11 +121,11 @@ def test_without_a_comparable_proof_nothing_is_verified(database: TestDatabase, 
     """No proof, another semantic check, a check that cannot be carried out: each has its reason."""
     _ = built(database, kernel)
 
-    def passes(connection: psycopg.Connection[Any]) -> Sense:
+    def passes(connection: psycopg.Connection[Any]) -> CheckResult:
         [(total,)] = connection.execute("select count(*) from public.balance_2").fetchall()
-        return Sense(total >= 0, sha256(str(total).encode()).hexdigest())
+        return CheckResult(total >= 0, sha256(str(total).encode()).hexdigest())
 
-    def breaks(connection: psycopg.Connection[Any]) -> Sense:
+    def breaks(connection: psycopg.Connection[Any]) -> CheckResult:
         connection.execute("select 1 / 0")
         raise AssertionError
 
@@ -146,8 +146,8 @@ def test_a_view_that_makes_no_sense_is_not_complete(database: TestDatabase, kern
     """The semantic check counts as much as every count."""
     _ = built(database, kernel)
 
-    def fails(_: psycopg.Connection[Any]) -> Sense:
-        return Sense(passed=False, digest="0" * 64)
+    def fails(_: psycopg.Connection[Any]) -> CheckResult:
+        return CheckResult(passed=False, digest="0" * 64)
 
     proof = prove(kernel.connection, kit.accounts("2", semantic_check=fails))
     assert (proof.result, proof.document["integrity"], proof.document["semanticCheck"]["state"]) == (
@@ -216,9 +216,9 @@ def test_a_proof_holds_one_snapshot(database: TestDatabase, kernel: Kernel) -> N
     """What commits while it is made is not in it, and makes it stale at once; outside a snapshot there is no proof."""
     _ = built(database, kernel)
 
-    def meanwhile(_: psycopg.Connection[Any]) -> Sense:
+    def meanwhile(_: psycopg.Connection[Any]) -> CheckResult:
         kernel.append(kit.moved(f"meanwhile-{uuid4()}", 1))
-        return Sense(passed=True, digest="0" * 64)
+        return CheckResult(passed=True, digest="0" * 64)
 
     projection = kit.accounts("2", semantic_check=meanwhile)
     with database.connect(autocommit=True) as connection:

@@ -13,9 +13,9 @@ from seapost.database.pool import open_sync_pool
 from seapost.model.errors import ClaimFenced, OutsideCandidate, SwitchUnderWay
 from seapost.model.outcome import Acknowledged, ErrorCode, Retryable
 from seapost.projections import reading
+from seapost.projections.batch_reader import Feeder
 from seapost.projections.cutover import Cutover
 from seapost.projections.feed import Feed
-from seapost.projections.feeding import Feeder
 from seapost.store import projection_cutover as store
 from seapost.store import projection_feed as feed_store
 from tests.kit import accounts as kit

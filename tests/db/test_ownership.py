@@ -17,7 +17,7 @@ from orbit.store.schema import orbit_tree
 from seapost.database.doctor import FindingKind, examine
 from seapost.database.installer import migrate
 from seapost.model.errors import InvalidSetting, UnsupportedDatabase
-from seapost.projections.feeding import Poisoned
+from seapost.projections.batch_reader import Poisoned
 from seapost.projections.projection import Projection
 from seapost.projections.rebuild import Rebuild
 from seapost.store import archive

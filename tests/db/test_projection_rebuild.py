@@ -13,8 +13,8 @@ import pytest
 from seapost.database.pool import open_sync_pool
 from seapost.model.errors import ClaimFenced, InvalidSetting, ProjectionChanged, Retry
 from seapost.model.outcome import Acknowledged
+from seapost.projections.batch_reader import Feeder, OnPoison, Poisoned
 from seapost.projections.feed import Feed
-from seapost.projections.feeding import Feeder, OnPoison, Poisoned
 from seapost.projections.rebuild import Progress, Rebuild, RebuildSettings
 from seapost.store import projection_feed as store
 from tests.kit import accounts as kit

@@ -21,7 +21,7 @@ from seapost.model.errors import Retry
 from seapost.projections.folded import Folded
 from seapost.projections.projection import Projection
 from seapost.projections.rebuild import Rebuild, RebuildReport, RebuildSettings
-from seapost.projections.sense import SemanticCheck
+from seapost.projections.semantic_check import SemanticCheck
 from seapost.testing.databases import TestDatabase
 from tests.kit import builders
 from tests.kit.deciding import running

@@ -23,7 +23,7 @@ from oceanway.installation.layout import Database
 from orbit.store.schema import orbit_tree
 from seapost.database.doctor.compare import compare
 from seapost.database.doctor.manifest import FILE, write_manifest
-from seapost.database.doctor.snapshot import Snapshot, read_snapshot, write_plainly
+from seapost.database.doctor.snapshot import Snapshot, pin_output_settings, read_snapshot
 from seapost.database.installer import GuardLevel, migrate
 from seapost.database.installer.tree import packaged_tree, read_tree
 from seapost.testing.databases import serve_databases
@@ -48,7 +48,7 @@ async def snapshot_of(dsn: str, tree=None) -> Snapshot:
     async with await AsyncConnection.connect(dsn) as connection:
         for statement, arguments in () if tree else _EXAMPLES:
             await connection.execute(statement, arguments)
-        await write_plainly(connection)
+        await pin_output_settings(connection)
         snapshot = await read_snapshot(connection, read_tree(tree or packaged_tree()))
         await connection.rollback()
         return snapshot

@@ -99,7 +99,7 @@ def test_every_query_has_data_and_an_outage_raises_alerts(query, database, lean_
     def exported():
         return {one["metric"]["__name__"].removesuffix("_bucket") for one in query('{job="demo"}')}
 
-    expected = {metric.name for metric in catalog.METRICS if metric != catalog.SET_ASIDE}
+    expected = {metric.name for metric in catalog.METRICS if metric != catalog.LEGACY_QUARANTINED}
     assert {name for rule in RULES for name in re.findall(r"seapost_\w+", rule["expr"])} <= expected
     wait(lambda: expected <= exported(), what="every metric before the first event")
     wait(lambda: not alerts(), what="no alert")

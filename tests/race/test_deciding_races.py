@@ -45,7 +45,9 @@ def shared(database_server: DatabaseServer) -> Iterator[TestDatabase]:
 
 
 def _meet(*event_ids: UUID, digest: bytes = DIGEST) -> Callable[[psycopg.Connection[Any]], Known]:
-    return lambda connection: inbox.meet(connection, consumer="c", events=[(one, digest) for one in event_ids])[0]
+    return lambda connection: inbox.lock_events(connection, consumer="c", events=[(one, digest) for one in event_ids])[
+        0
+    ]
 
 
 def _record(ref: str, *event_ids: UUID) -> Call:

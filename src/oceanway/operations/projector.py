@@ -31,7 +31,7 @@ from oceanway.operations import store_queries
 from oceanway.operations.projector_cases import CaseHandlers
 from oceanway.operations.refusals import refuse, refusing
 from seapost import Projection
-from seapost.projections import Sense
+from seapost.projections import CheckResult
 
 if TYPE_CHECKING:
     from psycopg import Connection
@@ -88,8 +88,8 @@ def sense_of(version: str) -> SemanticCheck:
     Its rows stand in tables that all versions share, each under its version, so a proof cannot watch whole tables.
     """
 
-    def look(connection: Connection[Any], /) -> Sense:
-        return Sense(*store_queries.sense(connection, version=version))
+    def look(connection: Connection[Any], /) -> CheckResult:
+        return CheckResult(*store_queries.sense(connection, version=version))
 
     look.__qualname__ = sense_of.__qualname__
     return look

@@ -29,7 +29,7 @@ from orbit.sdk.frames import BadFrame
 from orbit.sdk.values import ReceivedEvent
 
 OPEN_SECONDS: Final = 10.0
-LOOK_SECONDS: Final = 1.0
+POLL_SECONDS: Final = 1.0
 """How often the asynchronous consumer checks that its connection is still responsive."""
 TICK_SECONDS: Final = 0.1
 """How often the synchronous consumer interrupts its wait on the socket."""
@@ -134,7 +134,7 @@ class AsyncEventConsumer(BaseConsumer):
             self._core.log_slow_handlers()
             nudged = asyncio.create_task(self._nudge.wait())
             until = self._core.deadline
-            seconds = LOOK_SECONDS if until is None else min(LOOK_SECONDS, max(0.0, until - time.monotonic()))
+            seconds = POLL_SECONDS if until is None else min(POLL_SECONDS, max(0.0, until - time.monotonic()))
             await asyncio.wait({serving, nudged}, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
             nudged.cancel()
             self._nudge.clear()
@@ -156,7 +156,7 @@ class AsyncEventConsumer(BaseConsumer):
         while self._is_finishing:
             self._nudge.clear()
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(LOOK_SECONDS):
+                async with asyncio.timeout(POLL_SECONDS):
                     await self._nudge.wait()
 
     async def _serve(self) -> None:

@@ -31,7 +31,7 @@ from orbit.sdk.values import AckResult, ConsumerStats, Proof, ReceivedEvent
 from orbit.sdk.waiting import STABLE_SECONDS, Backoff
 from orbit.wire.nack import NACK_PROTOCOL
 
-PATIENCE_SECONDS: Final = 20.0
+REPLY_TIMEOUT_SECONDS: Final = 20.0
 """How long a reply to an ACK, or to a pull after its `wait`, may take before the connection counts as lost (F60)."""
 GRACE_SECONDS: Final = 25.0
 
@@ -126,7 +126,7 @@ class Consumption:
         is_pull_outstanding = self._pull is not None
         if not is_pull_outstanding and not self._unanswered and self._connected_at is not None:
             return None
-        timeout = PATIENCE_SECONDS + (self._wait if is_pull_outstanding else 0.0)
+        timeout = REPLY_TIMEOUT_SECONDS + (self._wait if is_pull_outstanding else 0.0)
         if time.monotonic() - self._last_activity_at < timeout:
             return None
         return Unreachable(f"no frame was received on the open connection for {timeout:g} s")

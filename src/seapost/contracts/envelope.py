@@ -282,7 +282,7 @@ def read_envelope(text: bytes) -> Envelope:
         ContractError: a field is missing, unknown or invalid. The error has its JSON pointer.
     """
     scanned = scan_envelope(text)
-    return read_exactly(text) if scanned is None else whole(scanned)
+    return read_exactly(text) if scanned is None else to_envelope(scanned)
 
 
 def open_envelope(text: bytes) -> EnvelopeText:
@@ -307,7 +307,7 @@ def open_envelope(text: bytes) -> EnvelopeText:
     )
 
 
-def whole(opened: EnvelopeText) -> Envelope:
+def to_envelope(opened: EnvelopeText) -> Envelope:
     """Return all fields of a result of `open_envelope`."""
     if opened.head is None or opened.tail is None:
         return read_exactly(opened.text)

@@ -18,7 +18,7 @@ import psycopg
 from psycopg import AsyncConnection, AsyncCursor, BaseConnection, Connection, Cursor
 from psycopg_pool import AsyncConnectionPool, ConnectionPool
 
-from seapost.database.cutting import cut_when_cancelled, keeping_cancellation
+from seapost.database.cancellation import abort_on_cancel, keeping_cancellation
 from seapost.database.parameters import FROZEN, is_read_only
 from seapost.database.sessions import AsyncSession, Session, SessionOptions, SessionState, connect, connect_async
 from seapost.database.slots import ConnectionLimitReached, Slots
@@ -192,7 +192,7 @@ class AsyncPool(AsyncConnectionPool[AsyncConnection], _Supervised):
         try:
             with suppress(psycopg.Error):
                 async with asyncio.timeout(deadline - time.monotonic()):
-                    result = await cut_when_cancelled(connection, connection.execute(FROZEN, prepare=False))
+                    result = await abort_on_cancel(connection, connection.execute(FROZEN, prepare=False))
         except TimeoutError:
             return False
         if not connection.closed:

@@ -26,7 +26,7 @@ from typing import Final, TypeVar
 import psycopg
 from psycopg import AsyncConnection, Notify, sql
 
-from seapost.database.cutting import cut_when_cancelled
+from seapost.database.cancellation import abort_on_cancel
 from seapost.database.parameters import is_read_only
 from seapost.database.pool import (
     DEFAULT_TIMEOUTS,
@@ -183,7 +183,7 @@ class Listener:
         """One session: connect, listen, probe until it fails."""
         async with await self._connect() as connection:
             async with asyncio.timeout(self._times.probe_timeout_seconds):
-                await cut_when_cancelled(connection, self._open(connection))
+                await abort_on_cancel(connection, self._open(connection))
             async with _watched(connection, self._notify, self._times.probe_timeout_seconds) as session:
                 self._session = session
                 self._connections += 1

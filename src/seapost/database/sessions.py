@@ -12,7 +12,7 @@ from psycopg import AsyncConnection, AsyncTransaction, BaseConnection, Isolation
 from psycopg.pq import TransactionStatus
 
 from seapost.database import parameters
-from seapost.database.cutting import cut_when_cancelled
+from seapost.database.cancellation import abort_on_cancel
 from seapost.database.durability import AsyncDurableConnection, DurableConnection
 from seapost.database.parameters import NO_TIMEOUTS, RoleTimeouts
 from seapost.model.errors import InvalidSetting
@@ -208,7 +208,7 @@ async def _open_async(dsn: str, options: SessionOptions, *, autocommit: bool) ->
 
     try:
         async with asyncio.timeout(options.setup_seconds):
-            await cut_when_cancelled(session, configure())
+            await abort_on_cancel(session, configure())
     except BaseException:
         await session.close()
         raise

@@ -17,7 +17,7 @@ from weakref import WeakSet
 import psycopg
 from psycopg import BaseConnection, conninfo
 
-from seapost.database.cutting import cut
+from seapost.database.cancellation import abort_connection
 
 HOLD_SECONDS: Final = 10.0
 
@@ -105,7 +105,7 @@ class Slots:
         with _LOCK:
             connection = min(self._in_use, key=self._in_use.__getitem__)
             if not self._in_use.pop(connection):
-                cut(connection)
+                abort_connection(connection)
             self._hold()
 
     def _hold(self) -> None:

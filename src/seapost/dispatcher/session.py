@@ -15,7 +15,7 @@ from typing import Any, Final
 import psycopg
 from psycopg_pool import AsyncConnectionPool
 
-from seapost.database.cutting import cut, keeping_cancellation
+from seapost.database.cancellation import abort_connection, keeping_cancellation
 from seapost.database.sessions import with_parameters
 
 Pool = AsyncConnectionPool[Any]
@@ -63,7 +63,7 @@ async def hang_up(in_use: set[Connection], timeout_seconds: float) -> None:
             return
         await asyncio.sleep(HANG_UP_SECONDS)
     for connection in list(in_use):
-        cut(connection)
+        abort_connection(connection)
     await asyncio.sleep(HANG_UP_SECONDS)  # lets the waiting calls see the closed sockets
 
 

@@ -26,7 +26,7 @@ from typing import Final
 from uuid import UUID
 
 from seapost.contracts.digest import ALGORITHM
-from seapost.contracts.envelope import Envelope, open_envelope, read_envelope, whole
+from seapost.contracts.envelope import Envelope, open_envelope, read_envelope, to_envelope
 from seapost.contracts.envelope_text import EnvelopeText
 from seapost.contracts.events import Event
 from seapost.inbox.directory import MemberDirectory
@@ -80,7 +80,7 @@ class Accepted:
     def received(self) -> Received:
         """The event's metadata, built on first use."""
         if self._received is None:
-            self._envelope = whole(self.opened)
+            self._envelope = to_envelope(self.opened)
             self._received = Received.of(self._envelope, self.delivery.attempt_number, self.consumer)
         return self._received
 

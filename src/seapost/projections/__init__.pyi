@@ -5,7 +5,7 @@ from .folded import Folded
 from .observations import apply_observations
 from .reading import switching_view
 from .rebuild import Rebuild, RebuildReport, RebuildSettings
-from .sense import CheckResult, SemanticCheck, Sense
+from .semantic_check import CheckResult, SemanticCheck
 
 __all__ = [
     "CheckResult",
@@ -17,7 +17,6 @@ __all__ = [
     "RebuildReport",
     "RebuildSettings",
     "SemanticCheck",
-    "Sense",
     "apply_observations",
     "finish_if_followed",
     "prove",

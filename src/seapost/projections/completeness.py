@@ -22,7 +22,7 @@ from psycopg import IsolationLevel
 
 from seapost.contracts.canonical import check_canonical
 from seapost.model.errors import ContractError, InvalidSetting
-from seapost.projections.sense import CheckResult
+from seapost.projections.semantic_check import CheckResult
 from seapost.store import completeness as store
 from seapost.telemetry import metrics
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 from uuid import UUID
 
 from seapost.model.errors import SwitchUnderWay
-from seapost.projections.feeding import TRANSIENT, Feeder, OnPoison
+from seapost.projections.batch_reader import TRANSIENT, Feeder, OnPoison
 from seapost.store import projection_feed as store
 from seapost.store.projection_feed import FIRST
 

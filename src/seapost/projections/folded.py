@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
-from seapost.contracts.envelope import Envelope, open_envelope, whole
+from seapost.contracts.envelope import Envelope, open_envelope, to_envelope
 from seapost.contracts.envelope_text import EnvelopeText
 from seapost.inbox.deciding import Arrived, Deciding, LazyArrived
 from seapost.inbox.metadata import Received
@@ -98,7 +98,7 @@ class Folded:
     @cached_property
     def whole(self) -> Envelope:
         """The complete envelope."""
-        return whole(open_envelope(self.envelope))
+        return to_envelope(open_envelope(self.envelope))
 
     @cached_property
     def received(self) -> Received:
@@ -120,7 +120,7 @@ class Folded:
 def _key_and_revision(opened: EnvelopeText) -> tuple[AggregateKey, int]:
     """The aggregate and revision of a parsed envelope."""
     if opened.head is None or opened.tail is None:
-        exact = whole(opened)
+        exact = to_envelope(opened)
         return AggregateKey(exact.producer, exact.aggregate.kind, exact.aggregate.id), exact.aggregate.revision
     identity, kind, revision = opened.head.group("key", "kind", "revision")
     return AggregateKey(opened.tail[1].decode(), kind.decode(), identity.decode()), int(revision)

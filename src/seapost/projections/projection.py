@@ -60,7 +60,7 @@ if TYPE_CHECKING:
     from seapost.contracts.events import Event
     from seapost.contracts.receipt_registry import ReceiptRegistry
     from seapost.contracts.receipts import Receipt
-    from seapost.projections.sense import SemanticCheck
+    from seapost.projections.semantic_check import SemanticCheck
 
 MakeReceipt = Callable[[Deciding], "Receipt"]
 

@@ -26,7 +26,7 @@ from uuid import UUID
 
 from seapost.database.pool import open_sync_pool
 from seapost.model.errors import InvalidSetting
-from seapost.projections.feeding import (
+from seapost.projections.batch_reader import (
     BATCH_DEFAULT,
     BATCH_MAX,
     TRANSIENT,

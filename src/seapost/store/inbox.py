@@ -73,7 +73,7 @@ async def receive_at_async(
     return _known_at(await call_async(connection, _RECEIVE_AT, receipt_arguments(consumer, receipts)))
 
 
-def meet(
+def lock_events(
     connection: psycopg.Connection[Any], *, consumer: str, events: Sequence[tuple[UUID, bytes]]
 ) -> tuple[dict[UUID, KnownReceipt], datetime]:
     """Lock events, given with their digests, for this transaction; return the known receipts and `committed_at`.

@@ -64,7 +64,7 @@ QUARANTINED: Final = Metric(
     "Quarantined deliveries that no operator has acknowledged yet.",
     ("destination",),
 )
-SET_ASIDE: Final = Metric(
+LEGACY_QUARANTINED: Final = Metric(
     "seapost_bootstrap_rows_quarantined",
     Kind.GAUGE,
     "Rows of a legacy outbox that were quarantined during import.",
@@ -184,7 +184,7 @@ METRICS: Final = (
     RECEIPTS_LOST,
     LEASED,
     QUARANTINED,
-    SET_ASIDE,
+    LEGACY_QUARANTINED,
     BACKPRESSURE,
     RETENTION_EVENTS,
     RETENTION_SECONDS,

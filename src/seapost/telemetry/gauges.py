@@ -24,7 +24,7 @@ _COUNTS: Final = frozenset(
         catalog.PENDING,
         catalog.LEASED,
         catalog.QUARANTINED,
-        catalog.SET_ASIDE,
+        catalog.LEGACY_QUARANTINED,
         catalog.NOT_APPLIED,
         catalog.RETENTION_EVENTS,
     }
@@ -60,7 +60,7 @@ class Gauges:
 
     def set_aside(self, source: str, number: int) -> None:
         """Set the number of quarantined rows of a legacy outbox (MET-02)."""
-        self.set(catalog.SET_ASIDE, number, source)
+        self.set(catalog.LEGACY_QUARANTINED, number, source)
 
     def backpressure(self, destination: str, *, closed: bool) -> None:
         """Set whether a destination has reached its backlog limit."""

@@ -126,8 +126,8 @@ async def test_a_connection_that_is_open_but_says_nothing_is_given_up(
     flavour: Flavour, silent_at: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Half recovery: `hello`, a pull or an ACK without an answer. It is visible, reported, and ended by a reconnect."""
-    monkeypatch.setattr(consuming_module, "PATIENCE_SECONDS", 0.2)
-    monkeypatch.setattr("orbit.sdk.consumer.LOOK_SECONDS", 0.05)
+    monkeypatch.setattr(consuming_module, "REPLY_TIMEOUT_SECONDS", 0.2)
+    monkeypatch.setattr("orbit.sdk.consumer.POLL_SECONDS", 0.05)
 
     async def half(peer: Peer) -> None:
         if silent_at != "hello":

@@ -12,7 +12,7 @@ from uuid import UUID
 
 import pytest
 
-from seapost.runtime.cli.output import Fields, Output, OutputLost, StdoutClosed, Table, inert, spoken, to_json
+from seapost.runtime.cli.output import Fields, Output, OutputLost, StdoutClosed, Table, format_value, inert, to_json
 
 HOSTILE = "\x1b[2J<img src=x onerror=alert(1)>\r\nfake: record\x9b31m\u202eevil\u2028\x00"
 
@@ -94,7 +94,7 @@ def test_what_has_no_json_form_is_a_mistake_of_ours() -> None:
 def test_values_are_spoken_for_people() -> None:
     """Nothing is a dash, truth a word, a moment UTC with its Z, a list its items."""
     moment = datetime(2026, 1, 31, 12, tzinfo=UTC)
-    assert [spoken(value) for value in (None, True, False, moment, ["a", 1], (), 3)] == [
+    assert [format_value(value) for value in (None, True, False, moment, ["a", 1], (), 3)] == [
         "-",
         "yes",
         "no",

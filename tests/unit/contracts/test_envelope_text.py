@@ -10,7 +10,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from seapost.contracts.canonical import encode
-from seapost.contracts.envelope import Envelope, open_envelope, read_envelope, read_exactly, whole
+from seapost.contracts.envelope import Envelope, open_envelope, read_envelope, read_exactly, to_envelope
 from seapost.contracts.envelope_text import scan_envelope
 from seapost.model.errors import ContractError
 from tests.kit.contracts import EVENT_ID, prepared
@@ -82,7 +82,7 @@ def _assert_one_verdict(text: bytes) -> None:
     exact = _verdict(text)
     scanned = scan_envelope(text)
     if scanned is not None:
-        assert whole(scanned) == exact
+        assert to_envelope(scanned) == exact
         assert isinstance(exact, Envelope)
         stated = (scanned.event_id, scanned.event_type, scanned.event_schema_version, scanned.traceparent)
         assert stated == (
@@ -95,7 +95,7 @@ def _assert_one_verdict(text: bytes) -> None:
         assert json.dumps(scanned.payload) == json.dumps(exact.payload)  # 1 and 1.0 and True are equal in Python
     if isinstance(exact, Envelope):
         assert read_envelope(text) == exact
-        assert whole(open_envelope(text)) == exact
+        assert to_envelope(open_envelope(text)) == exact
     else:
         with pytest.raises(ContractError) as caught:
             _ = open_envelope(text)

@@ -19,9 +19,9 @@ from seapost.database.pool import open_sync_pool, part_dsn
 from seapost.database.sessions import SessionOptions, connect
 from seapost.model.errors import UnknownDeliverySet
 from seapost.projections import completeness
+from seapost.projections.batch_reader import BATCH_DEFAULT, OnPoison
 from seapost.projections.cutover import Cutover, CutoverSettings, finish_if_followed
 from seapost.projections.feed import Feed
-from seapost.projections.feeding import BATCH_DEFAULT, OnPoison
 from seapost.projections.projection import Projection
 from seapost.projections.rebuild import Progress, Rebuild, RebuildSettings
 from seapost.runtime.cli.exit_codes import ExitCode

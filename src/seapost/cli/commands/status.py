@@ -21,8 +21,6 @@ from seapost.runtime.operator.results import Status
 from seapost.runtime.settings import load_settings
 from seapost.store.status import COUNT_CEILING
 
-DEFECTS_SHOWN = DEFECTS_MAX
-
 
 def status(
     watch: Annotated[bool, typer.Option("--watch", help="Refresh until Ctrl-C.")] = False,
@@ -182,7 +180,7 @@ def _blocks(report: Status) -> list[Block]:
                     [(one.defect, one.event_id, one.destination) for one in report.defects],
                 )
             )
-        more = f" (the first {DEFECTS_SHOWN})" if len(report.defects) == DEFECTS_SHOWN else ""
+        more = f" (the first {DEFECTS_MAX})" if len(report.defects) == DEFECTS_MAX else ""
         blocks.append(f"audit: {len(report.defects)} defects{more}")
     return blocks
 

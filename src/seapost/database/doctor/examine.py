@@ -19,7 +19,7 @@ from seapost.database.doctor.health import (
 )
 from seapost.database.doctor.manifest import Manifest, packaged_manifest
 from seapost.database.doctor.roles import for_single_role, role_mode
-from seapost.database.doctor.snapshot import Objects, Snapshot, read_snapshot, write_plainly
+from seapost.database.doctor.snapshot import Objects, Snapshot, pin_output_settings, read_snapshot
 from seapost.database.doctor.views import view_findings
 from seapost.database.installer.ownership import RoleMode
 from seapost.database.installer.plan import GuardLevel
@@ -67,7 +67,7 @@ async def examine(
     findings: list[Finding] = []
     async with connection.transaction(force_rollback=True):
         await _refuse_missing(connection, bundle)
-        await write_plainly(connection)
+        await pin_output_settings(connection)
         findings += await history_findings(connection, bundle)
         recorded = await _guard_level(connection, bundle.tree, findings)
         snapshot = await read_snapshot(connection, bundle)

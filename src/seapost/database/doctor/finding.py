@@ -92,11 +92,11 @@ def drift(subject: str, about: str, expected: Json, found: Json) -> Finding:
     if not about:
         text = f"{subject}: {found if expected == PRESENT else 'is not part of this release'}"
     else:
-        text = f"{subject}: {about} should be {spoken(expected)} but is {spoken(found)}"
+        text = f"{subject}: {about} should be {format_value(expected)} but is {format_value(found)}"
     return Finding(FindingKind.DRIFT, subject, text, about, expected, found)
 
 
-def spoken(value: Json) -> str:
+def format_value(value: Json) -> str:
     """Format an expected or found value for display."""
     match value:
         case None:
@@ -104,8 +104,8 @@ def spoken(value: Json) -> str:
         case bool():
             return "yes" if value else "no"
         case list():
-            return ", ".join(spoken(one) for one in value) or "none"
+            return ", ".join(format_value(one) for one in value) or "none"
         case dict():
-            return ", ".join(f"{name} {spoken(one)}" for name, one in value.items())
+            return ", ".join(f"{name} {format_value(one)}" for name, one in value.items())
         case _:
             return str(value)

@@ -71,13 +71,13 @@ def parameters_of(bundle: SchemaBundle) -> dict[str, object]:
     return {"schema": tree.schema, "owner": tree.owner, "roles": sorted(bundle.roles.names)}
 
 
-async def write_plainly(connection: AsyncConnection) -> None:
+async def pin_output_settings(connection: AsyncConnection) -> None:
     """Pin the settings that affect how the server prints definitions and names, for the caller's transaction."""
     await connection.execute(_PLAIN_TEXT)
 
 
 async def read_snapshot(connection: AsyncConnection, bundle: SchemaBundle) -> Snapshot:
-    """Read the catalogs in the caller's transaction, after `write_plainly`."""
+    """Read the catalogs in the caller's transaction, after `pin_output_settings`."""
     parameters = parameters_of(bundle)
     objects: Objects = {}
     for query in _QUERIES:

@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from seapost.database.doctor import Examination, Finding, FindingKind
-from seapost.database.doctor.finding import spoken
+from seapost.database.doctor.finding import format_value
 from seapost.runtime.cli.output import Block, Table
 
 CHARACTERS_SHOWN = 120
@@ -34,7 +34,7 @@ def examination_blocks(examination: Examination, *, guard_level: bool = False) -
 
 def _sides(finding: Finding) -> tuple[str, str]:
     """The expected and actual values, on one line each. Long values start shortly before their first difference."""
-    expected, found = (" ".join(spoken(side).split()) for side in (finding.expected, finding.found))
+    expected, found = (" ".join(format_value(side).split()) for side in (finding.expected, finding.found))
     if max(len(expected), len(found)) > CHARACTERS_SHOWN:
         alike = sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(expected, found, strict=False)))
         start = max(alike - CHARACTERS_BEFORE, 0)

@@ -98,7 +98,7 @@ def _escaped(character: str) -> str:
     return f"\\u{number:04x}" if number <= 0xFFFF else f"\\U{number:08x}"  # noqa: PLR2004 - end of the basic plane
 
 
-def spoken(value: object) -> str:
+def format_value(value: object) -> str:
     """Format a value as one line of escaped text."""
     match value:
         case None:
@@ -108,7 +108,7 @@ def spoken(value: object) -> str:
         case datetime():
             return value.astimezone(UTC).strftime("%Y-%m-%d %H:%M:%S.%f")[:-3] + "Z"
         case list() | tuple():
-            return ", ".join(spoken(item) for item in cast("Sequence[object]", value)) or NOTHING
+            return ", ".join(format_value(item) for item in cast("Sequence[object]", value)) or NOTHING
         case bytes():
             return value.hex()
         case Enum():
@@ -220,9 +220,9 @@ def rendered(block: Block) -> str:
             return "".join(f"{inert(line)}\n" for line in block.splitlines() or [""])
         case Fields():
             width = max((len(name) for name in block.values), default=0)
-            return "".join(f"{name:<{width}}  {spoken(value)}\n" for name, value in block.values.items())
+            return "".join(f"{name:<{width}}  {format_value(value)}\n" for name, value in block.values.items())
         case Table():
-            rows = [[spoken(value) for value in row] for row in block.rows]
+            rows = [[format_value(value) for value in row] for row in block.rows]
             return _for_terminal(block, rows) if sys.stdout.isatty() else _for_pipe(block, rows)
 
 

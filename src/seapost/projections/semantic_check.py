@@ -20,10 +20,6 @@ class CheckResult(NamedTuple):
     digest: str
 
 
-Sense = CheckResult
-"""The former name of `CheckResult`."""
-
-
 class SemanticCheck(Protocol):
     """A read-only function that checks a projection in one snapshot, identified by module and name (ORD-05)."""
 

@@ -18,7 +18,7 @@ from psycopg import AsyncConnection, BaseConnection
 ResultT = TypeVar("ResultT")
 
 
-def cut(connection: BaseConnection[Any]) -> None:
+def abort_connection(connection: BaseConnection[Any]) -> None:
     """Shut the socket down through a duplicate descriptor; psycopg still closes the connection."""
     with suppress(OSError, psycopg.Error), socket.socket(fileno=socket.dup(connection.pgconn.socket)) as duplicate:
         duplicate.shutdown(socket.SHUT_RDWR)
@@ -38,14 +38,14 @@ def keeping_cancellation() -> Generator[None]:
         raise asyncio.CancelledError
 
 
-async def cut_when_cancelled(connection: AsyncConnection[Any], statements: Coroutine[Any, Any, ResultT]) -> ResultT:
+async def abort_on_cancel(connection: AsyncConnection[Any], statements: Coroutine[Any, Any, ResultT]) -> ResultT:
     """Run statements on an unshared connection, and shut its socket down if the caller is cancelled."""
     running = asyncio.ensure_future(statements)
     try:
         return await asyncio.shield(running)
     except asyncio.CancelledError:
         if not running.done():
-            cut(connection)
+            abort_connection(connection)
         with suppress(Exception):
             _ = await running  # it fails at once
         raise

@@ -24,7 +24,7 @@ import psycopg
 
 from seapost.inbox.deciding import Prepare
 from seapost.model.errors import ClaimFenced, ContractError, OutsideCandidate, SwitchUnderWay
-from seapost.projections.fold import Fold, FoldResult
+from seapost.projections.apply_batch import Fold, FoldResult
 from seapost.projections.folded import Folded
 from seapost.store import projection_feed as store
 from seapost.store.projection_feed import Slot, SourceEvent
