@@ -181,7 +181,7 @@ class AsyncPool(AsyncConnectionPool[AsyncConnection], _Supervised):
                 if connection is not None and not is_usable:
                     await connection.close()
                     await super().putconn(connection)
-            if is_usable:
+            if connection is not None and is_usable:
                 return connection
 
     async def _is_current(self, connection: AsyncConnection, deadline: float) -> bool:
