@@ -2,7 +2,7 @@ from .consuming import Consumer
 from .databases import connect, database_url
 from .deploy import apply_routes, apply_routes_async, migrate
 from .logs import configure_logging
-from .maintenance import MaintenanceReport, maintain
+from .maintenance import MaintenanceReport, maintain, maintaining
 from .operator.audit import audit_findings
 from .operator.client import Operator
 from .operator.redelivery import Redelivery, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
@@ -78,6 +78,7 @@ __all__ = [
     "database_url",
     "load_settings",
     "maintain",
+    "maintaining",
     "migrate",
     "register_transport",
 ]
