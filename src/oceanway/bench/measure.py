@@ -1,7 +1,7 @@
-"""What a run costs: how many are settled in a second, how soon after their closure, and at what price.
+"""Measures settlement throughput, latency and database cost per run.
 
-All processes run as they do in the demo, nobody is killed, and every figure comes from moments that facts carry and
-from counters of the server. Figures of one call belong together; those of two machines do not.
+The processes are those of the demo, without kills. Every figure comes from stored timestamps or from the server's
+counters. Figures are comparable within one invocation, not between machines.
 """
 
 from __future__ import annotations
@@ -40,17 +40,17 @@ STEADY_BATCH: Final = 5
 STALLED_SECONDS_MAX: Final = 120.0
 RUNS_MAX: Final = 100_000
 SLICES_MIN: Final = 6
-"""A line through fewer says little."""
+"""A trend line through fewer slices is unreliable."""
 
 
 @dataclass(frozen=True, slots=True)
 class BenchSettings:
-    """What is measured.
+    """The benchmark's options.
 
     Attributes:
         runs: settled as fast as possible.
-        rate, seconds: runs a second, and for how long, where the time from closure to settled is taken.
-        growth: runs settled in all, in slices of 1,000 whose cost is compared; 0 leaves that out.
+        rate, seconds: runs per second and duration of the phase that measures the time from closure to settlement.
+        growth: runs settled in total, in slices of 1,000 whose cost is compared; 0 skips that phase.
     """
 
     runs: int = 1_000
@@ -68,18 +68,18 @@ class BenchSettings:
 
 @dataclass(slots=True)
 class Figures:
-    """What was found; times in seconds, WAL in bytes.
+    """The results; times in seconds, WAL in bytes.
 
     Attributes:
         single_attempt_per_second: plain model calls, until no delivery or work item is left.
         admission: p50 and p99 of reserving money for one such call, at the steady rate.
         settled_per_second: end to end, from the first admission to the last settlement, at full speed.
-        closure_to_settled: p50 and p99 at the steady rate, of runs whose closure was the last word before the bill.
-        transactions, statements, wal: for each run, everything that follows from it included.
-        slice_seconds, slice_pages: of each slice of the growth; pages are those that the server looked at for a run.
-        growth_ratio: time of a run at the end as a multiple of that at the beginning, by a straight line through all
-            slices: the speed of shared hardware changes from one to the next.
-        growth_ratio_pages: the same for pages, which no other work on the machine changes.
+        closure_to_settled: p50 and p99 at the steady rate, for runs whose closure was the last input before the bill.
+        transactions, statements, wal: per run, including all the work that it causes.
+        slice_seconds, slice_pages: for each slice of the growth phase; pages are buffer accesses per run.
+        growth_ratio: time per run at the end divided by that at the start, from a linear fit over all slices, because
+            the speed of shared hardware varies between slices.
+        growth_ratio_pages: the same for pages, which do not depend on other load on the machine.
     """
 
     settled_per_second: float = 0.0
@@ -95,15 +95,15 @@ class Figures:
     admission: tuple[float, float] = (0.0, 0.0)
 
     def document(self) -> dict[str, Any]:
-        """As JSON has it."""
+        """The figures as JSON values."""
         return asdict(self)
 
 
 def run_bench(settings: BenchSettings, console: Console) -> Figures:
-    """Measure on an embedded server; nothing is left behind.
+    """Measure on a temporary embedded server.
 
     Raises:
-        DemoFailed: the processes do not come up, or a driver fails.
+        DemoFailed: the processes do not start, or a driver fails.
     """
     figures = Figures()
     with ExitStack() as stack:
@@ -130,7 +130,7 @@ def run_bench(settings: BenchSettings, console: Console) -> Figures:
 
 
 def _server_settings() -> dict[str, str]:
-    """Those of the demo, with a cache of a quarter of the memory, as PostgreSQL's manual advises for a server."""
+    """The demo's settings, with a cache of a quarter of the memory, as the PostgreSQL manual advises."""
     memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
     return {
         **supervise.SERVER_SETTINGS,
@@ -141,7 +141,7 @@ def _server_settings() -> dict[str, str]:
 
 
 class _Bench:
-    """A platform on which days are played one after the other."""
+    """An installation on which several of the demo's workloads run in sequence."""
 
     def __init__(self, platform: Platform, stack: ExitStack) -> None:
         self._platform = platform
@@ -154,7 +154,7 @@ class _Bench:
         self.counts_statements = store.count_statements(self.billing)
 
     def play(self, runs: int, *, seconds: float, batch: int = 40) -> tuple[PlannedRun, ...]:
-        """Play the next day to its end; its runs."""
+        """Run the next workload to completion, and return its runs."""
         first, self._played = self._played, self._played + runs
         given = {
             "--config": self._platform.config,
@@ -245,7 +245,7 @@ def _growth(bench: _Bench, settings: BenchSettings, figures: Figures, console: C
 
 
 def growth_of(slices: Sequence[float]) -> float:
-    """The end of a straight line through all slices as a multiple of its beginning."""
+    """The last value of a linear fit over all slices, divided by its first."""
     places = range(len(slices))
     slope, first = linear_regression(places, slices)
     return (first + slope * places[-1]) / first

@@ -1,4 +1,4 @@
-"""From an exception to one line for a person and an exit code for a program (F85)."""
+"""Maps an exception to a one-line message and an exit code (F85)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from seapost.runtime.cli import failure_of as kernel_failure_of
 
 
 def failure_of(error: BaseException) -> Failure:
-    """What to tell about an exception; what the kernel's program knows to tell, it tells here as well."""
+    """The message and exit code for an exception. The kernel's exceptions are reported as `seapost` reports them."""
     from oceanway.client import NotFound, Unavailable  # noqa: PLC0415 - loads httpx
 
     match error:
@@ -25,7 +25,7 @@ def failure_of(error: BaseException) -> Failure:
             message = f"The schema does not match this release: {text}; run `oceanway init`."
             return Failure(ExitCode.SCHEMA, type(error).__name__, message)
         case BaseExceptionGroup():
-            return failure_of(error.exceptions[0])  # a group exists only around its first cause
+            return failure_of(error.exceptions[0])  # the first exception of a group is the cause
         case _:
             kernel = kernel_failure_of(error)
             known = {int(code) for code in ExitCode}

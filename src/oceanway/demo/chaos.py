@@ -1,7 +1,7 @@
-"""The chaos: a plan made from a seed, and the hand that carries it out while the day is being settled.
+"""Plans process kills from a seed, and injects them while the demo runs.
 
-The plan is fixed before anything runs: who is killed, and when. Some blows are kept for whoever holds leases: they wait
-a little until a process has deliveries or works in its hands, because a process that dies idle proves little.
+The targets and times are fixed in advance. Some kills wait briefly for a process that holds leases on deliveries or
+work items, because killing an idle process tests little.
 """
 
 from __future__ import annotations
@@ -18,16 +18,16 @@ if TYPE_CHECKING:
     from seapost.harness import Supervisor
 
 HOLDER: Final = "holder"
-"""Stands in a plan for whoever holds leases at that moment."""
+"""The target in a plan that stands for the process with the most leases at that time."""
 HOLDER_SHARE: Final = 3
-"""Each third blow is for a holder."""
+"""Every third kill targets a lease holder."""
 HOLDER_SECONDS_MAX: Final = 4.0
 BEGIN_AT: Final = 0.05
 END_AT: Final = 0.9
 
 
 def make_plan(seed: int, names: Sequence[str], *, kills: int, seconds: float) -> list[Fault]:
-    """Spread the blows over the time, each at a moment of its own; everybody is hit before anybody is hit again."""
+    """Spread the kills over the period. No process is killed twice before each has been killed once."""
     rng = random.Random(f"plan/{seed}")
     victims: list[str] = []
     waiting: list[str] = []

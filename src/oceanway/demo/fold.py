@@ -1,4 +1,4 @@
-"""The operations view once more, in memory: a plain fold of all events, which shares no code with the projector."""
+"""Recomputes the operations view in memory from all events. It shares no code with the projector."""
 
 from __future__ import annotations
 
@@ -17,24 +17,24 @@ class SeenDimension:
 
     @property
     def revision(self) -> int:
-        """Of the newest step."""
+        """The revision of the latest step."""
         return max(self.steps, default=0)
 
     @property
     def exposure_state(self) -> str:
-        """What the newest step that spoke of an exposure said."""
+        """The state in the latest step that has an exposure."""
         spoken = [state for _, (state, _) in sorted(self.steps.items()) if state != "none"]
         return spoken[-1] if spoken else "none"
 
     @property
     def exposure(self) -> Decimal:
-        """What is open after the newest step."""
+        """The open exposure after the latest step."""
         return self.steps[self.revision][1] if self.steps else Decimal(0)
 
 
 @dataclass(slots=True)
 class SeenRun:
-    """One run: what was reserved, and what the finalization made of it."""
+    """One run: the amount reserved, and the result of its finalization."""
 
     reserved: Decimal | None = None
     settled: Decimal | None = None
@@ -50,7 +50,7 @@ class SeenRun:
 
 @dataclass(slots=True)
 class Fold:
-    """What the events say, whatever their order."""
+    """The state that results from the events, in any order."""
 
     runs: dict[str, SeenRun] = field(default_factory=dict[str, SeenRun])
     requested: set[str] = field(default_factory=set[str])
@@ -59,7 +59,7 @@ class Fold:
     late_requested: set[str] = field(default_factory=set[str])
 
     def add(self, event_type: str, payload: dict[str, Any]) -> None:
-        """One event; those that operations does not get are passed over."""
+        """Apply one event; types that are not routed to operations are ignored."""
         apply = _APPLY.get(event_type)
         if apply is not None:
             apply(self, payload)

@@ -1,8 +1,8 @@
-"""The operator of the day: ends the cases that operations shows, through the whole chain of decisions.
+"""A simulated operator, who closes the cases in the operations view through the full chain of decisions.
 
-A finalization case: the owner is repaired, then the case resolved; now and then the operator is hasty and resolves it
-first, gets the next generation of the case, and repairs then. A late case: charged, waived, left open, or settled by
-the provider, who takes its word back.
+For a finalization case, it repairs the owning service and then resolves the case. Sometimes it resolves first, which
+opens the case's next generation, and repairs afterwards. A late case is charged, waived, left open, or settled by the
+provider retracting its correction.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from oceanway.demo.waves import Sessions
 
 GATEWAY_WORKLOAD: Final = "drive.operations"
-"""The admin command gateway: whoever presents the commands, to whom every grant is bound."""
+"""The admin command gateway: the workload that submits the commands, and to which every grant is bound."""
 ASKS: Final = "workforce:asks"
 APPROVES: Final = "workforce:approves"
 
@@ -43,10 +43,10 @@ LateDeed = Literal["charge", "waive", "revise", "leave"]
 
 @dataclass(slots=True)
 class Operator:
-    """Who ends the cases.
+    """Closes cases.
 
     Args:
-        watch_core: a session that only looks.
+        watch_core: a connection for reading only.
     """
 
     sessions: Sessions
@@ -58,23 +58,23 @@ class Operator:
     _left: set[str] = field(default_factory=set[str])
 
     def knows(self, run: StagedRun) -> None:
-        """A run whose cases this operator may meet."""
+        """Register a run whose cases the operator may have to handle."""
         self.runs[run.run_id] = run
         self._attempts |= {attempt.plan.id: attempt for attempt in run.attempts}
 
     def step(self) -> int:
-        """End what is open and not left so; how many cases were acted upon."""
+        """Close the open cases, except those planned to stay open; return how many were handled."""
         acted = sum(self._end(*case) for case in store_day.open_cases(self.watch_core))
         late = [case for case in store_day.open_late_cases(self.watch_core) if case not in self._left]
         return acted + sum(self._close(case) for case in late)
 
     def waits(self) -> bool:
-        """Whether a case is open that will be acted upon."""
+        """Whether an open case still has to be handled."""
         late = set(store_day.open_late_cases(self.watch_core)) - self._left
         return bool(late or store_day.open_cases(self.watch_core))
 
     def _end(self, case_ref: str, run_id: str, generation: int) -> int:
-        """Repair the owner, unless hasty, and resolve the case."""
+        """Repair the owning service, unless this case is resolved prematurely, and resolve the case."""
         is_hasty = generation == 1 and _pick(case_ref, 3) == 0
         core, billing = self.sessions.core, self.sessions.billing
         try:
@@ -98,7 +98,7 @@ class Operator:
                     grant_keys=[self._key.public_key()],
                 )
         except Stale:
-            return 0  # somebody was faster, or operations has not heard of the end yet
+            return 0  # already resolved, or the operations view is behind
         return 1
 
     def _repair(self, run_id: str, reason: str) -> None:
@@ -140,7 +140,7 @@ class Operator:
         return 1
 
     def _take_back(self, case_ref: str) -> int:
-        """The provider returns to what it said before the bill."""
+        """Have the provider report again the usage that was billed."""
         try:
             with self.sessions.core.transaction():
                 event = commands_late.preview(self.sessions.core, case_ref).event
@@ -161,5 +161,5 @@ class Operator:
 
 
 def _pick(label: str, among: int) -> int:
-    """A choice that follows from a label."""
+    """A deterministic choice derived from a label."""
     return sha256(label.encode()).digest()[0] % among

@@ -1,9 +1,9 @@
-"""A working day as a value: which runs there are, what happens to each, and what each must cost in the end.
+"""The demo's workload: its runs, what happens to each, and the expected cost of each.
 
-Everything follows from the seed. A run has one to four steps and each step one to three attempts; some attempts fail
-or are never dispatched. Usage and cost come early, late, in pieces, revised, or not at all; runs are closed before or
-after their usage is known; now and then an owner's own facts contradict each other. What a dimension must cost in the
-end depends on the last statement about its usage and on nothing that happens on the way.
+The seed determines everything. A run has one to four steps and each step one to three attempts; some attempts fail or
+are never dispatched. Usage and cost are reported early, late, in parts, with corrections, or not at all. Runs are
+closed before or after their usage is known, and some have conflicting facts in one service. The expected cost of a
+dimension depends only on the last report of its usage.
 """
 
 from __future__ import annotations
@@ -28,12 +28,12 @@ POOR_SHARE: Final = 0.2
 RUNS_PER_ACCOUNT: Final = 20
 REVISED_SHARE: Final = 0.12
 SURGE: Final = Decimal(400)
-"""By how much a poor account's usage is revised: more than its released money covers."""
+"""The size of a usage correction for an underfunded account: more than its released funds cover."""
 
 
 @dataclass(frozen=True, slots=True)
 class Charge:
-    """One thing that can be charged: its usage dimension, unit and unit price in `CURRENCY`."""
+    """A chargeable item: its usage dimension, unit and unit price in `CURRENCY`."""
 
     key: str
     usage: str
@@ -53,7 +53,7 @@ CHARGES: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    """One thing that the gateway says about a chain; `value` is decimal text where evidence is available."""
+    """One report of the gateway about a chain; `value` is decimal text if evidence is available."""
 
     state: State
     value: str | None = None
@@ -61,7 +61,7 @@ class Statement:
 
 @dataclass(frozen=True, slots=True)
 class PlannedChain:
-    """What is said about one usage or cost dimension of an attempt.
+    """The reports about one usage or cost dimension of an attempt.
 
     Attributes:
         early: before the bill; the first of them may come before or after the attempt's end.
@@ -76,7 +76,7 @@ class PlannedChain:
 
     @property
     def quantity(self) -> str | None:
-        """The last word about it; None when nothing was used as far as anybody can tell."""
+        """The last reported quantity; None if no usage is known."""
         return ([*self.early, *self.late])[-1].value
 
 
@@ -101,13 +101,13 @@ class PlannedAttempt:
         return self.outcome == "succeeded" and all(chain.quantity is not None for chain in usages)
 
     def highest(self, charge: Charge) -> Decimal:
-        """The most that the charge can come to with the bill, whichever statement is the last before it."""
+        """The highest amount that can be billed, whichever report is the last before the bill."""
         chain = self.usage(charge)
         said = () if chain is None or self.outcome != "succeeded" else chain.early
         return max((charge.amount(one.value) for one in said), default=Decimal(0))
 
     def target(self, charge: Charge) -> Decimal:
-        """What the charge must come to in the end."""
+        """The expected final amount of the charge."""
         chain = self.usage(charge)
         return charge.amount(chain.quantity) if self.is_billable and chain is not None else Decimal(0)
 
@@ -126,7 +126,7 @@ class PlannedRun:
 
     @property
     def name(self) -> str:
-        """What the identifiers of the run are made of."""
+        """The common part of the run's identifiers."""
         return f"{self.number:06d}"
 
     @property
@@ -142,17 +142,17 @@ class PlannedRun:
 
     @property
     def is_held(self) -> bool:
-        """Whether the run is closed only once metering has contradicted itself about its first attempt."""
+        """Whether the run is closed only after metering has recorded a conflict about its first attempt."""
         return self.trouble == "settlement"
 
     @property
     def is_revised(self) -> bool:
-        """Whether a provider changes its word after the bill."""
+        """Whether a provider corrects its usage after the bill."""
         return any(chain.late for attempt in self.attempts for chain in attempt.chains)
 
     @property
     def is_disputed(self) -> bool:
-        """Whether metering contradicts itself for a while when the provider changes its word."""
+        """Whether metering has a temporary conflict when the provider's correction arrives."""
         return self.is_revised and self.number % 4 == 0
 
 
@@ -166,7 +166,7 @@ class Day:
 
 
 def plan(seed: int, runs: int, first: int = 0) -> Day:
-    """The day of a seed; `first` numbers its runs and accounts, so that days of one platform share none."""
+    """Plan the day for a seed. Runs and accounts are numbered from `first`, so that several days do not overlap."""
     rng = random.Random(f"day-{seed}-{first}")
     start, count = first // RUNS_PER_ACCOUNT, max(1, runs // RUNS_PER_ACCOUNT)
     accounts = range(start, start + count)
@@ -281,6 +281,6 @@ def _quantity(rng: random.Random) -> str:
 
 
 def text(number: Decimal) -> str:
-    """A decimal in its only spelling."""
+    """The canonical text of a decimal."""
     plain = format(number, "f")
     return (plain.rstrip("0").rstrip(".") if "." in plain else plain) or "0"

@@ -1,12 +1,12 @@
-"""The next version of the operations view, built and switched to while the day goes on (ORD-15 to ORD-18, SET-30).
+"""Rebuilds the operations view and cuts over to the new version while the demo runs (ORD-15 to ORD-18, SET-30).
 
 | When | What |
 |---|---|
 | the first runs are settled | the next version and its delivery set are registered; one process serves both |
-| | the version is built from what this database keeps, and follows as a shadow |
-| half of the runs are settled | the switch, in the core's database; then the other four activate the delivery set |
-| until the day is over | both versions are fed what no delivery brings them, so that one could still go back |
-| the day is over | both are proved complete |
+| | the version is built from this database's stored events, and follows as a shadow |
+| half of the runs are settled | cutover in core's database; then the other four activate the delivery set |
+| until the end | both versions are fed the events that are not delivered to them, so that a rollback is possible |
+| at the end | both are verified as complete |
 """
 
 from __future__ import annotations
@@ -43,13 +43,13 @@ FOLLOWERS: Final = tuple(one for one in Database if one is not Database.CORE)
 
 @dataclass(frozen=True, slots=True)
 class Renewed:
-    """What the renewal came to.
+    """The result of the rebuild.
 
     Attributes:
-        events: folded beside the day, before and after the switch.
-        seconds: from the first event folded to the end of the build.
-        switch_ms: how long deliveries to the version that was left were held back.
-        incomplete: the versions that could not be proved complete at the end.
+        events: applied by the rebuild, before and after the cutover.
+        seconds: from the first event applied to the end of the build.
+        switch_ms: how long the cutover blocked deliveries to the previous version.
+        incomplete: the versions that failed the final completeness check.
     """
 
     events: int
@@ -58,15 +58,15 @@ class Renewed:
     incomplete: tuple[str, ...]
 
     def line(self) -> str:
-        """What is printed above the evidence."""
+        """The line printed above the evidence line."""
         return f"rebuild: version={NEXT} events={self.events} seconds={self.seconds:.1f} switch_ms={self.switch_ms:.0f}"
 
 
 class Renewal:
-    """Moved on by `tend`, which hardly waits; the work is done by a thread of its own.
+    """Runs the rebuild in a background thread. Call `tend` repeatedly; it returns quickly.
 
     Args:
-        runs: of the day.
+        runs: the number of runs in the demo.
     """
 
     def __init__(self, platform: Platform, processes: Supervisor, *, runs: int) -> None:
@@ -97,7 +97,7 @@ class Renewal:
         return self._is_switched
 
     def tend(self, finalized: int) -> None:
-        """Begin what is due, given how many runs are settled; raises what ended the work."""
+        """Start the next step if enough runs are settled; raise the background thread's error, if any."""
         if self._working is None and finalized:
             self._introduce()
             self._working = self._thread.submit(self._renew)
@@ -107,7 +107,7 @@ class Renewal:
             self._half.set()
 
     def end(self) -> Renewed:
-        """Feed both versions to the end of a day that is over, and prove them."""
+        """After the last run, bring both versions up to date and verify them."""
         assert self._working is not None  # noqa: S101 - the day was settled, so the work has begun
         self._over.set()
         self._working.result()
@@ -120,7 +120,7 @@ class Renewal:
         return Renewed(self._report.applied, self._report.seconds, (switched - stopped) * 1_000, tuple(incomplete))
 
     def _introduce(self) -> None:
-        """Make the next version known everywhere, and let the owner's process serve it beside the other."""
+        """Register the next version in every database, and restart the owning process to serve both versions."""
         routes = application((PROJECTION[0], NEXT))
         for dsn in self._dsns.values():
             _ = register_release(dsn, routes, version=version_of(NEXT), actor=ACTOR)
@@ -138,7 +138,7 @@ class Renewal:
             beside.result()
 
     def _switch(self) -> None:
-        """Switch in the core's database; the other four follow (AMB-03)."""
+        """Cut over in core's database, then in the other four (AMB-03)."""
         routes, version = application((PROJECTION[0], NEXT)), version_of(NEXT)
         settings = CutoverSettings(
             producers=FOLLOWERS,
@@ -168,7 +168,7 @@ class Renewal:
 
 
 def _follow(projection: Projection, pool: SyncPool, until: Event) -> None:
-    """Feed a version what no delivery brings it, up to this moment and then to the last event there is."""
+    """Feed a version the events that are not delivered to it, until `until` is set and it has caught up."""
     with pool.connection() as connection:
         token = projection_feed.claim(connection, target=projection.target, actor=ACTOR)
     feed = Feed(projection, pool, token)

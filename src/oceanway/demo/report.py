@@ -1,4 +1,4 @@
-"""What a person sees while the day is settled, and reads when it is over."""
+"""The demo's progress display and final report."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Audited(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """The figures of a run, with the kills that it survived, and what became of the operations view meanwhile."""
+    """The audit's figures, the number of kills, and the result of the optional rebuild of the operations view."""
 
     audit: Audited
     kills: int
@@ -71,7 +71,7 @@ class Evidence:
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """How far the day is: reservations finalized, events written, deliveries acknowledged and under way, works left."""
+    """Progress: reservations finalized, events written, deliveries acknowledged and pending, work items left."""
 
     finalized: int = 0
     events: int = 0
@@ -88,7 +88,7 @@ class View(LiveProgress):
         self._runs = runs
 
     def refresh(self, standing: Standing, note: str) -> None:
-        """Show a standing, and the last thing that happened beside it."""
+        """Show the progress and the latest incident."""
         total = standing.acknowledged + standing.under_way
         self.bar("finalized", standing.finalized, self._runs, note)
         self.bar("delivered", standing.acknowledged, total)
@@ -107,7 +107,7 @@ def show(
     evidence: Evidence,
     seconds: float,
 ) -> None:
-    """Print what was done to the run, its processes, and what is wrong, if anything is."""
+    """Print the injected faults, the processes, and any defects."""
     happened = Table("second", "SIGKILL to", "effect", title="injected faults", title_justify="left")
     for incident in incidents:
         happened.add_row(f"{incident.at_seconds:.1f}", incident.target, incident.effect)

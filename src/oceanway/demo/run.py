@@ -1,7 +1,7 @@
-"""One day from set-up to evidence: the driver begins transactions, fourteen processes settle them, the auditor counts.
+"""Runs the demo: a driver starts runs, fourteen processes settle them, and an auditor checks the result.
 
-The run is over when the driver has ended, every blow has fallen, and nothing is under way any more: no delivery and no
-work waits. Where a work waits for a person, the figures have stood still for longer than any rest or lease.
+The demo ends when the driver has exited, every fault has been injected, and no delivery or work item is pending. If a
+work item needs an operator, it ends once there has been no progress for longer than any backoff or lease.
 """
 
 from __future__ import annotations
@@ -34,31 +34,31 @@ RUNS_DEFAULT: Final = 2_000
 RUNS_MAX: Final = 100_000
 KILLS_DEFAULT: Final = 12
 DRIVE_SECONDS_MIN: Final = 12.0
-"""The driver begins the runs no faster than that, and otherwise as fast as the machine lets it."""
+"""The highest rate at which the driver starts runs."""
 RUNS_PER_SECOND: Final = 60
-"""How fast the day is thought to be when the blows are spread over it."""
+"""The assumed rate, from which the period for the kills is calculated."""
 LOOK_SECONDS: Final = 0.5
 LOOK_SHARE_MAX: Final = 0.015
-"""Counting takes at most this share of the time."""
+"""The largest share of the time that progress queries may take."""
 STANDSTILL_SECONDS_MAX: Final = 25.0
-"""Longer than any lease, backoff and rest of the processes."""
+"""Longer than any lease, backoff or poll interval of the processes."""
 PAUSE_SECONDS: Final = 0.05
 API: Final = "api"
 OBSERVER: Final = "oceanway-demo"
 LINGER: Final = supervise.Linger(delivery=0.3, work=0.5)
-"""Nobody waits for a bill of this day."""
+"""Billing latency does not matter in the demo."""
 
 
 @dataclass(frozen=True, slots=True)
 class DemoSettings:
-    """What a run does.
+    """The demo's options.
 
     Attributes:
         runs: agent runs that are admitted, metered and settled.
-        seed: of the day and of the plan of blows.
-        kills: how many workers SIGKILL ends.
-        server_dsn: a PostgreSQL to work on, as a superuser; None makes one for the run.
-        rebuild: whether the operations view is built anew and switched to meanwhile.
+        seed: determines the workload and the faults.
+        kills: the number of SIGKILLs sent to workers.
+        server_dsn: a PostgreSQL server to use, as a superuser; None starts a temporary one.
+        rebuild: whether to rebuild the operations view and cut over to it during the demo.
     """
 
     runs: int = RUNS_DEFAULT
@@ -75,16 +75,16 @@ class DemoSettings:
 
     @property
     def seconds(self) -> float:
-        """Over which the blows are spread."""
+        """The period over which the kills are spread."""
         return max(DRIVE_SECONDS_MIN, self.runs / RUNS_PER_SECOND)
 
 
 def run_demo(settings: DemoSettings, console: Console) -> Evidence:
-    """Run the demo, print its report, and leave nothing behind; the caller prints `Evidence.line()` last.
+    """Run the demo, print its report and remove its data; the caller prints `Evidence.line()` last.
 
     Raises:
-        DemoFailed: it could not be run to its end.
-        KeyboardInterrupt: interrupted; everything that it started has been ended.
+        DemoFailed: the demo could not finish.
+        KeyboardInterrupt: interrupted; all child processes have been stopped.
     """
     console.print(
         f"[bold]{settings.runs:,} runs with seed {settings.seed}[/]; {settings.kills} kills across "
@@ -97,7 +97,7 @@ def run_demo(settings: DemoSettings, console: Console) -> Evidence:
             processes = Supervisor(folder / supervise.PRIVATE, preload=supervise.PRELOAD)
             stack.enter_context(closing(processes))
             platform = stack.enter_context(supervise.open_platform(folder, settings.server_dsn, linger=LINGER))
-            _ = stack.callback(processes.close)  # before the databases go
+            _ = stack.callback(processes.close)  # before the databases are dropped
             started = time.monotonic()
             credentials = _start_api(platform, processes)
             supervise.start(platform, processes)
@@ -121,7 +121,7 @@ def run_demo(settings: DemoSettings, console: Console) -> Evidence:
 
 
 class _Day:
-    """The chaos, and the watch over it and the driver."""
+    """Injects the faults, and monitors the workers and the driver."""
 
     def __init__(
         self,
@@ -154,18 +154,18 @@ class _Day:
 
     @property
     def incidents(self) -> Sequence[Any]:
-        """What was done to the run."""
+        """The faults injected so far."""
         return self._chaos.incidents
 
     def renewed(self) -> Renewed | None:
-        """What became of the operations view, if it was to be built anew."""
+        """The result of the rebuild, if one was requested."""
         return None if self._renewal is None else self._renewal.end()
 
     def run(self) -> None:
-        """Until nothing is under way.
+        """Run until nothing is pending.
 
         Raises:
-            DemoFailed: the driver failed, a worker does not stay up, or nothing moves any more.
+            DemoFailed: the driver failed, a worker keeps crashing, or there is no progress.
         """
         settings, driver = self._settings, self._driver
         plan = make_plan(settings.seed, list(self._processes.members), kills=settings.kills, seconds=settings.seconds)
@@ -191,14 +191,14 @@ class _Day:
                 is_over = self._chaos.is_over and (self._renewal is None or self._renewal.is_switched)
                 is_done = driver.poll() == 0 and is_over and standing.under_way == 0
                 if is_done and (still > STANDSTILL_SECONDS_MAX or store_platform.is_quiet(self._observers)):
-                    return  # a work that waits for a person is for the auditor to judge
+                    return  # the auditor reports any work item that needs an operator
                 if still > STANDSTILL_SECONDS_MAX:
                     what = f"no progress for {STANDSTILL_SECONDS_MAX:.0f} s: {standing}"
                     raise DemoFailed(f"{what}\n{self._processes.warnings()}")
                 _ = pause.wait(PAUSE_SECONDS)
 
     def _look(self) -> Standing:
-        """Count again if it is time to."""
+        """Refresh the progress counts if they are due."""
         now = time.monotonic()
         if now < self._look_at:
             return self._standing
@@ -215,12 +215,12 @@ class _Day:
         return self._standing
 
     def _works(self) -> list[store_platform.Works]:
-        """How the works of every loop stand."""
+        """The work item counts of every loop."""
         metering, billing = self._observers[Database.METERING], self._observers[Database.BILLING]
         return [*store_platform.metering_works(metering), *store_platform.billing_works(billing)]
 
     def _holders(self) -> list[tuple[str, int]]:
-        """The processes that hold deliveries or works, most first."""
+        """The processes that hold leases on deliveries or work items, with the highest count first."""
         found = [
             (name, store_platform.leased(self._observers[one.database], list(DISPATCHED[one.database])))
             for name, one in supervise.dispatchers().items()
@@ -240,7 +240,7 @@ def _start_api(platform: Platform, processes: Supervisor) -> dict[str, str]:
 
 @contextmanager
 def _driving(platform: Platform, settings: DemoSettings, credentials: dict[str, str]) -> Generator[ForkedProcess]:
-    """The driver's process; ended with the run."""
+    """The driver's process, which is stopped on exit."""
     arguments: Mapping[str, object] = {
         "--config": platform.config,
         "--runs": settings.runs,

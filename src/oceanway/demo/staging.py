@@ -1,4 +1,4 @@
-"""The plan of a run as documents: manifests, routes and bindings, the same whenever they are made again."""
+"""Builds the manifests, routes and bindings of a planned run. The same plan always gives the same documents."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 DEPLOYMENT: Final = "deployment-1"
 PROVIDER: Final = "provider-1"
 DAWN: Final = datetime(2026, 3, 2, 6, tzinfo=UTC)
-"""When the planned day begins; what is part of a fact's identity is counted from here, not from the clock."""
+"""The start of the planned day. Timestamps that are part of a fact's identity derive from it, not from the clock."""
 DAY_SECONDS: Final = 36_000
 
 
@@ -54,19 +54,19 @@ class StagedRun:
 
     @property
     def first_dimension(self) -> str:
-        """The settlement dimension of the first attempt's first charge: where trouble strikes."""
+        """The settlement dimension of the first attempt's first charge, where conflicts are injected."""
         first = self.attempts[0].plan
         key = self.plan.charges[0].key
         return settlement_dimension_id(self.manifest.billing_reservation_id, first.step_id, first.id, key)
 
 
 def now() -> str:
-    """This moment, as facts state it."""
+    """The current time, in the format of facts."""
     return write_timestamp(datetime.now(UTC))
 
 
 def account_id(number: int) -> str:
-    """The account of a number."""
+    """The ID of the account with this number."""
     return f"account-{number:04d}"
 
 

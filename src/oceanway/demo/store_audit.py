@@ -1,4 +1,4 @@
-"""What the auditor reads: facts, and nothing that a process keeps for itself."""
+"""The auditor's queries. They read stored facts only, never the internal state of a process."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ select 'catch-up', settlement_dimension_id from billing.catch_up_fence where sta
 
 
 class Acknowledgement(NamedTuple):
-    """What a dispatcher believed."""
+    """An acknowledgement that a dispatcher recorded."""
 
     event_id: UUID
     destination: str
@@ -70,7 +70,7 @@ class Reservation(NamedTuple):
 
 
 class Dimension(NamedTuple):
-    """What one charge dimension came to."""
+    """The final amounts of one charge dimension."""
 
     attempt: str
     charge: str
@@ -88,7 +88,7 @@ def flow(connection: Connection[Any]) -> tuple[int, int, int, int]:
 
 
 def misplaced(connection: Connection[Any]) -> int:
-    """Deliveries that are not in exactly one place, and facts without their counterpart, in one database."""
+    """The number of inconsistent deliveries and records in one database."""
     row = connection.execute(_PLACES).fetchone()
     return 0 if row is None else int(row[0])
 
@@ -115,7 +115,7 @@ def reservations(billing: Connection[Any]) -> list[Reservation]:
 
 
 def ledger(billing: Connection[Any]) -> dict[str, dict[str, Decimal]]:
-    """Of each reservation the sum of each kind of entry."""
+    """The sum of each kind of ledger entry, by reservation."""
     found: dict[str, dict[str, Decimal]] = {}
     for reservation, kind, amount in billing.execute(_LEDGER):
         found.setdefault(reservation, {})[kind] = amount
@@ -123,27 +123,27 @@ def ledger(billing: Connection[Any]) -> dict[str, dict[str, Decimal]]:
 
 
 def doubled_entries(billing: Connection[Any]) -> list[tuple[str, str, int]]:
-    """Entries that one fact booked more than once: fact, kind and number."""
+    """Entries that were booked more than once for one fact: fact, kind and count."""
     return [(str(ref), str(kind), int(count)) for ref, kind, count in billing.execute(_DOUBLED)]
 
 
 def accounts(billing: Connection[Any]) -> list[tuple[str, Decimal, Decimal, Decimal]]:
-    """Of each account what it says was deposited, what is available, and the sum of its deposits."""
+    """Each account with its recorded deposit total, its available balance, and the sum of its deposit entries."""
     return list(billing.execute(_ACCOUNTS))
 
 
 def dimensions(billing: Connection[Any]) -> list[Dimension]:
-    """What every dimension came to."""
+    """The final amounts of every dimension."""
     return [Dimension(*row) for row in billing.execute(_DIMENSIONS)]
 
 
 def commands(billing: Connection[Any]) -> list[tuple[str, str]]:
-    """Late commands that were carried out: case and action."""
+    """Executed late commands: case and action."""
     return list(billing.execute(_COMMANDS))
 
 
 def stuck(billing: Connection[Any]) -> list[tuple[str, str]]:
-    """Fences that have not reached their end: kind and identity."""
+    """Fences that are not in a final state: kind and identity."""
     return list(billing.execute(_STUCK))
 
 
@@ -164,15 +164,15 @@ select case_ref, state from operations.late_case where projection_version = (sel
 
 
 def summaries(core: Connection[Any]) -> list[tuple[str, Decimal | None, Decimal | None, Decimal | None]]:
-    """What operations sees of each run: reserved, settled at finalization, released at finalization."""
+    """Each run in the operations view: reserved, settled at finalization, released at finalization."""
     return list(core.execute(_SUMMARIES))
 
 
 def seen_dimensions(core: Connection[Any]) -> list[tuple[str, str, str, Decimal, Decimal, int, str, Decimal]]:
-    """What operations sees of dimensions: run, attempt, charge, amount, waived, revision, exposure and its amount."""
+    """Dimensions in the operations view: run, attempt, charge, amount, waived, revision, exposure and its amount."""
     return list(core.execute(_SEEN_DIMENSIONS))
 
 
 def seen_cases(core: Connection[Any]) -> dict[str, str]:
-    """Every case that operations sees, with its state."""
+    """The state of every case in the operations view."""
     return dict(core.execute(_SEEN_CASES).fetchall())

@@ -1,8 +1,7 @@
-"""What the applications of core, execution and gateway do with a batch of runs, wave after wave.
+"""The calls that the applications of core, execution and gateway make for a batch of runs, in stages called waves.
 
-Each wave is one transaction for each owner that it touches, and may be played again: facts that exist are found, and a
-statement is made only when its chain has not come that far. So a driver that was interrupted plays the day from the
-beginning, and nothing happens twice.
+A wave is one transaction in each service that it uses. It is idempotent: existing facts are reused, and a report is
+made only if its chain does not have it yet. An interrupted driver can therefore start again from the beginning.
 """
 
 from __future__ import annotations
@@ -45,7 +44,7 @@ FactT = TypeVar("FactT")
 
 @dataclass(slots=True)
 class Sessions:
-    """One open session for each owner that begins transactions; each commits what a wave did there."""
+    """One connection for each service that a wave writes to."""
 
     billing: Connection[Any]
     core: Connection[Any]
@@ -55,7 +54,7 @@ class Sessions:
 
 
 def admit(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
-    """Billing sets the money aside, core announces the runs, execution takes them over."""
+    """Reserve the funds in billing, create the runs in core, and register them in execution."""
     with sessions.billing.transaction():
         _ = billing.admit_many(
             sessions.billing, [billing.ReservationAdmission(run.manifest, run.plan.reserved, CURRENCY) for run in runs]
@@ -69,7 +68,7 @@ def admit(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
 
 
 def register(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
-    """Attempts are bound, registered and started; some runs and bindings turn out to contradict themselves."""
+    """Bind, register and start the attempts, and record the planned conflicts of runs and bindings."""
     staged = [attempt for run in runs for attempt in run.attempts]
     routes = [(one.route, one.binding) for one in staged if one.route is not None and one.binding is not None]
     with sessions.gateway.transaction():
@@ -90,7 +89,7 @@ def register(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
 
 
 def first_words(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
-    """Of half of the attempts the end is known, of the others the first report; some runs are closed already."""
+    """End half of the attempts, send the first report for the others, and close some runs early."""
     _end(sessions, [one for run in runs for one in run.attempts if one.plan.is_eager])
     _report(sessions, _statements(runs, number=1, eager=False))
     _trouble_usage(sessions, runs)
@@ -98,20 +97,20 @@ def first_words(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
 
 
 def second_words(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
-    """Now the other halves."""
+    """Send the end or the first report, whichever an attempt still lacks."""
     _report(sessions, _statements(runs, number=1, eager=True))
     _trouble_usage(sessions, runs)
     _end(sessions, [one for run in runs for one in run.attempts if not one.plan.is_eager])
 
 
 def last_words(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
-    """What was pending or wrong is reported, and every run is closed but those that are held."""
+    """Report pending and corrected usage, and close every run that is not held."""
     _report(sessions, _statements(runs, number=2, eager=True) + _statements(runs, number=2, eager=False))
     _close(sessions, [run for run in runs if not run.plan.closes_early and not run.plan.is_held])
 
 
 def repair(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
-    """The gateway's own contradictions are settled."""
+    """Resolve the gateway's conflicts."""
     with sessions.gateway.transaction():
         for run in runs:
             binding = run.attempts[0].binding
@@ -132,7 +131,7 @@ def repair(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
 
 
 def contradict(sessions: Sessions, held: Sequence[StagedRun]) -> list[StagedRun]:
-    """Metering contradicts itself about held runs, which are closed then; those whose input it does not have yet."""
+    """Record a metering conflict for held runs and close them; return those whose input has not arrived yet."""
     waiting: list[StagedRun] = []
     for run in held:
         if _contradict(sessions, run, "early"):
@@ -143,7 +142,7 @@ def contradict(sessions: Sessions, held: Sequence[StagedRun]) -> list[StagedRun]
 
 
 def dispute(sessions: Sessions, runs: Sequence[StagedRun]) -> list[StagedRun]:
-    """Metering contradicts itself about billed runs whose usage is about to change; those that it is about."""
+    """Record a metering conflict for billed runs whose usage is about to be corrected; return those runs."""
     disputed = [run for run in runs if run.plan.is_disputed]
     for run in disputed:
         _ = _contradict(sessions, run, "late")
@@ -151,14 +150,14 @@ def dispute(sessions: Sessions, runs: Sequence[StagedRun]) -> list[StagedRun]:
 
 
 def concede(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
-    """What metering contradicted itself about is settled."""
+    """Resolve metering's conflicts."""
     with sessions.metering.transaction():
         for run in runs:
             _ = metering.repair(sessions.metering, run.first_dimension)
 
 
 def _contradict(sessions: Sessions, run: StagedRun, label: str) -> bool:
-    """Declare a conflict about the first dimension of a run, once for each label; whether its input is there."""
+    """Declare a conflict about a run's first dimension, once per label; return whether its input has arrived."""
     candidate = _digest(f"{label} {run.run_id}")
     try:
         with sessions.metering.transaction():
@@ -166,12 +165,12 @@ def _contradict(sessions: Sessions, run: StagedRun, label: str) -> bool:
     except NotFound:
         return False
     except OwnerConflict:
-        return True  # it was declared, and perhaps repaired, in an earlier life of the driver
+        return True  # declared, and perhaps repaired, before the driver was restarted
     return True
 
 
 def revise(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
-    """After the bill: what the providers change their word to."""
+    """Report the providers' corrections after the bill."""
     late: list[tuple[int, reports_of.Statement]] = []
     for run in runs:
         for attempt in run.attempts:
@@ -194,7 +193,7 @@ WAVES: Final[tuple[Callable[[Sessions, Sequence[StagedRun]], None], ...]] = (
 
 
 def statement_of(attempt: Staged, chain: PlannedChain, said: Statement, number: int) -> reports_of.Statement:
-    """A planned statement as the gateway makes it; `number` is its place in the chain, from 1."""
+    """The gateway's document for a planned report; `number` is its position in the chain, from 1."""
     binding = attempt.binding
     assert binding is not None  # noqa: S101 - only bound attempts have chains
     record = _digest(f"{attempt.plan.id}:{chain.dimension}:{number}")
@@ -224,7 +223,7 @@ def statement_of(attempt: Staged, chain: PlannedChain, said: Statement, number: 
 
 
 def _statements(runs: Iterable[StagedRun], *, number: int, eager: bool) -> list[tuple[int, reports_of.Statement]]:
-    """The n-th statement about every chain of eager or other attempts that has one before the bill."""
+    """The n-th report before the bill of each chain that has one, for either the eager or the other attempts."""
     return [
         (number, statement_of(attempt, chain, chain.early[number - 1], number))
         for run in runs
@@ -236,7 +235,7 @@ def _statements(runs: Iterable[StagedRun], *, number: int, eager: bool) -> list[
 
 
 def _report(sessions: Sessions, statements: Sequence[tuple[int, reports_of.Statement]]) -> None:
-    """Make the statements whose chain has not come that far."""
+    """Send the reports that their chains do not have yet."""
     if not statements:
         return
     with sessions.gateway.transaction():
@@ -279,7 +278,7 @@ def _close(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
 
 
 def _trouble_usage(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
-    """Of some runs the gateway finds that it was told two things about the same usage."""
+    """Record conflicting reports of the same usage in the gateway, for some runs."""
     with sessions.gateway.transaction():
         for run in runs:
             attempt = run.attempts[0]
@@ -293,7 +292,7 @@ def _trouble_usage(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
 
 
 def _declare(declare: Callable[[Connection[Any], FactT], None], connection: Connection[Any], fact: FactT) -> None:
-    """Declare a conflict; one that cannot be declared yet, or was repaired, is let be."""
+    """Declare a conflict, unless it cannot be declared yet or has been repaired."""
     try:
         with connection.transaction():
             declare(connection, fact)

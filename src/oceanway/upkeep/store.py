@@ -1,4 +1,4 @@
-"""The queries of upkeep; each reads one database."""
+"""The maintenance queries; each reads one database."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 _TIMEOUTS: Final = RoleTimeouts(60.0, 5.0, 60.0)
 _RETRIES_MIN: Final = 3
-"""Work that was postponed less often may only have lost a race."""
+"""A work item with fewer retries may only have lost a race."""
 
 _BLOCKED: Final = """
 select convert_from(f.manifest, 'UTF8')::jsonb ->> 'runId',
@@ -76,7 +76,7 @@ order by d.event_id limit %s"""
 
 
 class Overdue(NamedTuple):
-    """An open reservation past its time."""
+    """An open reservation that is older than the limit."""
 
     admitted_at: datetime
     run_id: str
@@ -107,7 +107,7 @@ class Held(NamedTuple):
 
 
 class Executed(NamedTuple):
-    """How far execution has come with a run."""
+    """A run's progress in execution."""
 
     is_closed: bool
     has_outcomes: bool
@@ -128,7 +128,7 @@ def overdue(billing: Connection[Any], age: timedelta, after: Overdue | None, lim
 
 
 def attempts(execution: Connection[Any], run_id: str) -> list[tuple[bytes, bool, str | None]]:
-    """Of each attempt the manifest, whether it started, and its outcome."""
+    """Each attempt's manifest, whether it started, and its outcome."""
     return execution.execute("select * from execution.run_progress_v1(%s)", (run_id,)).fetchall()
 
 

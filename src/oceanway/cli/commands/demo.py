@@ -1,4 +1,4 @@
-"""`oceanway demo`: a day of runs, settled while the workers are killed, and the evidence that the books are right."""
+"""`oceanway demo`: settles sample runs while killing workers, then audits the ledger."""
 
 from __future__ import annotations
 
