@@ -56,7 +56,7 @@ class Intake:
             if settings.rate_per_second is None
             else TokenBucket(rate_per_second=settings.rate_per_second, clock=context.clock)
         )
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self._working = 0
         self._failures = 0
         self._linger_until = -math.inf
@@ -65,7 +65,7 @@ class Intake:
     async def next_batch(self, heartbeat: LoopHeartbeat) -> Batch | None:
         """The next claimed batch; None when the dispatcher stops. Call `finished` when it is settled."""
         heartbeat.rest()
-        async with self._turn:
+        async with self._lock:
             while not self._context.stopping.requested.is_set():
                 heartbeat.expect(self._context.settings.database_seconds_max + PAUSE_SECONDS_MAX)
                 batch = await self._try()

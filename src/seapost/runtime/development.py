@@ -38,7 +38,7 @@ DRAIN_SECONDS: Final = 2.0
 
 
 @dataclass(frozen=True)
-class _Say:
+class _Printer:
     """Prints one line, as text or as a JSON object."""
 
     as_json: bool
@@ -63,7 +63,7 @@ def develop(
             raise InvalidSetting(f"APP: there is no file {file}.")
     if reload and find_spec("watchfiles") is None:
         raise InvalidSetting("Reloading needs watchfiles: install seapost's `reload` extra, or pass --no-reload.")
-    say = _Say(as_json=as_json)
+    say = _Printer(as_json=as_json)
     with suppress(KeyboardInterrupt), interruptible(), ExitStack() as stack:
         settings = _prepare_databases(dsn, config, say)
         if console is not None:
@@ -89,7 +89,7 @@ def develop(
         )
 
 
-def _prepare_databases(dsn: str | None, config: Path | None, say: _Say) -> Settings:
+def _prepare_databases(dsn: str | None, config: Path | None, say: _Printer) -> Settings:
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
     if settings.database.dsn is None and settings.database.embedded is None:
         _create_data_directory()
@@ -115,7 +115,7 @@ def _create_data_directory() -> None:
         DEV_DIRECTORY.symlink_to(tempfile.mkdtemp(prefix="seapost-dev-"))
 
 
-def _child(targets: Sequence[str], dsn: str | None, config: Path | None, say: _Say) -> None:
+def _child(targets: Sequence[str], dsn: str | None, config: Path | None, say: _Printer) -> None:
     Thread(target=_stop_with_parent, daemon=True).start()
     sys.dont_write_bytecode = True  # cached bytecode would hide a second edit within one second
     try:
@@ -135,7 +135,7 @@ def _stop_with_parent() -> None:
         os.kill(os.getpid(), signal.SIGTERM)
 
 
-def _work(targets: Sequence[str], dsn: str | None, config: Path | None, say: _Say) -> None:
+def _work(targets: Sequence[str], dsn: str | None, config: Path | None, say: _Printer) -> None:
     logging.configure("warning", readable=True)
     # The application's own calls of connect() and database_url() must find the same database.
     os.environ.update({"SEAPOST_DATABASE_DSN": dsn} if dsn else {})
@@ -174,7 +174,7 @@ def _settings(dsn: str | None, config: Path | None, local: tuple[str, ...]) -> S
     return replace(settings, destinations={**defaults, **settings.destinations}, dispatcher=dispatcher)
 
 
-def _show(say: _Say, claim: Claim, outcome: Outcome) -> None:
+def _show(say: _Printer, claim: Claim, outcome: Outcome) -> None:
     match outcome:
         case Retryable():
             result = f"attempt {claim.attempt_number} failed ({outcome.code})"

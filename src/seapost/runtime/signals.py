@@ -73,17 +73,17 @@ def stop_orders() -> Generator[StopOrders]:
 def stopping() -> Generator[Event]:
     """Yield an event that SIGINT and SIGTERM set, so that the caller can stop after its current transaction."""
     stop = Event()
-    former: dict[int, Callable[..., object] | int | None] = {}
+    previous: dict[int, Callable[..., object] | int | None] = {}
 
-    def ask(_number: int, _frame: FrameType | None) -> None:
+    def request_stop(_number: int, _frame: FrameType | None) -> None:
         stop.set()
 
     for number in STOP_SIGNALS:
-        former[number] = signal.signal(number, ask)
+        previous[number] = signal.signal(number, request_stop)
     try:
         yield stop
     finally:
-        for number, handler in former.items():
+        for number, handler in previous.items():
             _ = signal.signal(number, handler)  # pyright: ignore[reportArgumentType]
 
 
@@ -100,12 +100,12 @@ def interruptible() -> Generator[None]:
             raise KeyboardInterrupt
         signal.raise_signal(signal.SIGINT)  # a running event loop has its own SIGINT handler
 
-    former = {number: signal.getsignal(number) for number in ENDING_SIGNALS}
-    heard = {number: handler for number, handler in former.items() if handler is not signal.SIG_IGN}
-    for number in heard:
+    previous = {number: signal.getsignal(number) for number in ENDING_SIGNALS}
+    handled = {number: handler for number, handler in previous.items() if handler is not signal.SIG_IGN}
+    for number in handled:
         _ = signal.signal(number, interrupt)
     try:
         yield
     finally:
-        for number, handler in heard.items():
+        for number, handler in handled.items():
             _ = signal.signal(number, handler)

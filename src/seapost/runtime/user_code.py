@@ -131,7 +131,7 @@ def _attribute(name: str) -> Any:  # noqa: ANN401 - the attribute can have any t
     found: Any = _import(module_name)
     for part in attribute.split("."):
         if not hasattr(found, part):
-            raise InvalidSetting(f"{name}: {_called(found)} has no attribute {part!r}.")
+            raise InvalidSetting(f"{name}: {_display_name(found)} has no attribute {part!r}.")
         found = getattr(found, part)
     return found
 
@@ -145,14 +145,14 @@ def _import(module_name: str) -> ModuleType:
     except ModuleNotFoundError as error:
         if error.name is not None and (module_name == error.name or module_name.startswith(f"{error.name}.")):
             raise InvalidSetting(f"There is no module {error.name!r} in {folder} or on Python's path.") from None
-        raise InvalidSetting(f"{module_name} cannot be imported: {error}{_place(error)}.") from None
+        raise InvalidSetting(f"{module_name} cannot be imported: {error}{_location(error)}.") from None
     except (Exception, SystemExit) as error:
         raise InvalidSetting(
-            f"{module_name} cannot be imported: {type(error).__name__}: {error}{_place(error)}."
+            f"{module_name} cannot be imported: {type(error).__name__}: {error}{_location(error)}."
         ) from error
 
 
-def _place(error: BaseException) -> str:
+def _location(error: BaseException) -> str:
     """The error's location in the user's code, skipping the frames of the import machinery."""
     frames = [
         frame
@@ -171,5 +171,5 @@ def _kind(value: object) -> str:
     return f"{'an' if name[0].lower() in 'aeiou' else 'a'} {name}"
 
 
-def _called(value: object) -> str:
+def _display_name(value: object) -> str:
     return f"module {value.__name__}" if isinstance(value, ModuleType) else _kind(value)

@@ -76,7 +76,7 @@ def failure_of(error: BaseException) -> Failure:
             return Failure(ExitCode.FAILED, type(error).__name__, _one_line(f"{name}{text}"))
         case _:
             kind = type(error).__name__
-            where = _place(error)
+            where = _location(error)
             return Failure(ExitCode.FAILED, kind, _one_line(f"Unexpected {kind}: {error}{where}"))
 
 
@@ -106,7 +106,7 @@ def _database_failure(error: psycopg.Error) -> Failure:
             return Failure(ExitCode.FAILED, kind, f"Database error: {text} (SQLSTATE {error.sqlstate}).")
 
 
-def _place(error: BaseException) -> str:
+def _location(error: BaseException) -> str:
     frames = traceback.extract_tb(error.__traceback__)
     if not frames:
         return ""

@@ -23,7 +23,7 @@ def examination_blocks(examination: Examination, *, guard_level: bool = False) -
     blocks: list[Block] = []
     differences = [one for one in findings if one.kind is FindingKind.DRIFT]
     if differences:
-        rows = [(one.subject, one.about, *_sides(one)) for one in differences]
+        rows = [(one.subject, one.about, *_compared_values(one)) for one in differences]
         blocks += [Table(("drift in", "property", "expected", "found"), rows), ""]
     blocks += [f"{one.kind}: {one.text}" for one in findings if one.kind is not FindingKind.DRIFT]
     level = f" at guard level {examination.guard_level}" if guard_level else ""
@@ -32,16 +32,16 @@ def examination_blocks(examination: Examination, *, guard_level: bool = False) -
     return blocks
 
 
-def _sides(finding: Finding) -> tuple[str, str]:
+def _compared_values(finding: Finding) -> tuple[str, str]:
     """The expected and actual values, on one line each. Long values start shortly before their first difference."""
     expected, found = (" ".join(format_value(side).split()) for side in (finding.expected, finding.found))
     if max(len(expected), len(found)) > CHARACTERS_SHOWN:
-        alike = sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(expected, found, strict=False)))
-        start = max(alike - CHARACTERS_BEFORE, 0)
-        expected, found = (_from(side, start) for side in (expected, found))
+        common_prefix = sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(expected, found, strict=False)))
+        start = max(common_prefix - CHARACTERS_BEFORE, 0)
+        expected, found = (_excerpt(side, start) for side in (expected, found))
     return expected, found
 
 
-def _from(side: str, start: int) -> str:
+def _excerpt(side: str, start: int) -> str:
     end = start + CHARACTERS_SHOWN
     return f"{'…' if start else ''}{side[start:end]}{'…' if len(side) > end else ''}"

@@ -372,11 +372,11 @@ def _refuse_two_databases(layer: Layer) -> None:
             continue
         if dsn.source == embedded.source:
             raise InvalidSetting(f"{section}.embedded: must not be set together with {section}.dsn ({dsn.source})")
-        weaker = "embedded" if _strength(dsn) >= _strength(embedded) else "dsn"
-        del layer[section, weaker]
+        overridden = "embedded" if _priority(dsn) >= _priority(embedded) else "dsn"
+        del layer[section, overridden]
 
 
-def _strength(given: Given) -> int:
+def _priority(given: Given) -> int:
     if given.source.startswith("--") or given.source == "values":
         return 2
     return 1 if given.source.startswith("SEAPOST_") else 0

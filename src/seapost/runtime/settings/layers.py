@@ -47,7 +47,7 @@ class SettingField:
     @property
     def variable(self) -> str:
         """The environment variable, with `<NAME>` for the wildcard."""
-        return self.prefix + "_".join("<NAME>" if part == MANY else _shouted(part) for part in self.place)
+        return self.prefix + "_".join("<NAME>" if part == MANY else _variable_part(part) for part in self.place)
 
     def named(self, name: str) -> SettingField:
         """This setting with the wildcard replaced by a name, such as a destination's."""
@@ -123,5 +123,5 @@ def _shown(value: object) -> str | None:
     return f"{value:g}" if isinstance(value, float) else str(value)
 
 
-def _shouted(part: str) -> str:
+def _variable_part(part: str) -> str:
     return re.sub(r"[^A-Z0-9]", "_", part.upper())
