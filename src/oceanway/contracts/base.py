@@ -1,8 +1,8 @@
-"""The base of OceanWay's contracts: the kernel's, but completed when it is first used.
+"""The base class of OceanWay's contracts: Seapost's `Contract`, with validators built on first use.
 
-There are some three hundred classes, and each process needs few of them: building all validators at import would cost
-every process more than its whole start may. Completion is serialized, so that two threads never complete one class at
-the same time. A test completes every class and runs the kernel's check of strictness on it.
+There are about three hundred classes and each process needs few of them, so building all validators at import would
+exceed the startup time budget. A lock keeps two threads from building the same class at once. A test builds every class
+and runs Seapost's strictness check on it.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class Contract(KernelContract):
         _parent_namespace_depth: int = 2,
         _types_namespace: Mapping[str, Any] | None = None,
     ) -> bool | None:
-        """Complete the class; see pydantic."""
+        """Build the class's validators under the lock."""
         with _COMPLETING:
             return super().model_rebuild(
                 force=force,
@@ -47,12 +47,12 @@ class Contract(KernelContract):
 
 
 def repeats(question: Contract, stored: Mapping[str, Any], *parts: type[Contract]) -> bool:
-    """Whether a question says of these parts exactly what the stored document says."""
+    """Whether the request and the stored document agree on every field of these parts."""
     asked = question.to_json()
     return all(asked.get(name) == stored.get(name) for part in parts for name in _wire_names(part))
 
 
 @cache
 def _wire_names(part: type[Contract]) -> tuple[str, ...]:
-    """The names of a contract's fields as documents have them."""
+    """The JSON names of a contract's fields."""
     return tuple(to_camel(name) for name in part.model_fields)

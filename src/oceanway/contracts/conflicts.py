@@ -1,4 +1,4 @@
-"""The common shape of the facts by which an owner records that two claims exclude each other (REF-21, REF-24)."""
+"""The common fields of conflict facts, in which a service records two contradictory submissions (REF-21, REF-24)."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from seapost.contracts import Algorithm, Digest, Timestamp
 
 
 class ConflictFields(Contract):
-    """In what the claims differ, and the digest of the claim that was refused; never a case (SEC-16)."""
+    """Which fields differ, and the digest of the rejected submission. It never refers to a case (SEC-16)."""
 
     conflict_kind: ConflictKind
     conflicting_candidate_digest_algorithm_version: Algorithm

@@ -1,4 +1,4 @@
-"""From an owner's payload to the envelope that is appended: tenant and aggregate follow from the payload (annex B)."""
+"""Builds the envelope of a service's event, deriving its tenant and aggregate from the payload (annex B)."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def availability_chain_id(chain: EvidenceChain) -> str:
 
 
 def finalization_case_aggregate(kind: str, fence_id: str, generation: int) -> str:
-    """The aggregate of a finalization case's request or resolution; `kind` keeps the two apart (AMB-29)."""
+    """The aggregate of a finalization case's request or resolution; `kind` distinguishes the two (AMB-29)."""
     return det(kind, fence_id, generation)
 
 
@@ -95,19 +95,19 @@ def envelope_of(
     occurred_at: datetime | None = None,
     tenant: Tenant | None = None,
 ) -> PreparedEvent:
-    """Write the envelope of an owner's event.
+    """Build the envelope of a service's event.
 
     Args:
         event: the payload.
-        correlation_id: the run.
-        event_id: a UUIDv7; absent, a fresh one.
+        correlation_id: the run ID.
+        event_id: a UUIDv7; by default a new one.
         causation_id: the event that caused this one, if any.
-        operation_id: the operation behind it, if any.
-        occurred_at: an aware moment; absent, now.
+        operation_id: the operation that produced it, if any.
+        occurred_at: a timezone-aware timestamp; by default now.
         tenant: only for a payload without one, such as the gateway's.
 
     Raises:
-        ContractError: the tenant is missing or given twice, or an identifier breaks its rule.
+        ContractError: the tenant is missing or given twice, or an identifier is invalid.
     """
     if isinstance(event, TenantFields):
         if tenant is not None and tenant != event.tenant():

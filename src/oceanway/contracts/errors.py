@@ -1,7 +1,7 @@
-"""Every error OceanWay raises on purpose, and the SQLSTATEs of class `OW` behind them.
+"""OceanWay's exceptions and their SQLSTATEs, which are of class `OW`.
 
-The docstring of a class is its default message. The owners' SQL functions raise these codes; `translating` turns
-them into the classes, so that no caller ever reads the text of a database error.
+A class's docstring is its default message. The services' SQL functions raise these codes, and `translating` converts
+them to exceptions, so callers never parse the text of a database error.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 class OceanWayError(SeapostError):
     """The OceanWay operation failed.
 
-    `code` is the SQLSTATE of class `OW`; the kernel's own registry reads only `sqlstate` and knows only class `SP`.
+    `code` is the SQLSTATE of class `OW`. Seapost's registry reads only `sqlstate`, and covers only class `SP`.
     """
 
     code: ClassVar[str] = ""
@@ -101,11 +101,11 @@ BY_SQLSTATE: Final[dict[str, type[OceanWayError]]] = {
         Incomplete,
     )
 }
-"""The closed registry: one class for each code."""
+"""The exception class of each code."""
 
 
 def from_sqlstate(error: Exception) -> OceanWayError | None:
-    """The OceanWay error behind a database error, or None when the database means something else."""
+    """The OceanWay exception for a database error, or None if its SQLSTATE is not one of OceanWay's."""
     known = BY_SQLSTATE.get(getattr(error, "sqlstate", None) or "")
     if known is None:
         return None

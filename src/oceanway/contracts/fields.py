@@ -1,4 +1,4 @@
-"""The field types that OceanWay adds to the kernel's: money, quantities, reasons and versions (section 0.2, REF-02)."""
+"""The field types that OceanWay adds to Seapost's: money, quantities, reasons and versions (section 0.2, REF-02)."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ NUMBER_LENGTH_MAX: Final = len("-.") + INTEGER_DIGITS_MAX + AMOUNT_PLACES_MAX
 
 
 def _pattern(places: int, sign: str = "") -> str:
-    """A decimal in its only spelling: no exponent, no superfluous zero, and no sign on zero."""
+    """The pattern of a canonical decimal: no exponent, no redundant zeros, and no sign on zero."""
     fraction = rf"\.[0-9]{{0,{places - 1}}}[1-9]"
     return rf"^(0|{sign}([1-9][0-9]{{0,{INTEGER_DIGITS_MAX - 1}}}({fraction})?|0{fraction}))$"
 
@@ -34,7 +34,7 @@ Currency = Annotated[str, Field(pattern=r"^[A-Z]{3}$")]
 """ISO 4217, such as `EUR`."""
 
 ReasonCode = Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]{2,63}$")]
-"""A closed, low-sensitivity reason (REF-34)."""
+"""A reason code from a fixed set, without sensitive data (REF-34)."""
 
 StateVersion = Annotated[int, Field(ge=0, le=INTEGER_MAX)]
 Generation = Annotated[int, Field(ge=0, le=INTEGER_MAX)]

@@ -31,12 +31,12 @@ class Quint:
 
     @property
     def quad(self) -> Quad:
-        """The quad alone."""
+        """The quad, without the state version."""
         return Quad(self.ref, self.schema_version, self.digest_algorithm_version, self.digest)
 
 
 def det(kind: str, *parts: JSONValue) -> str:
-    """The deterministic identifier of a kind and its parts: the same everywhere, without a registry (REF-02)."""
+    """Derive an identifier from a kind and its parts. Every process derives the same one, without a lookup (REF-02)."""
     return f"{kind}_{sha256(encode([kind, *parts])).hexdigest()}"
 
 

@@ -47,7 +47,7 @@ def difference(amount: Decimal, less: Decimal) -> Decimal:
 
 
 def text(amount: Decimal) -> str:
-    """The canonical spelling: no exponent, no superfluous zero, no negative zero."""
+    """The canonical text: no exponent, no redundant zeros, no negative zero."""
     if not amount:
         return "0"
     spelled = format(amount, "f")
@@ -80,7 +80,7 @@ def parse_currency(value: object, field: str = "currency") -> str:
 
 
 def parse_identifier(value: object, field: str) -> str:
-    """A unit, account, price book or other name that documents will repeat; raises `InvalidValue`."""
+    """A unit, account, price book or other name that is stored in documents; raises `InvalidValue`."""
     if not isinstance(value, str):
         raise InvalidValue(field, "must be text")
     try:
@@ -94,7 +94,7 @@ def _parse(value: object, field: str, places: int, *, signed: bool = False) -> D
     too_large = f"must have at most {INTEGER_DIGITS_MAX} digits before the decimal point"
     if isinstance(value, int) and abs(value) >= LIMIT:  # `str` refuses very long integers
         raise InvalidValue(field, too_large)
-    # A float counts as its shortest spelling, which is what the caller wrote.
+    # A float is read as its shortest representation, which is what the caller wrote.
     spelled = str(value) if isinstance(value, str | int | float | Decimal) else ""
     if len(spelled) > _TEXT_LENGTH_MAX or not _NUMBER.fullmatch(spelled):
         raise InvalidValue(field, "must be a finite decimal number, such as 0.5 or 1.5e-7")

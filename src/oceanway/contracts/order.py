@@ -1,4 +1,4 @@
-"""Rules that many contracts share: sets in canonical order, and counts and values that must agree (section 0.2)."""
+"""Validators shared by many contracts: canonical order of sets, and consistent counts and values (section 0.2)."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ if TYPE_CHECKING:
 
 
 def ascending(*names: str) -> AfterValidator:
-    """A list in strictly ascending order, by code point, of these fields of its items or of the items themselves.
+    """Require a list to be in strictly ascending code point order, by these fields or else by the items themselves.
 
-    Equal neighbours are duplicates and refused as such.
+    Duplicates are rejected.
     """
     key = attrgetter(*names) if names else None
 
@@ -41,20 +41,20 @@ def _check_order(keys: Sequence[Any]) -> None:
 
 
 def require_count(stated: int, items: Sequence[object], pointer: str) -> None:
-    """Raise `ContractError` unless the count is that of the list."""
+    """Raise `ContractError` unless the count equals the list's length."""
     if stated != len(items):
         message = f"The count must equal the number of items, {len(items)}, not {stated}"
         raise ContractError(message, pointer=pointer, rule="count")
 
 
 def require_equal(stated: object, expected: object, pointer: str, rule: str) -> None:
-    """Raise `ContractError` unless a value is the one that follows from the rest of the document."""
+    """Raise `ContractError` unless a value equals the one derived from the rest of the document."""
     if stated != expected:
         message = "The value must match the one derived from the rest of the document"
         raise ContractError(message, pointer=pointer, rule=rule)
 
 
-def require(condition: bool, message: str, pointer: str, rule: str) -> None:  # noqa: FBT001 - the condition is the point
+def require(condition: bool, message: str, pointer: str, rule: str) -> None:  # noqa: FBT001 - used like `assert`
     """Raise `ContractError` with this message unless the condition holds."""
     if not condition:
         raise ContractError(message, pointer=pointer, rule=rule)

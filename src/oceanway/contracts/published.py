@@ -65,4 +65,4 @@ def _content_addressed() -> list[type[ContentAddressed]]:
 
 
 CONTRACTS: Final = contracts()
-"""The contract set, as the exporters take it."""
+"""The contract set that the exporters use."""

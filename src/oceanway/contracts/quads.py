@@ -1,6 +1,6 @@
-"""The four fields of each quad, under the name by which other objects carry it (section 0.2).
+"""The four fields of each quad, with the prefix that other objects use for it (section 0.2).
 
-A content-addressed class inherits its own quad from here too, so that a name is written once.
+A content-addressed class also inherits its own quad from here, so each field is defined once.
 """
 
 from __future__ import annotations
@@ -136,7 +136,7 @@ class CostAvailabilityQuad(Contract):
 
 
 class MeteringInputWorkQuad(Contract):
-    """The identity of one metering input work."""
+    """The identity of one metering work item."""
 
     metering_input_work_ref: Identifier
     metering_input_work_schema_version: Version
@@ -145,7 +145,7 @@ class MeteringInputWorkQuad(Contract):
 
 
 class MeteringInputWorkAttemptFinishedQuad(Contract):
-    """The identity of one metering input work attempt finished."""
+    """The identity of the Finish record of a metering work item."""
 
     metering_input_work_attempt_finished_ref: Identifier
     metering_input_work_attempt_finished_schema_version: Version
@@ -154,7 +154,7 @@ class MeteringInputWorkAttemptFinishedQuad(Contract):
 
 
 class MeteringInputWorkAttemptBlockedQuad(Contract):
-    """The identity of one metering input work attempt blocked."""
+    """The identity of the Blocked record of an attempt at a metering work item."""
 
     metering_input_work_attempt_blocked_ref: Identifier
     metering_input_work_attempt_blocked_schema_version: Version

@@ -1,6 +1,6 @@
-"""The quads of billing, operations and the receipts, under the name by which other objects carry it (section 0.2).
+"""The quads of billing, operations and the receipts, with the prefix that other objects use for each (section 0.2).
 
-A content-addressed class inherits its own quad from here too, so that a name is written once.
+A content-addressed class also inherits its own quad from here, so each field is defined once.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ class BillingFinalizationTriggerSnapshotQuad(Contract):
 
 
 class BillingFinalizationWorkQuad(Contract):
-    """The identity of one billing finalization work."""
+    """The identity of one finalization work item."""
 
     billing_finalization_work_ref: Identifier
     billing_finalization_work_schema_version: Version
@@ -46,7 +46,7 @@ class BillingFinalizationFactQuad(Contract):
 
 
 class BillingFinalizationWorkAttemptFinishedQuad(Contract):
-    """The identity of one billing finalization work attempt finished."""
+    """The identity of the Finish record of a finalization work item."""
 
     billing_finalization_work_attempt_finished_ref: Identifier
     billing_finalization_work_attempt_finished_schema_version: Version
@@ -64,7 +64,7 @@ class FinalizationCaseIdentityReservationQuad(Contract):
 
 
 class FinalizationReconciliationResolutionAppliedQuad(Contract):
-    """The identity of one finalization reconciliation resolution applied."""
+    """The identity of one applied resolution of a finalization case."""
 
     finalization_reconciliation_resolution_applied_ref: Identifier
     finalization_reconciliation_resolution_applied_schema_version: Version
@@ -73,7 +73,7 @@ class FinalizationReconciliationResolutionAppliedQuad(Contract):
 
 
 class BillingSettlementCatchUpWorkQuad(Contract):
-    """The identity of one billing settlement catch up work."""
+    """The identity of one catch-up work item."""
 
     billing_settlement_catch_up_work_ref: Identifier
     billing_settlement_catch_up_work_schema_version: Version
@@ -82,7 +82,7 @@ class BillingSettlementCatchUpWorkQuad(Contract):
 
 
 class BillingSettlementCatchUpWorkAttemptFinishedQuad(Contract):
-    """The identity of one billing settlement catch up work attempt finished."""
+    """The identity of the Finish record of a catch-up work item."""
 
     billing_settlement_catch_up_work_attempt_finished_ref: Identifier
     billing_settlement_catch_up_work_attempt_finished_schema_version: Version
@@ -91,7 +91,7 @@ class BillingSettlementCatchUpWorkAttemptFinishedQuad(Contract):
 
 
 class BillingSettlementCatchUpWorkAttemptBlockedQuad(Contract):
-    """The identity of one billing settlement catch up work attempt blocked."""
+    """The identity of the Blocked record of an attempt at a catch-up work item."""
 
     billing_settlement_catch_up_work_attempt_blocked_ref: Identifier
     billing_settlement_catch_up_work_attempt_blocked_schema_version: Version
@@ -100,7 +100,7 @@ class BillingSettlementCatchUpWorkAttemptBlockedQuad(Contract):
 
 
 class SuccessorBillingSettlementCatchUpWorkQuad(Contract):
-    """The identity of one successor billing settlement catch up work."""
+    """The identity of the successor of a catch-up work item."""
 
     successor_billing_settlement_catch_up_work_ref: Identifier
     successor_billing_settlement_catch_up_work_schema_version: Version
@@ -244,7 +244,7 @@ class PendingFinalizationCaseSuccessorQuad(Contract):
 
 
 class PredecessorFinalizationCaseIdentityReservationQuad(Contract):
-    """The identity of the case identity reservation of the generation before."""
+    """The identity of the previous generation's case identity reservation."""
 
     predecessor_finalization_case_identity_reservation_ref: Identifier
     predecessor_finalization_case_identity_reservation_schema_version: Version
@@ -253,7 +253,7 @@ class PredecessorFinalizationCaseIdentityReservationQuad(Contract):
 
 
 class TriggeringBillingFinalizationWorkQuad(Contract):
-    """The identity of the billing finalization work that led to a case."""
+    """The identity of the finalization work item that led to a case."""
 
     triggering_billing_finalization_work_ref: Identifier
     triggering_billing_finalization_work_schema_version: Version

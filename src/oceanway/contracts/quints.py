@@ -1,4 +1,4 @@
-"""The five fields of each quint, under the name by which other objects carry it (section 0.2)."""
+"""The five fields of each quint, with the prefix that other objects use for it (section 0.2)."""
 
 from __future__ import annotations
 

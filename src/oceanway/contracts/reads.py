@@ -1,4 +1,4 @@
-"""The declaration of an owner read: what it is called, for whom, and what goes in and comes out (REF-11)."""
+"""Declares a read that a service offers: its name, callers, arguments and result (REF-11)."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ R = TypeVar("R", bound=Contract)
 
 @dataclass(frozen=True, slots=True)
 class ReadOperation(Generic[A, R]):
-    """One question that an owner answers about its own facts, for one purpose.
+    """One query that a service answers about its own records, for one purpose.
 
     Attributes:
-        name: of the operation on the wire, in camel case.
-        audience: the owner.
-        purpose: exact; an operation with two purposes is declared twice.
-        arguments: everything that the caller must know already; each leaf is bound by the caller's token.
+        name: the operation's wire name, in camelCase.
+        audience: the service that answers.
+        purpose: must match exactly; an operation with two purposes is declared twice.
+        arguments: the identity fields that the caller must supply; the caller's token covers every value.
         answer: a closed union of outcomes.
-        callers: workloads that may ask.
+        callers: the workloads that may call it.
     """
 
     name: str
@@ -34,19 +34,19 @@ class ReadOperation(Generic[A, R]):
 
 
 class NotFound(Contract):
-    """The owner has no such fact, in any form."""
+    """The service has no record with this identity."""
 
     result: Literal["not_found"] = "not_found"
 
 
 class Conflicting(Contract):
-    """The owner has something else under this identity."""
+    """The service has a different record under this identity."""
 
     result: Literal["conflicting"] = "conflicting"
 
 
 class EventBinding(Contract):
-    """The accepted event that a question is asked for."""
+    """The accepted event that a request is made for."""
 
     event_id: EventId
     event_type: EventType

@@ -1,4 +1,4 @@
-"""What billing answers: its decisions, resolutions, exposure chains and receipts (REF-44, RCP-57, CASE-06, CASE-29)."""
+"""Billing's reads: decisions, resolutions, exposure chains and receipts (REF-44, RCP-57, CASE-06, CASE-29)."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ _COMMANDS: Final = frozenset({"drive.core", "drive.billing"})
 
 
 class DecisionForOperations(CaseRequestFields, FinalizationCaseIdentityReservationQuad, CaseCauseFields):
-    """The decision behind a case request, with every identity that the request states."""
+    """Requests the decision that led to a case request, by all the identifiers in that event."""
 
 
 class DecisionFound(Contract):
@@ -59,7 +59,7 @@ class DecisionFound(Contract):
 
 
 class DecisionAnswer(Contract):
-    """What is known of a decision."""
+    """The result of reading a decision."""
 
     answer: Annotated[DecisionFound | NotFound | Conflicting, Field(discriminator="result")]
 
@@ -80,7 +80,7 @@ class ResolutionByOperation(
     FinalizationReconciliationDecisionQuad,
     FinalizationReconciliationGrantQuad,
 ):
-    """The resolution of one operation, with the chain that must have led to it (CASE-20)."""
+    """Requests the resolution of one operation, by the command chain that must have led to it (CASE-20)."""
 
     resolution_operation_id: Identifier
     actor_workforce_principal_id: Identifier
@@ -88,7 +88,7 @@ class ResolutionByOperation(
 
 
 class ResolutionForOperations(ResolutionFields, FinalizationReconciliationResolutionAppliedQuad):
-    """The resolution behind an event, with every identity that the event states."""
+    """Requests the resolution that an event announces, by all the identifiers in that event."""
 
     actor_workforce_principal_id: Identifier
 
@@ -101,7 +101,7 @@ class ResolutionFound(Contract):
 
 
 class ResolutionAnswer(Contract):
-    """What is known of a resolution."""
+    """The result of reading a resolution."""
 
     answer: Annotated[ResolutionFound | NotFound | Conflicting, Field(discriminator="result")]
 
@@ -137,7 +137,7 @@ class OwnerFactLateCommandResult(LateSettlementCommandResultQuad):
 
 
 class ExposureChainQuestion(EconomicFields):
-    """The steps of a dimension from one revision to another, of which the last is this fact."""
+    """Requests a dimension's steps between two revisions; the last step must be the given fact."""
 
     case_ref: Identifier
     owner_fact: Annotated[OwnerFactTransition | OwnerFactLateCommandResult, Field(discriminator="kind")]
@@ -146,7 +146,7 @@ class ExposureChainQuestion(EconomicFields):
 
 
 class StepTransition(Contract):
-    """A transition, and the exposure it left."""
+    """A transition, and the exposure after it."""
 
     kind: Literal["settlement_transition"] = "settlement_transition"
     transition: SettlementTransition
@@ -159,7 +159,7 @@ class StepTransition(Contract):
 
 
 class StepLateCommandResult(Contract):
-    """A late result, and the exposure it left."""
+    """A late command result, and the exposure after it."""
 
     kind: Literal["late_settlement_command_result"] = "late_settlement_command_result"
     command_result: LateSettlementCommandResult
@@ -194,7 +194,7 @@ class ExposureChainFound(Contract):
 
 
 class ExposureChainAnswer(Contract):
-    """What is known of a chain."""
+    """The result of reading an exposure chain."""
 
     answer: Annotated[ExposureChainFound | NotFound | Conflicting, Field(discriminator="result")]
 
@@ -210,7 +210,7 @@ READ_LATE_SETTLEMENT_EXPOSURE_CHAIN_FOR_OPERATIONS: Final = ReadOperation(
 
 
 class CoordinatorReceiptQuestion(BillingFinalizationCoordinatorConsumerReceiptQuad):
-    """One receipt, and the event it must be for."""
+    """Requests a receipt, which must belong to the given event."""
 
     event_id: EventId
     event_envelope_digest_algorithm_version: Algorithm
@@ -226,7 +226,7 @@ class CoordinatorReceiptFound(Contract):
 
 
 class CoordinatorReceiptAnswer(Contract):
-    """What is known of a receipt."""
+    """The result of reading a receipt."""
 
     answer: Annotated[CoordinatorReceiptFound | NotFound | Conflicting, Field(discriminator="result")]
 
@@ -244,7 +244,7 @@ READ_BILLING_FINALIZATION_COORDINATOR_CONSUMER_RECEIPT: Final = ReadOperation(
 class CatchUpReceiptQuestion(
     BillingSettlementCatchUpConsumerReceiptQuad, EventBinding, EconomicFields, SettlementInputQuint
 ):
-    """One receipt, and the event it must be for."""
+    """Requests a receipt, which must belong to the given event."""
 
 
 class CatchUpReceiptFound(Contract):
@@ -255,7 +255,7 @@ class CatchUpReceiptFound(Contract):
 
 
 class CatchUpReceiptAnswer(Contract):
-    """What is known of a receipt."""
+    """The result of reading a receipt."""
 
     answer: Annotated[CatchUpReceiptFound | NotFound | Conflicting, Field(discriminator="result")]
 

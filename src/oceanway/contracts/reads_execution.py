@@ -1,4 +1,4 @@
-"""What execution answers: manifests, eligibility facts and closures (REF-18, REF-19, REF-38; RCP-15, RCP-18)."""
+"""Execution's reads: manifests, eligibility facts and closures (REF-18, REF-19, REF-38; RCP-15, RCP-18)."""
 
 from __future__ import annotations
 
@@ -30,11 +30,11 @@ _METERING: Final = frozenset({"serve.metering", "work.metering"})
 
 
 class ManifestForEligibility(EventBinding, AttemptFields, AttemptExecutionManifestQuad, ExecutionEligibilityFactQuad):
-    """Asked for an eligibility event: the manifest of its attempt, or its fact."""
+    """Requests the attempt manifest or the eligibility fact of an eligibility event."""
 
 
 class ManifestForAvailability(EventBinding, EvidenceChain, AttemptExecutionManifestQuad, CurrentAvailabilityQuint):
-    """Asked for an availability event: the manifest of its attempt."""
+    """Requests the attempt manifest of an availability event."""
 
 
 class ManifestFound(Contract):
@@ -45,7 +45,7 @@ class ManifestFound(Contract):
 
 
 class ManifestAnswer(Contract):
-    """What is known of a manifest."""
+    """The result of reading a manifest."""
 
     answer: Annotated[ManifestFound | NotFound | Conflicting, Field(discriminator="result")]
 
@@ -69,7 +69,7 @@ READ_MANIFEST_FOR_AVAILABILITY: Final = ReadOperation(
 
 
 class EligibilityFactQuestion(AttemptExecutionManifestQuad, ExecutionEligibilityFactQuad):
-    """Asked by a work: the fact that its trigger names, of this attempt."""
+    """Requests the attempt's eligibility fact that a work item's trigger refers to."""
 
     execution_attempt_id: Identifier
 
@@ -82,13 +82,13 @@ class EligibilityFactFound(Contract):
 
 
 class EligibilityFactConflicting(ExecutionEligibilityConflictFactQuad):
-    """Two claims exclude each other, as this fact says."""
+    """The attempt has an open conflict, identified by this quad."""
 
     result: Literal["conflicting"] = "conflicting"
 
 
 class EligibilityFactAnswer(Contract):
-    """What is known of an eligibility fact."""
+    """The result of reading an eligibility fact."""
 
     answer: Annotated[EligibilityFactFound | NotFound | EligibilityFactConflicting, Field(discriminator="result")]
 
@@ -104,7 +104,7 @@ READ_EXECUTION_ELIGIBILITY_FACT: Final = ReadOperation(
 
 
 class RunFinalizationQuestion(RunFields, RunExecutionFinalizationQuad):
-    """The closure that billing was told of. `operation_id`: the finalization, or the closure for the consumer."""
+    """Requests a closure. `operation_id` is that of the finalization or, for the consumer, of the closure."""
 
     operation_id: Identifier
 
@@ -118,13 +118,13 @@ class RunFinalizationFound(Contract):
 
 
 class RunFinalizationConflicting(RunExecutionFinalizationConflictFactQuad):
-    """Two claims exclude each other, as this fact says; never a case (FIN-06, FIN-07)."""
+    """The closure has an open conflict, identified by this quad. It never refers to a case (FIN-06, FIN-07)."""
 
     result: Literal["conflicting"] = "conflicting"
 
 
 class RunFinalizationAnswer(Contract):
-    """What is known of a closure."""
+    """The result of reading a closure."""
 
     answer: Annotated[RunFinalizationFound | NotFound | RunFinalizationConflicting, Field(discriminator="result")]
 

@@ -1,4 +1,4 @@
-"""What the gateway answers: the bodies of its events, and whether something is still current (REF-25, REF-30)."""
+"""The gateway's reads: the records that its events refer to, and whether a record is current (REF-25, REF-30)."""
 
 from __future__ import annotations
 
@@ -37,11 +37,11 @@ class SourceEventQuestion(
     GatewayRouteSnapshotQuad,
     CurrentAvailabilityQuint,
 ):
-    """The complete identity of an accepted event, and nothing that is only formed from its body (MTR-27)."""
+    """The complete identity of an accepted event, without fields that only its records contain (MTR-27)."""
 
 
 class SourceEventFound(Contract):
-    """The bodies that the event names; no receipt of any kind (MTR-29)."""
+    """The records that the event refers to. It contains no receipt (MTR-29)."""
 
     result: Literal["found"] = "found"
     availability_snapshot: GatewayEvidenceAvailabilitySnapshot
@@ -50,26 +50,26 @@ class SourceEventFound(Contract):
 
 
 class EvidenceConflict(GatewayEvidenceConflictFactQuad):
-    """About the evidence."""
+    """A conflict about the evidence."""
 
     kind: Literal["gateway_evidence"] = "gateway_evidence"
 
 
 class BindingConflict(GatewayBindingConflictFactQuad):
-    """About the route."""
+    """A conflict about the route."""
 
     kind: Literal["gateway_binding"] = "gateway_binding"
 
 
 class GatewayConflicting(Contract):
-    """Two claims exclude each other, as this fact says."""
+    """The evidence or the route has an open conflict."""
 
     result: Literal["conflicting"] = "conflicting"
     conflict: Annotated[EvidenceConflict | BindingConflict, Field(discriminator="kind")]
 
 
 class SourceEventAnswer(Contract):
-    """What is known of an event's bodies."""
+    """The result of reading an event's records."""
 
     answer: Annotated[SourceEventFound | NotFound | GatewayConflicting, Field(discriminator="result")]
 
@@ -85,28 +85,28 @@ READ_GATEWAY_SOURCE_EVENT: Final = ReadOperation(
 
 
 class AvailabilityValidation(CurrentAvailabilityQuint):
-    """Whether this is the current availability of the chain, asked for one operation."""
+    """Asks, for one operation, whether this is the chain's current availability snapshot."""
 
     validation_operation_id: Identifier
     subject: SubjectAvailability
 
 
 class RouteValidation(AttemptRouteBindingQuad, GatewayRouteSnapshotQuad):
-    """Whether this is the route of the attempt, asked for one operation."""
+    """Asks, for one operation, whether this is the attempt's route."""
 
     validation_operation_id: Identifier
     subject: SubjectRoute
 
 
 class ValidationCurrent(Contract):
-    """It is current, and this receipt says so to the one operation."""
+    """The record is current. The receipt is valid only for the requesting operation."""
 
     result: Literal["current"] = "current"
     receipt: CurrentValidationReceipt
 
 
 class AvailabilitySuperseded(CurrentAvailabilityQuint):
-    """There is a newer one; its event is on its way."""
+    """A newer snapshot exists, and its event will be delivered."""
 
     result: Literal["superseded"] = "superseded"
 

@@ -1,4 +1,4 @@
-"""What metering answers: settlement inputs, whether they are current, and its receipts (REF-48, RCP-57)."""
+"""Metering's reads: settlement inputs, whether they are current, and receipts (REF-48, RCP-57)."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from seapost.contracts import Algorithm, Digest, EventId, Identifier
 
 
 class SettlementInputQuestion(SettlementDimensionFields, SettlementInputQuint):
-    """One settlement input of one dimension, asked for one operation of billing."""
+    """Requests one settlement input of a dimension, for one billing operation."""
 
     operation_id: Identifier
 
@@ -39,13 +39,13 @@ class SettlementInputFound(Contract):
 
 
 class SettlementInputConflicting(SettlementInputConflictFactQuad):
-    """Two claims exclude each other, as this fact says."""
+    """The settlement input has an open conflict, identified by this quad."""
 
     result: Literal["conflicting"] = "conflicting"
 
 
 class SettlementInputAnswer(Contract):
-    """What is known of a settlement input."""
+    """The result of reading a settlement input."""
 
     answer: Annotated[SettlementInputFound | NotFound | SettlementInputConflicting, Field(discriminator="result")]
 
@@ -61,26 +61,26 @@ READ_SETTLEMENT_INPUT_FOR_BILLING: Final = ReadOperation(
 
 
 class SettlementInputValidation(SettlementDimensionFields, SettlementInputQuint):
-    """Whether this is the current settlement input of the dimension, asked for one operation."""
+    """Asks, for one operation, whether this is the dimension's current settlement input."""
 
     validation_operation_id: Identifier
 
 
 class SettlementInputCurrent(Contract):
-    """It is current, and this receipt says so to the one operation."""
+    """The input is current. The receipt is valid only for the requesting operation."""
 
     result: Literal["current"] = "current"
     receipt: CurrentValidationReceipt
 
 
 class SettlementInputSuperseded(SettlementInputQuint):
-    """There is a newer one; its event is on its way."""
+    """A newer input exists, and its event will be delivered."""
 
     result: Literal["superseded"] = "superseded"
 
 
 class SettlementConflict(Contract):
-    """The conflict fact itself, for billing keeps it with its Blocked record (AMB-30)."""
+    """The whole conflict fact, because billing stores it with its Blocked record (AMB-30)."""
 
     result: Literal["conflicting"] = "conflicting"
     conflict_fact: SettlementInputConflictFact
@@ -116,7 +116,7 @@ VALIDATE_FOR_TRANSITION: Final = ReadOperation(
 
 
 class MeteringReceiptQuestion(MeteringInputProcessorConsumerReceiptQuad):
-    """One receipt, and the event it must be for."""
+    """Requests a receipt, which must belong to the given event."""
 
     event_id: EventId
     event_envelope_digest_algorithm_version: Algorithm
@@ -132,7 +132,7 @@ class MeteringReceiptFound(Contract):
 
 
 class MeteringReceiptAnswer(Contract):
-    """What is known of a receipt."""
+    """The result of reading a receipt."""
 
     answer: Annotated[MeteringReceiptFound | NotFound | Conflicting, Field(discriminator="result")]
 

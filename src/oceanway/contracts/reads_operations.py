@@ -1,4 +1,4 @@
-"""What operations answers: case identities, and its projection receipts (REF-39, RCP-04 to RCP-09)."""
+"""The reads of the operations service: case identities and projection receipts (REF-39, RCP-04 to RCP-09)."""
 
 from __future__ import annotations
 
@@ -18,27 +18,27 @@ from seapost.contracts import Algorithm, Digest, Label, Name, Version
 
 
 class CaseIdentityReservationQuestion(Contract):
-    """The identity that billing wants to reserve; it names no work and no finalization (CASE-03)."""
+    """The case identity that billing requests to reserve. It refers to no work item or finalization (CASE-03)."""
 
     candidate: FinalizationReconciliationCaseIdentityReservation
 
 
 class CaseIdentityReserved(Contract):
-    """It is reserved now."""
+    """This request reserved the identity."""
 
     result: Literal["reserved"] = "reserved"
     reservation: FinalizationReconciliationCaseIdentityReservation
 
 
 class CaseIdentityExisting(Contract):
-    """It was reserved before; this is the first one."""
+    """The identity was already reserved; this is the original reservation."""
 
     result: Literal["existing"] = "existing"
     reservation: FinalizationReconciliationCaseIdentityReservation
 
 
 class CaseIdentityReservationAnswer(Contract):
-    """What became of the wish."""
+    """The result of a reservation request."""
 
     answer: Annotated[CaseIdentityReserved | CaseIdentityExisting | Conflicting, Field(discriminator="result")]
 
@@ -54,7 +54,7 @@ RESERVE_FINALIZATION_RECONCILIATION_CASE_IDENTITY: Final = ReadOperation(
 
 
 class CaseIdentityQuestion(CaseRequestFields, FinalizationCaseIdentityReservationQuad):
-    """One reserved identity, complete."""
+    """Requests a reserved identity by all of its fields."""
 
 
 class CaseIdentityFound(Contract):
@@ -65,7 +65,7 @@ class CaseIdentityFound(Contract):
 
 
 class CaseIdentityAnswer(Contract):
-    """What is known of a reserved identity."""
+    """The result of reading a reserved identity."""
 
     answer: Annotated[CaseIdentityFound | NotFound | Conflicting, Field(discriminator="result")]
 
@@ -81,7 +81,7 @@ READ_FINALIZATION_RECONCILIATION_CASE_IDENTITY: Final = ReadOperation(
 
 
 class ProjectionReceiptQuestion(OperationsProjectionAppliedReceiptQuad, EventBinding):
-    """One receipt, with what the member of the frozen definition expects of it (RCP-05, RCP-06)."""
+    """Requests a receipt, with the values that the event's delivery set member expects (RCP-05, RCP-06)."""
 
     delivery_set_version: Label
     delivery_set_definition_schema_version: Version
@@ -101,7 +101,7 @@ class ProjectionReceiptFound(Contract):
 
 
 class ProjectionReceiptAnswer(Contract):
-    """What is known of a receipt."""
+    """The result of reading a receipt."""
 
     answer: Annotated[ProjectionReceiptFound | NotFound | Conflicting, Field(discriminator="result")]
 

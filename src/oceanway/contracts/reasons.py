@@ -1,4 +1,4 @@
-"""The reason codes of each contract: closed, low in sensitivity, one enumeration for each meaning (REF-34)."""
+"""The reason codes of each contract: fixed enumerations without sensitive data, one per meaning (REF-34)."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ NotBillableReason = Literal["usage_not_reported", "usage_unavailable", "not_disp
 """Why an attempt is not charged (AMB-49)."""
 
 ConflictKind = Literal["identity", "content", "digest", "binding", "state_version", "evidence"]
-"""In what two claims about one thing differ (REF-21)."""
+"""Which fields of two conflicting submissions differ (REF-21)."""
 
 ConflictReason = Literal[
     "other_candidate_for_identity",
@@ -35,7 +35,7 @@ ConflictReason = Literal[
     "evidence_differs",
     "reported_by_owner",
 ]
-"""What an owner found when it refused the second claim."""
+"""Why a service rejected the second submission."""
 
 ProcessingConflictReason = Literal[
     "schema_unknown",
@@ -52,7 +52,7 @@ ProcessingConflictReason = Literal[
     "evidence_missing",
     "other_candidate_for_identity",
 ]
-"""Why metering could not derive its own fact from what the owners say (MTR-16, MTR-17)."""
+"""Why metering could not derive its record from those of the other services (MTR-16, MTR-17)."""
 
 FinalizationReason = Literal["execution_conflict", "settlement_conflict"]
 """Why a finalization needs reconciliation (REF-37)."""

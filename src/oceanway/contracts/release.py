@@ -30,7 +30,7 @@ PROJECTION: Final = ("operations", "1")
 
 @dataclass(frozen=True, slots=True)
 class Consumer:
-    """Who receives at a destination, and the one receipt type that proves it (DLV-02, SET-10)."""
+    """A destination's consumer and its receipt type (DLV-02, SET-10)."""
 
     name: str
     receipt: str
@@ -46,7 +46,7 @@ CONSUMERS: Final[Mapping[str, Consumer]] = {
         "billing_settlement_catch_up_consumer", "BillingSettlementCatchUpConsumerReceipt"
     ),
 }
-"""The four destinations, closed (GEN-12)."""
+"""The complete set of four destinations (GEN-12)."""
 
 _ROUTES: Final[Mapping[type[OwnerEvent], tuple[str, ...]]] = {
     AttemptEligibilityFinalized: ("metering_input_processor",),
@@ -55,11 +55,11 @@ _ROUTES: Final[Mapping[type[OwnerEvent], tuple[str, ...]]] = {
     FinalizationReconciliationResolutionAppliedEvent: ("billing_finalization_coordinator", "core_operations"),
     SettlementInputCurrentChanged: ("billing_settlement_catch_up",),
 }
-"""Where an event goes that does not go to operations alone."""
+"""The destinations of the events that do not go only to operations."""
 
 
 def application(projection: tuple[str, str] = PROJECTION) -> Application:
-    """The routes of OceanWay, with the projection that operations must prove."""
+    """OceanWay's routes, with the projection version that the receipts of operations must name."""
     made = Application("oceanway", receipts=RECEIPTS)
     target = ProjectionTarget(*projection)
     for event in EVENTS:
@@ -78,10 +78,10 @@ def application(projection: tuple[str, str] = PROJECTION) -> Application:
 
 
 def check_definition(definition: DeliverySetDefinition) -> None:
-    """Refuse a definition that sends an event otherwise than to the four consumers (SET-09, SET-10, DLV-02).
+    """Reject a definition with a route to anything but the four consumers (SET-09, SET-10, DLV-02).
 
     Raises:
-        ContractError: a destination is unknown, or its consumer, receipt or projection target is not its own.
+        ContractError: a destination is unknown, or has the wrong consumer, receipt type or projection target.
     """
     for index, member in enumerate(definition.members):
         _check_member(member, f"/members/{index}")

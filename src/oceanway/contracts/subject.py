@@ -1,4 +1,4 @@
-"""Who and what a fact is about: the identity fields that owners repeat to each other, always complete (CASE-28)."""
+"""The identity fields of a record's subject, which services always exchange in full (CASE-28)."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from seapost.contracts import Identifier
 
 
 class TenantFields(Contract):
-    """Whose it is, normalized: exact case, an absent project left out (REF-12)."""
+    """The normalized tenant: case is preserved, and an absent project is omitted (REF-12)."""
 
     tenant_kind: Literal["organization", "user"]
     tenant_id: Identifier
@@ -23,7 +23,7 @@ class TenantFields(Contract):
 
 
 class AccountFields(Contract):
-    """Who pays, from which reservation."""
+    """The billing account and reservation."""
 
     billing_account_id: Identifier
     billing_reservation_id: Identifier

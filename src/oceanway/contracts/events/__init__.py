@@ -36,7 +36,7 @@ EVENTS: Final[tuple[type[OwnerEvent], ...]] = (
     GatewayEvidenceAvailabilityCurrentChanged,
     SettlementInputCurrentChanged,
 )
-"""All of them, in the order of SET-21."""
+"""All payload classes, in the order of SET-21."""
 
 __all__ = [
     "EVENTS",

@@ -1,4 +1,4 @@
-"""The payload base: written in camel case, and able to name the fact it announces (AMB-41)."""
+"""The base class of payloads, which use camelCase and refer to the record that they announce (AMB-41)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The payloads of billing: the finalization of a run, and the cases of its conflicts (annex B, 3, 10 and 11)."""
+"""Billing's payloads for run finalization and its reconciliation cases (annex B, 3, 10 and 11)."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ class FinalizationReconciliationCaseRequested(
     """Conflicting records block a run's finalization and require a reconciliation case."""
 
     def source_fact_key(self) -> str:
-        """The decision that requires it."""
+        """The decision that requires the case."""
         return self.billing_finalization_decision_ref
 
 

@@ -1,4 +1,4 @@
-"""The payloads of core: a run was created, and money was set aside for it (REF-15)."""
+"""Core's payloads: a run was created, and funds were reserved for it (REF-15)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What core admitted (REF-17)."""
+"""The manifest of a run that core admitted (REF-17)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The identity of a finalization case, reserved before it exists, and the successor that waits (CASE-02, CASE-09)."""
+"""The reserved identity of a finalization case, and its pending successor (CASE-02, CASE-09)."""
 
 from __future__ import annotations
 
@@ -22,17 +22,17 @@ from seapost.contracts import Algorithm, ContentAddressed, Digest, EventId, Iden
 
 
 def finalization_case_ref(fence_id: str, generation: int) -> str:
-    """The case of one generation of a fence (REF-39)."""
+    """The case reference for one generation of a fence (REF-39)."""
     return det("finalization_case", fence_id, generation)
 
 
 def case_request_operation_id(fence_id: str, generation: int) -> str:
-    """The one operation that requests this case (REF-39)."""
+    """The ID of the operation that requests this case (REF-39)."""
     return det("case_request", fence_id, generation)
 
 
 def finalization_fence_id(billing_reservation_id: str, run_id: str) -> str:
-    """The fence of a reservation (REF-35)."""
+    """The ID of a reservation's finalization fence (REF-35)."""
     return det("finalization_fence", billing_reservation_id, run_id)
 
 
@@ -99,7 +99,7 @@ class FinalizationReconciliationCaseIdentityReservation(
 
 
 class CaseCauseFields(BillingFinalizationDecisionQuad, TriggeringBillingFinalizationWorkQuad):
-    """Which decision of which work requests the case, and why."""
+    """The decision and work item that request the case, and the reason."""
 
     billing_finalization_operation_id: Identifier
     triggering_billing_finalization_work_generation: Revision

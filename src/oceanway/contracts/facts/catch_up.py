@@ -1,4 +1,4 @@
-"""The catch-up fence of one dimension, as billing shows it (REF-46)."""
+"""The catch-up fence of one dimension, as billing reports it (REF-46)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What execution knows about attempts and about the end of a run (REF-18 to REF-21)."""
+"""Execution's records of attempts and run closure (REF-18 to REF-21)."""
 
 from __future__ import annotations
 
@@ -149,7 +149,7 @@ class RunAttemptSetManifest(
 
 
 def closure_operation_id(run_id: str) -> str:
-    """The one operation that closes a run (REF-20)."""
+    """The ID of the operation that closes a run (REF-20)."""
     return det("closure", run_id)
 
 

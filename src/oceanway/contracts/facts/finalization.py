@@ -1,4 +1,4 @@
-"""What billing decides about a whole run, and the money it settles (REF-35, REF-37)."""
+"""Billing's finalization decision for a run, and the amounts it settles (REF-35, REF-37)."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ class BillingFinalizationDecision(
 
 
 class ClosureEventFields(Contract):
-    """Which closure event a finalization rests on (FIN-05)."""
+    """The closure event that a finalization is based on (FIN-05)."""
 
     closure_event_id: EventId
     closure_event_envelope_digest_algorithm_version: Algorithm
@@ -100,7 +100,7 @@ class ClosureEventFields(Contract):
 
 
 class FinalizedMoney(Contract):
-    """What was reserved, and what became of it; more than was reserved may be settled."""
+    """The reserved amount and how it was used. The settled amount may exceed it."""
 
     currency: Currency
     reserved_amount: UnsignedAmount

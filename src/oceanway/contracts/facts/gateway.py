@@ -1,4 +1,4 @@
-"""What the gateway knows about routes and about the evidence that providers report (REF-22 to REF-24)."""
+"""The gateway's records of routes and of the evidence that providers report (REF-22 to REF-24)."""
 
 from __future__ import annotations
 
@@ -133,7 +133,7 @@ Availability = Annotated[
 
 
 class EvidenceChain(Contract):
-    """Which chain of snapshots: attempt, deployment, kind and dimension."""
+    """The key of a chain of snapshots: attempt, deployment, kind and dimension."""
 
     execution_attempt_id: Identifier
     gateway_deployment_id: Identifier

@@ -1,4 +1,4 @@
-"""What metering derives from the facts of execution and the gateway (REF-29 to REF-31)."""
+"""The records that metering derives from those of execution and the gateway (REF-29 to REF-31)."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class EligibilityBasis(ExecutionEligibilityFactQuad, AttemptExecutionManifestQua
     usage: Annotated[list[BasisUsage], ascending("gateway_deployment_id", "evidence_dimension_key")]
 
     def basis_digest(self) -> str:
-        """The digest by which the decision and its validations name this basis."""
+        """The digest that identifies this basis in the decision and its validations."""
         return digest_of(self.to_json())
 
 
@@ -209,7 +209,7 @@ _SUBJECTS = {
 def validation_operation_id(
     purpose: ValidationPurpose, subject: SubjectAvailability | SubjectRoute, basis_digest: str
 ) -> str:
-    """The operation of one validation by metering (REF-30)."""
+    """The operation ID of one validation by metering (REF-30)."""
     return det("validation", purpose, subject.to_json(), basis_digest)
 
 

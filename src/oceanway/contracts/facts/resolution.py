@@ -1,7 +1,7 @@
 """The command chain that resolves a finalization case (REF-41, REF-42, CASE-15 to CASE-22).
 
-Request, approval with its preview, candidate, decision, grant, fact: each binds the one before by its quad, and none
-of them can carry an amount, a ledger entry, another snapshot or a wish to ignore the conflict.
+The steps are request, approval with its preview, candidate, decision, grant and fact. Each refers to the previous one
+by its quad. None can carry an amount, a ledger entry, another snapshot or an instruction to ignore the conflict.
 """
 
 from __future__ import annotations
@@ -47,17 +47,17 @@ References = Annotated[
 
 
 def references_digest(references: list[InvestigationEvidenceReference]) -> str:
-    """The digest by which a grant names the complete set of references (REF-42)."""
+    """The digest that identifies the complete set of references in a grant (REF-42)."""
     return digest_of([one.to_json() for one in references])
 
 
 def resolution_operation_id(case_ref: str, generation: int) -> str:
-    """The one operation that resolves a case generation (REF-41)."""
+    """The ID of the operation that resolves a case generation (REF-41)."""
     return det("resolution", case_ref, generation, 1)
 
 
 class ResolutionFields(CaseFields, FinalizationCaseIdentityReservationQuad):
-    """Which case is resolved by which operation, always by re-evaluation."""
+    """The case and the operation that resolves it, always by re-evaluation."""
 
     resolution_revision: Literal[1]
     resolution_operation_id: Identifier
@@ -71,7 +71,7 @@ class ResolutionFields(CaseFields, FinalizationCaseIdentityReservationQuad):
 
 
 class CommandFields(ResolutionFields):
-    """A link of the chain: the same actor and the same references all along (CASE-19)."""
+    """A step of the chain. All steps have the same actor and references (CASE-19)."""
 
     actor_workforce_principal_id: Identifier
     investigation_evidence_references: References

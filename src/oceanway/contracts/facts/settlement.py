@@ -1,4 +1,4 @@
-"""The settlement input that metering hands to billing, and what billing records about its use (REF-32, REF-33)."""
+"""The settlement inputs that metering sends to billing, and billing's records of their use (REF-32, REF-33)."""
 
 from __future__ import annotations
 
@@ -102,13 +102,13 @@ class SettlementEconomicIdentity(Contract):
 
 
 class EconomicFields(DimensionFields):
-    """One dimension with its economic meaning; the two say the same (CASE-28)."""
+    """One dimension with its economic identity, which must match it (CASE-28)."""
 
     settlement_economic_identity: SettlementEconomicIdentity
 
     @property
     def dimension_id(self) -> str:
-        """The settlement dimension this is about."""
+        """The ID of the settlement dimension."""
         return self.settlement_economic_identity.settlement_dimension_id
 
     @model_validator(mode="after")
@@ -139,7 +139,7 @@ class SettlementDimensionFields(DimensionFields):
 
 
 def require_predecessor(predecessor: OptionalSettlementInput, state_version: int) -> None:
-    """The predecessor of version 1 is none, of any later one exactly one version lower (AMB-36)."""
+    """Require version 1 to have no predecessor, and any later version to follow the previous one (AMB-36)."""
     version = predecessor.settlement_input_state_version if predecessor.state == "present" else 0
     require(
         state_version == version + 1, "The predecessor must be exactly one version lower", "/predecessor", "predecessor"

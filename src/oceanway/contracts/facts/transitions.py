@@ -1,4 +1,4 @@
-"""What billing books for one dimension after the finalization: transitions, exposures and late commands (REF-50)."""
+"""Billing's records for one dimension after finalization: transitions, exposures and late commands (REF-50)."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def settlement_transition_operation_id(
     from_revision: int,
     basis_digest: str,
 ) -> str:
-    """The operation of the one validation that may precede this transition (CASE-32, REF-50)."""
+    """The operation ID of the only validation that may precede this transition (CASE-32, REF-50)."""
     return det(
         "settlement_transition",
         logical_operation_id,
@@ -50,7 +50,7 @@ def settlement_transition_operation_id(
 
 
 def late_settlement_case_ref(settlement_dimension_id: str, to_revision: int) -> str:
-    """The case that an opening transition to this revision requests (REF-50)."""
+    """The reference of the case that a transition opens at this revision (REF-50)."""
     return det("late_settlement_case", settlement_dimension_id, to_revision)
 
 
@@ -86,7 +86,7 @@ Exposure = Annotated[Absent | ExposureOpen | ExposureResolved, Field(discriminat
 
 
 class TransitionFields(RevisionStep):
-    """What a transition and its event both say."""
+    """The fields shared by a transition and its event."""
 
     logical_operation_id: Identifier
     validation_operation_id: Identifier
@@ -177,12 +177,12 @@ class LateSettlementExposure(
 
 
 def late_settlement_operation_id(case_ref: str, from_revision: int) -> str:
-    """The one operation by which a case may be closed by hand at a revision."""
+    """The ID of the operation with which an operator may close a case at this revision."""
     return det("late_settlement_command", case_ref, from_revision)
 
 
 class LateCommandFields(EconomicFields):
-    """What a late command and its result both say."""
+    """The fields shared by a late command and its result."""
 
     logical_operation_id: Identifier
     case_ref: Identifier

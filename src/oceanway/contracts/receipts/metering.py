@@ -91,7 +91,7 @@ class MeteringInputProcessorConsumerReceipt(
 
     @model_validator(mode="after")
     def _one_lane(self) -> Self:
-        """RCP-15 to RCP-17: which lane a source may enter."""
+        """RCP-15 to RCP-17: the source must match the lane."""
         source, lane = self.source, self.lane
         is_cost = isinstance(source, SourceGatewayAvailability) and source.provider_evidence_kind == "provider_cost"
         fits = is_cost == isinstance(lane, ProviderCostLaneState)
@@ -104,7 +104,7 @@ class MeteringInputProcessorConsumerReceipt(
 
     @model_validator(mode="after")
     def _one_generation(self) -> Self:
-        """RCP-23 to RCP-30: a pending, blocked or ended work is that of the latest generation and trigger."""
+        """RCP-23 to RCP-30: a pending, blocked or finished work item must have the latest generation and trigger."""
         lane = self.lane
         state = lane.coordination_state
         place = "/lane/coordinationState"
@@ -130,7 +130,7 @@ class MeteringInputProcessorConsumerReceipt(
 def _work_of(
     state: LanePending | EligibilityApplied | EligibilityBlocked | ProviderCostBlocked | ProviderCostFinished,
 ) -> tuple[int, str]:
-    """Generation and operation of the work that is pending or has ended."""
+    """The generation and operation ID of the pending or finished work item."""
     if isinstance(state, EligibilityApplied):
         return state.applied_work_generation, state.metering_input_work_operation_id
     work = state if isinstance(state, ProviderCostFinished) else state.active_work
@@ -138,7 +138,7 @@ def _work_of(
 
 
 def _require_not_later(lane: EligibilityLaneState | ProviderCostLaneState, state: EligibilityWaiting) -> None:
-    """The last finished work is none of a generation that does not exist yet."""
+    """Require that the last finished work item's generation is not later than the lane's."""
     last = state.last_finished_work
     if isinstance(lane, EligibilityLaneState) and isinstance(last, LastFinishedWorkAvailable):
         is_known = last.work_generation <= lane.latest_eligibility_work_generation

@@ -1,4 +1,4 @@
-"""The coordination states of metering's lanes, as its receipt freezes them (RCP-22 to RCP-32)."""
+"""The coordination states of metering's lanes, as recorded in its receipts (RCP-22 to RCP-32)."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ EligibilityState = Annotated[
 class ProviderCostFinished(
     MeteringInputWorkQuad, ProviderCostAvailabilityProcessingQuad, MeteringInputWorkAttemptFinishedQuad
 ):
-    """What every completed cost work binds: work, processing fact and Finish (RCP-27)."""
+    """The fields of every finished cost work item: the item, its processing fact and its Finish record (RCP-27)."""
 
     active_work: Absent
     work_generation: Revision

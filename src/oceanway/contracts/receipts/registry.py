@@ -1,4 +1,4 @@
-"""The four receipt types, closed, each with the comparison of its business identity with the event (DLV-02, DLV-19)."""
+"""The four receipt types, each with a check of its business identity against the event (DLV-02, DLV-19)."""
 
 from __future__ import annotations
 
@@ -33,10 +33,10 @@ _OF_THE_SUBJECT: Final = (
 
 
 def compare_source(receipt: Receipt, envelope: Envelope) -> None:
-    """Require every field of the receipt's source to be the event's.
+    """Require every field of the receipt's source to match the event.
 
     Raises:
-        ContractError: one differs, with its place in the receipt.
+        ContractError: a field differs; the error has its JSON pointer.
     """
     source: Any = getattr(receipt, "source")  # noqa: B009 - only the two receipts with a source are compared here
     stated = {name: value for name, value in source.to_json().items() if name not in _OF_THE_BRANCH}
@@ -44,10 +44,10 @@ def compare_source(receipt: Receipt, envelope: Envelope) -> None:
 
 
 def compare_settlement_input(receipt: Receipt, envelope: Envelope) -> None:
-    """Require dimension, economic identity and settlement input of the receipt to be the event's.
+    """Require the receipt's dimension, economic identity and settlement input to match the event.
 
     Raises:
-        ContractError: one differs, with its place in the receipt.
+        ContractError: a field differs; the error has its JSON pointer.
     """
     document = receipt.to_json()
     require_payload({name: document[name] for name in _OF_THE_SUBJECT if name in document}, envelope.payload)
@@ -56,7 +56,7 @@ def compare_settlement_input(receipt: Receipt, envelope: Envelope) -> None:
 
 
 def oceanway_receipts() -> ReceiptRegistry:
-    """A new registry of exactly the four types, closed."""
+    """A new, closed registry of the four receipt types."""
     registry = ReceiptRegistry()
     _ = registry.register(OperationsProjectionAppliedReceipt, ack_kind="operations_projection")
     _ = registry.register(
@@ -76,4 +76,4 @@ def oceanway_receipts() -> ReceiptRegistry:
 
 
 RECEIPTS: Final = oceanway_receipts()
-"""Shared by every owner; closed."""
+"""The closed registry that all services share."""

@@ -1,4 +1,4 @@
-"""A receipt that says in its `source` which event type it is for, and not beside it (RCP-12, RCP-37)."""
+"""A receipt whose event type is in its `source` instead of a top-level field (RCP-12, RCP-37)."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ else:
 
 
 def require_payload(stated: Mapping[str, Any], payload: Mapping[str, Any], pointer: str = "") -> None:
-    """Raise `ContractError` unless the payload has every stated field, and no project that is not stated (DLV-19)."""
+    """Raise `ContractError` unless the payload matches every stated field, including an absent project (DLV-19)."""
     for name, value in stated.items():
         require_equal(value, payload.get(name), f"{pointer}/{name}", "receipt_identity")
     if "tenantId" in stated:

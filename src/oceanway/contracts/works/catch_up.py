@@ -1,4 +1,4 @@
-"""Billing's catch-up works for one dimension, and how they end or are blocked (CAT-13 to CAT-20, REF-46, REF-47)."""
+"""Billing's catch-up work items for one dimension, and their outcomes (CAT-13 to CAT-20, REF-46, REF-47)."""
 
 from __future__ import annotations
 
@@ -32,12 +32,12 @@ class CatchUpBasis(Contract):
     dimension_state_revision: StateVersion
 
     def basis_digest(self) -> str:
-        """The digest by which work and operation name this basis."""
+        """The digest that identifies this basis in the work item and its operation ID."""
         return digest_of(self.to_json())
 
 
 def billing_catch_up_validation_operation_id(dimension_id: str, work_generation: int, basis_digest: str) -> str:
-    """The one operation of a catch-up work (REF-47)."""
+    """The operation ID of a catch-up work item (REF-47)."""
     return det("billing_catch_up", dimension_id, work_generation, basis_digest)
 
 
@@ -70,7 +70,7 @@ class BillingSettlementCatchUpWork(
 
 
 class CatchUpAttempt(AccountFields, BillingSettlementCatchUpWorkQuad):
-    """One started attempt at one catch-up work."""
+    """One started attempt at a catch-up work item."""
 
     billing_catch_up_validation_operation_id: Identifier
     run_id: Identifier
@@ -83,7 +83,7 @@ class CatchUpAttempt(AccountFields, BillingSettlementCatchUpWorkQuad):
 
     @property
     def dimension_id(self) -> str:
-        """The settlement dimension that the work is about."""
+        """The ID of the work item's settlement dimension."""
         return settlement_dimension_id(
             self.billing_reservation_id, self.run_step_id, self.execution_attempt_id, self.charge_dimension_key
         )

@@ -1,4 +1,4 @@
-"""Billing's finalization works: what triggers them, and how they end (REF-35, REF-36)."""
+"""Billing's finalization work items, their triggers and their outcomes (REF-35, REF-36)."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ class BillingFinalizationTriggerSnapshot(
 
 
 def billing_finalization_operation_id(fence_id: str, work_generation: int, trigger_digest: str) -> str:
-    """The one operation of a work (REF-36)."""
+    """The operation ID of a work item (REF-36)."""
     return det("billing_finalization", fence_id, work_generation, trigger_digest)
 
 

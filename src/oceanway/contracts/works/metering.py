@@ -1,4 +1,4 @@
-"""Metering's works: their lanes and triggers, and how an attempt ends or is blocked (MTR-10 to MTR-24, REF-27)."""
+"""Metering's work items: their lanes, triggers and outcomes (MTR-10 to MTR-24, REF-27)."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class LaneEligibility(Contract):
     kind: Literal["eligibility_and_settlement_input"] = "eligibility_and_settlement_input"
 
     def wire(self) -> dict[str, JSONValue]:
-        """The document."""
+        """The lane as a JSON object."""
         return {"kind": self.kind}
 
 
@@ -59,7 +59,7 @@ class LaneProviderCost(Contract):
     source_evidence_dimension_key: Identifier
 
     def wire(self) -> dict[str, JSONValue]:
-        """The document."""
+        """The lane as a JSON object."""
         return {
             "kind": self.kind,
             "gatewayDeploymentId": self.gateway_deployment_id,
@@ -113,12 +113,12 @@ LaneTrigger = Annotated[EligibilityTrigger | ProviderCostTrigger, Field(union_mo
 def metering_input_work_operation_id(
     execution_attempt_id: str, lane: LaneEligibility | LaneProviderCost, work_generation: int, trigger_digest: str
 ) -> str:
-    """The one operation of a work: the same for whoever derives it (REF-27)."""
+    """The deterministic operation ID of a work item (REF-27)."""
     return det("metering_input_work", execution_attempt_id, lane.wire(), work_generation, trigger_digest)
 
 
 class WorkSubject(Contract):
-    """Which generation of which lane of which attempt, and on what trigger."""
+    """The attempt, lane, generation and trigger of a work item."""
 
     metering_input_work_operation_id: Identifier
     execution_attempt_id: Identifier
@@ -210,7 +210,7 @@ FinishedOutcome = Annotated[
 
 
 class WorkAttempt(WorkSubject, MeteringInputWorkQuad):
-    """One started attempt at one work."""
+    """One started attempt at a work item."""
 
     attempt_number: AttemptNumber
     fencing_token: FencingToken
@@ -304,7 +304,7 @@ class MeteringInputWorkAttemptBlocked(
 
 
 class EvidenceSubject(AttemptPlace, MeteringInputWorkQuad, AttemptExecutionManifestQuad):
-    """Which work met the contradiction, and about which attempt."""
+    """The work item that found the conflict, and its execution attempt."""
 
     metering_input_work_operation_id: Identifier
     work_generation: Revision
