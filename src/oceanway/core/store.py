@@ -1,4 +1,4 @@
-"""Calls of the functions of core: one function, one round trip."""
+"""Calls core's SQL functions, with one round trip each."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def admit(
     run_events: Iterable[bytes],
     wallet_events: Iterable[bytes],
 ) -> list[Admission]:
-    """Admit runs, all or none; of each the stored manifest, both event ids and whether it is new (TX-09)."""
+    """Admit runs atomically. For each, return the stored manifest, both event IDs and whether it is new (TX-09)."""
     arguments = (ByteaArray(manifests), ByteaArray(run_events), ByteaArray(wallet_events))
     with translating():
         return [(document, run, wallet, new) for document, run, wallet, new in call(connection, _ADMIT, arguments)]

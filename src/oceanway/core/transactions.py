@@ -1,4 +1,4 @@
-"""What core does in one transaction: admit runs (TX-09). The caller owns the transaction; nothing here commits."""
+"""Admits runs in the caller's transaction, and never commits (TX-09)."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class RunAdmission:
-    """What is to be admitted.
+    """A run to admit.
 
     Attributes:
-        manifest: the run's steps and what each may be charged for; billing admits the same one before.
-        reserved_amount: decimal text in any spelling.
+        manifest: the run's steps and their charge dimensions. Billing admits the same manifest first.
+        reserved_amount: decimal text, which need not be canonical.
         currency: ISO 4217.
     """
 
@@ -39,7 +39,7 @@ class RunAdmission:
 
 @dataclass(frozen=True, slots=True)
 class Admitted:
-    """What core holds about an admitted run: of this admission, or of the first one.
+    """The stored admission of a run, recorded by this call or an earlier one.
 
     Attributes:
         is_new: this call admitted it.
@@ -57,7 +57,7 @@ def admission_manifest(
     """The manifest of a run (REF-17).
 
     Args:
-        steps: of each step the keys of its charge dimensions, in any order.
+        steps: the charge dimension keys of each step, in any order.
         created_at: RFC 3339 in UTC with microseconds; not part of the manifest's identity.
 
     Raises:
@@ -78,11 +78,11 @@ def admit(connection: Connection[Any], admission: RunAdmission) -> Admitted:
 
 
 def admit_many(connection: Connection[Any], admissions: Sequence[RunAdmission]) -> list[Admitted]:
-    """Admit runs, all or none, each with its two events; a run admitted before changes nothing (TX-09, REF-15).
+    """Admit runs atomically, with two events each. Admitting a run again changes nothing (TX-09, REF-15).
 
     Raises:
         OwnerConflict: the run or its reservation has another admission.
-        ContractError: an amount or a currency breaks its rule.
+        ContractError: an amount or a currency is invalid.
     """
     run_events = [_run_created(admission.manifest) for admission in admissions]
     wallet_events = [
@@ -123,5 +123,5 @@ def _wallet_reserved(admission: RunAdmission, run_event: PreparedEvent) -> Prepa
 
 
 def _subject(carrier: RunFields) -> dict[str, Any]:
-    """Tenant, account, reservation and run, as every document of the run repeats them."""
+    """The tenant, account, reservation and run fields that every document of a run contains."""
     return {name: getattr(carrier, name) for name in RunFields.model_fields}

@@ -1,6 +1,6 @@
-"""The facts of execution as values: what an attempt is, how it ended, how a run closed, what contradicts itself.
+"""Builds execution's records: attempt manifests, outcomes, run closures and conflicts.
 
-References follow from the business key, so that the same fact has the same name wherever it is made (REF-02).
+References are derived from the business key, so every process gives a record the same reference (REF-02).
 """
 
 from __future__ import annotations
@@ -41,12 +41,12 @@ _ATTEMPT = tuple(AttemptFields.model_fields)
 
 
 def run_subject(carrier: RunFields) -> dict[str, Any]:
-    """Tenant, account, reservation and run, as every document of the run repeats them."""
+    """The tenant, account, reservation and run fields that every document of a run contains."""
     return {name: getattr(carrier, name) for name in _RUN}
 
 
 def attempt_subject(carrier: AttemptFields) -> dict[str, Any]:
-    """The subject of the run with step and attempt."""
+    """The fields of `run_subject`, plus step and attempt."""
     return {name: getattr(carrier, name) for name in _ATTEMPT}
 
 
@@ -60,12 +60,12 @@ def attempt_manifest(
     cost_dimension_keys: Iterable[str] = (),
     created_at: str,
 ) -> AttemptExecutionManifest:
-    """What one attempt is (REF-18).
+    """The manifest of one attempt (REF-18).
 
     Args:
-        binding: the route it takes; None for an attempt that has no gateway.
-        charge_dimensions: those of the step, each with its usage and price; in any order.
-        cost_dimension_keys: what the provider reports as its own cost; in any order.
+        binding: its route; None for an attempt that has no gateway.
+        charge_dimensions: the step's dimensions, each with its usage and price, in any order.
+        cost_dimension_keys: the provider's cost dimensions, in any order.
     """
     bound: Absent | GatewayBindingBound = Absent()
     if binding is not None:
@@ -91,10 +91,10 @@ def eligibility_fact(
     *,
     finalized_at: str,
 ) -> ExecutionEligibilityFact:
-    """How an attempt ended (REF-19): a result of its gateway, or why it was never dispatched.
+    """An attempt's outcome (REF-19): its gateway's result, or why it was never dispatched.
 
     Raises:
-        InvalidArgument: a result of an attempt that has no gateway.
+        InvalidArgument: a result is given for an attempt that has no gateway.
     """
     disposition: DispositionGatewayBound | DispositionNotDispatched
     binding = manifest.gateway_binding
@@ -153,7 +153,7 @@ def eligibility_conflict(
     conflict_kind: ConflictKind = "content",
     reason_code: ConflictReason = "other_candidate_for_identity",
 ) -> ExecutionEligibilityConflictFact:
-    """Two claims about the end of an attempt exclude each other (REF-21); the digest is that of the refused one."""
+    """A conflict between two submissions of an attempt's outcome, with the rejected one's digest (REF-21)."""
     return ExecutionEligibilityConflictFact.assemble(
         execution_eligibility_conflict_fact_ref=det(
             "execution_eligibility_conflict_fact", subject.execution_attempt_id, candidate_digest
@@ -175,7 +175,7 @@ def closure_conflict(
     conflict_kind: ConflictKind = "content",
     reason_code: ConflictReason = "set_differs",
 ) -> RunExecutionFinalizationConflictFact:
-    """Two claims about the closure of a run exclude each other (REF-21); the digest is that of the refused one."""
+    """A conflict between two submissions of a run's closure, with the rejected one's digest (REF-21)."""
     return RunExecutionFinalizationConflictFact.assemble(
         run_execution_finalization_conflict_fact_ref=det(
             "run_execution_finalization_conflict_fact", subject.run_id, candidate_digest

@@ -1,7 +1,7 @@
-"""The owner reads of execution (REF-18, REF-19, REF-38): complete identities in, stored documents out.
+"""Execution's reads, which return stored documents by their complete identity (REF-18, REF-19, REF-38).
 
-A question repeats what its caller was told. A stored fact answers it only when every field that both have is the same;
-an open conflict is answered with the quad of its fact and nothing else (FIN-06, SEC-16).
+A request repeats the identifiers that its caller received. A stored fact is returned only if all their common fields
+match. For an open conflict, only the quad of the conflict fact is returned (FIN-06, SEC-16).
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ _CLOSURE_UNKNOWN: Final = RunFinalizationAnswer(answer=NotFound()).canonical()
 
 
 def register(serving: Serving, pool: SyncPool) -> None:
-    """Serve the reads of execution from these connections."""
+    """Serve execution's reads from this pool."""
     reads = _Reads(pool)
     serving.register(READ_MANIFEST_FOR_ELIGIBILITY, reads.manifest_for_eligibility)
     serving.register(READ_MANIFEST_FOR_AVAILABILITY, reads.manifest_for_availability)
@@ -64,7 +64,7 @@ def register(serving: Serving, pool: SyncPool) -> None:
 
 
 class _Reads:
-    """The functions behind the operations, on one pool."""
+    """Implements the read operations on one pool."""
 
     def __init__(self, pool: SyncPool) -> None:
         self._pool = pool
@@ -72,7 +72,7 @@ class _Reads:
     def manifest_for_eligibility(
         self, _caller: Caller, questions: Sequence[ManifestForEligibility]
     ) -> list[ManifestAnswer | bytes]:
-        """The manifest of an attempt whose end an event announced (RCP-15)."""
+        """The attempt manifest for an eligibility event (RCP-15)."""
         with durable_read(self._pool) as connection:
             rows = store.eligibility(connection, attempts=[one.execution_attempt_id for one in questions])
         return [_manifest_for_eligibility(question, row) for question, row in zip(questions, rows, strict=True)]
@@ -80,7 +80,7 @@ class _Reads:
     def manifest_for_availability(
         self, _caller: Caller, questions: Sequence[ManifestForAvailability]
     ) -> list[ManifestAnswer | bytes]:
-        """The manifest of an attempt about whose evidence the gateway announced something (RCP-18, RCP-21)."""
+        """The attempt manifest for an availability event of the gateway (RCP-18, RCP-21)."""
         with durable_read(self._pool) as connection:
             rows = store.manifests(connection, attempts=[one.execution_attempt_id for one in questions])
         return [_manifest_for_availability(question, row) for question, row in zip(questions, rows, strict=True)]
@@ -88,7 +88,7 @@ class _Reads:
     def eligibility_fact(
         self, _caller: Caller, questions: Sequence[EligibilityFactQuestion]
     ) -> list[EligibilityFactAnswer | bytes]:
-        """How an attempt ended, as the trigger of a work names it (REF-19)."""
+        """The eligibility fact that a work item's trigger refers to (REF-19)."""
         with durable_read(self._pool) as connection:
             rows = store.eligibility(connection, attempts=[one.execution_attempt_id for one in questions])
         return [_eligibility_fact(question, row) for question, row in zip(questions, rows, strict=True)]
@@ -96,7 +96,7 @@ class _Reads:
     def finalization(
         self, _caller: Caller, questions: Sequence[RunFinalizationQuestion]
     ) -> list[RunFinalizationAnswer | bytes]:
-        """The closure that billing was told of, with its complete attempt set (REF-38)."""
+        """The closure that billing received, with its complete attempt set (REF-38)."""
         with durable_read(self._pool) as connection:
             rows = store.finalizations(connection, runs=[one.run_id for one in questions])
         return [_finalization(question, row) for question, row in zip(questions, rows, strict=True)]
@@ -168,6 +168,6 @@ def _finalization(question: RunFinalizationQuestion, row: store.FinalizationRow)
 
 
 def _found(**documents: bytes) -> bytes:
-    """The answer `found` around stored documents, by wire name in canonical order; `result` sorts last."""
+    """Wrap stored documents in a `found` result. Pass them by wire name in canonical order; `result` sorts last."""
     members = b",".join(b'"%s":%s' % (name.encode(), document) for name, document in documents.items())
     return b'{"answer":{%s,"result":"found"}}' % members

@@ -1,4 +1,4 @@
-"""Calls of the functions of execution: one function, one round trip."""
+"""Calls execution's SQL functions, with one round trip each."""
 
 from __future__ import annotations
 
@@ -34,21 +34,21 @@ _FINALIZATION: Final = "select * from execution.run_finalization_v1(%b)"
 
 
 def open_runs(connection: Connection[Any], *, manifests: Iterable[bytes]) -> int:
-    """Take over admitted runs; how many are new."""
+    """Open admitted runs, and return the number of new ones."""
     with translating():
         [(new,)] = call(connection, _OPEN, (ByteaArray(manifests),))
     return int(new)
 
 
 def register_attempts(connection: Connection[Any], *, manifests: Iterable[bytes]) -> int:
-    """Register attempts of open runs; how many are new."""
+    """Register attempts of open runs, and return the number of new ones."""
     with translating():
         [(new,)] = call(connection, _REGISTER, (ByteaArray(manifests),))
     return int(new)
 
 
 def start_attempts(connection: Connection[Any], *, attempts: Iterable[str]) -> int:
-    """Record that attempts were handed to their gateway; how many are new."""
+    """Record that attempts were sent to their gateways, and return the number of new ones."""
     with translating():
         [(new,)] = call(connection, _START, (TextArray(attempts),))
     return int(new)
@@ -57,14 +57,14 @@ def start_attempts(connection: Connection[Any], *, attempts: Iterable[str]) -> i
 def finalize_eligibility(
     connection: Connection[Any], *, facts: Iterable[bytes], events: Iterable[bytes]
 ) -> list[Finalized]:
-    """Record how attempts ended; of each the stored fact, its event and whether it is new (TX-13)."""
+    """Record the outcomes of attempts. For each, return the stored fact, its event and whether it is new (TX-13)."""
     with translating():
         rows = call(connection, _FINALIZE, (ByteaArray(facts), ByteaArray(events)))
     return [(document, event_id, is_new) for document, event_id, is_new in rows]
 
 
 def closing(connection: Connection[Any], *, runs: Iterable[str]) -> list[Closing]:
-    """What closures are made from: admission, attempts now, and the closure with its event if there is one."""
+    """For each run: its admission, its current attempts, and its closure and closure event if it has them."""
     with translating():
         rows = call(connection, _CLOSING, (TextArray(runs),))
     return [(admission, attempts, fact, event_id) for admission, attempts, fact, event_id in rows]
@@ -73,32 +73,32 @@ def closing(connection: Connection[Any], *, runs: Iterable[str]) -> list[Closing
 def close_runs(
     connection: Connection[Any], *, sets: Iterable[bytes], facts: Iterable[bytes], events: Iterable[bytes]
 ) -> None:
-    """Close runs, all or none (TX-14)."""
+    """Close runs atomically (TX-14)."""
     with translating():
         call(connection, _CLOSE, (ByteaArray(sets), ByteaArray(facts), ByteaArray(events)))
 
 
 def declare_eligibility_conflict(connection: Connection[Any], *, document: bytes) -> None:
-    """Record that two claims about the end of an attempt exclude each other."""
+    """Record a conflict about an attempt's outcome."""
     with translating():
         call(connection, _DECLARE_ELIGIBILITY, (document,))
 
 
 def repair_eligibility(connection: Connection[Any], *, attempt: str) -> bool:
-    """End the open conflict of an attempt; whether there was one."""
+    """Close an attempt's open conflict; return whether there was one."""
     with translating():
         [(repaired,)] = call(connection, _REPAIR_ELIGIBILITY, (attempt,))
     return bool(repaired)
 
 
 def declare_closure_conflict(connection: Connection[Any], *, document: bytes) -> None:
-    """Record that two claims about the closure of a run exclude each other."""
+    """Record a conflict about a run's closure."""
     with translating():
         call(connection, _DECLARE_CLOSURE, (document,))
 
 
 def repair_closure(connection: Connection[Any], *, run: str) -> bool:
-    """End the open conflict of a run; whether there was one."""
+    """Close a run's open conflict; return whether there was one."""
     with translating():
         [(repaired,)] = call(connection, _REPAIR_CLOSURE, (run,))
     return bool(repaired)
@@ -111,14 +111,14 @@ def manifests(connection: Connection[Any], *, attempts: Iterable[str]) -> list[b
 
 
 def eligibility(connection: Connection[Any], *, attempts: Iterable[str]) -> list[EligibilityRow]:
-    """Manifest, fact, event, digest of its envelope and open conflict of attempts, in order."""
+    """For each attempt: its manifest, fact, event, envelope digest and open conflict."""
     with translating():
         rows = call(connection, _ELIGIBILITY, (TextArray(attempts),))
     return [(manifest, fact, event_id, sha256, conflict) for manifest, fact, event_id, sha256, conflict in rows]
 
 
 def finalizations(connection: Connection[Any], *, runs: Iterable[str]) -> list[FinalizationRow]:
-    """Closure fact, attempt set and open conflict of runs, in order."""
+    """For each run: its closure fact, attempt set and open conflict."""
     with translating():
         rows = call(connection, _FINALIZATION, (TextArray(runs),))
     return [(fact, attempts, conflict) for fact, attempts, conflict in rows]

@@ -1,4 +1,4 @@
-"""What execution does in one transaction each (TX-13, TX-14). The caller owns the transaction; nothing here commits."""
+"""Execution's write operations (TX-13, TX-14). Each runs in the caller's transaction and never commits."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Finalized:
-    """How an attempt ended, as execution holds it: by this call, or by the first one.
+    """The stored outcome of an attempt, recorded by this call or an earlier one.
 
     Attributes:
         is_new: this call recorded it.
@@ -50,7 +50,7 @@ class Closed:
     """The closure of a run.
 
     Attributes:
-        event_id: of the only closure event.
+        event_id: the ID of the closure event.
         is_new: this call closed it.
     """
 
@@ -60,20 +60,20 @@ class Closed:
 
 
 def open_runs(connection: Connection[Any], admissions: Iterable[RunAdmissionManifest]) -> int:
-    """Take over runs as core admitted them; how many are new.
+    """Open runs that core admitted, and return the number of new ones.
 
     Raises:
-        OwnerConflict: a run or its reservation is known with another manifest.
+        OwnerConflict: a run or its reservation exists with a different manifest.
     """
     return store.open_runs(connection, manifests=[one.canonical() for one in admissions])
 
 
 def register_attempts(connection: Connection[Any], manifests: Iterable[AttemptExecutionManifest]) -> int:
-    """Register attempts of open runs, each under a manifest that never changes; how many are new (REF-18).
+    """Register attempts of open runs, each with an immutable manifest; return the number of new ones (REF-18).
 
     Raises:
         OwnerConflict: an attempt has another manifest.
-        InvalidArgument: an attempt does not belong to its run, or is charged for other dimensions than its step.
+        InvalidArgument: an attempt does not belong to its run, or its charge dimensions differ from its step's.
         NotFound: the run is not known.
         AlreadyClosed: the run is closed.
     """
@@ -81,7 +81,7 @@ def register_attempts(connection: Connection[Any], manifests: Iterable[AttemptEx
 
 
 def start_attempts(connection: Connection[Any], attempts: Iterable[str]) -> int:
-    """Record that attempts were handed to their gateways; how many are new.
+    """Record that attempts were sent to their gateways, and return the number of new ones.
 
     Raises:
         InvalidArgument: an attempt has no gateway.
@@ -92,12 +92,12 @@ def start_attempts(connection: Connection[Any], attempts: Iterable[str]) -> int:
 
 
 def start_attempt(connection: Connection[Any], execution_attempt_id: str) -> bool:
-    """Record that one attempt was handed to its gateway; whether that is new. Raises as `start_attempts`."""
+    """Like `start_attempts` for one attempt; return False if it had already started."""
     return start_attempts(connection, [execution_attempt_id]) == 1
 
 
 def finalize_eligibility(connection: Connection[Any], facts: Sequence[ExecutionEligibilityFact]) -> list[Finalized]:
-    """Record how attempts ended, all or none: the only fact of each with its only event (TX-13, APP-14).
+    """Atomically record the outcomes of attempts, with one fact and one event per attempt (TX-13, APP-14).
 
     Raises:
         OwnerConflict: an attempt has another fact.
@@ -116,12 +116,12 @@ def finalize_eligibility(connection: Connection[Any], facts: Sequence[ExecutionE
 
 
 def close_run(connection: Connection[Any], run_id: str, *, closed_at: str) -> Closed:
-    """Close one run: no attempt can follow, and its only closure event is on its way (TX-14).
+    """Close a run to further attempts, and append its closure event (TX-14).
 
     Raises:
-        AlreadyClosed: it is closed, by whomever (APP-22).
+        AlreadyClosed: the run is already closed (APP-22).
         NotFound: the run is not known.
-        Stale: an attempt was registered at this moment; redo the transaction.
+        Stale: an attempt was registered concurrently; retry the transaction.
     """
     (closed,) = close_runs(connection, [run_id], closed_at=closed_at)
     if not closed.is_new:
@@ -130,12 +130,12 @@ def close_run(connection: Connection[Any], run_id: str, *, closed_at: str) -> Cl
 
 
 def close_runs(connection: Connection[Any], run_ids: Sequence[str], *, closed_at: str) -> list[Closed]:
-    """Close those of these runs that are open, all or none; of the others the first closure is returned.
+    """Atomically close the open runs among these. For a closed run, return its existing closure.
 
     Raises:
-        AlreadyClosed: somebody else closes one of them at this moment.
+        AlreadyClosed: a concurrent transaction closed one of them.
         NotFound: a run is not known.
-        Stale: an attempt was registered at this moment; redo the transaction.
+        Stale: an attempt was registered concurrently; retry the transaction.
     """
     closed: list[Closed] = []
     sets: list[RunAttemptSetManifest] = []
@@ -165,7 +165,7 @@ def close_runs(connection: Connection[Any], run_ids: Sequence[str], *, closed_at
 
 
 def declare_eligibility_conflict(connection: Connection[Any], fact: ExecutionEligibilityConflictFact) -> None:
-    """Answer reads about the end of this attempt with `conflicting` until the repair (REF-21).
+    """Open a conflict: reads of this attempt's outcome return `conflicting` until it is repaired (REF-21).
 
     Raises:
         OwnerConflict: another conflict of the attempt is open, or this one was repaired.
@@ -175,12 +175,12 @@ def declare_eligibility_conflict(connection: Connection[Any], fact: ExecutionEli
 
 
 def repair_eligibility(connection: Connection[Any], execution_attempt_id: str) -> bool:
-    """End the open conflict of an attempt; whether there was one."""
+    """Close an attempt's open conflict; return whether there was one."""
     return store.repair_eligibility(connection, attempt=execution_attempt_id)
 
 
 def declare_finalization_conflict(connection: Connection[Any], fact: RunExecutionFinalizationConflictFact) -> None:
-    """Answer reads about the closure of this run with `conflicting` until the repair (REF-21, FIN-06).
+    """Open a conflict: reads of this run's closure return `conflicting` until it is repaired (REF-21, FIN-06).
 
     Raises:
         OwnerConflict: another conflict of the run is open, or this one was repaired.
@@ -190,7 +190,7 @@ def declare_finalization_conflict(connection: Connection[Any], fact: RunExecutio
 
 
 def repair_finalization(connection: Connection[Any], run_id: str) -> bool:
-    """End the open conflict of a run; whether there was one."""
+    """Close a run's open conflict; return whether there was one."""
     return store.repair_closure(connection, run=run_id)
 
 

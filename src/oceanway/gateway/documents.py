@@ -1,6 +1,6 @@
-"""The facts of the gateway as values: routes, what providers reported, and statements about what is available.
+"""Builds the gateway's records: routes, provider reports and availability snapshots.
 
-References follow from the business key, so that the same fact has the same name wherever it is made (REF-02).
+References are derived from the business key, so every process gives a record the same reference (REF-02).
 """
 
 from __future__ import annotations
@@ -42,19 +42,19 @@ Report = (
     | AvailabilityNotReported
     | AvailabilityUnavailable
 )
-"""What there is to say about a chain: a number, two numbers that exclude each other, or why there is none."""
+"""The availability of a chain: a reported number, a conflict between two numbers, or the reason why there is none."""
 
 DIFFERING: Final[AvailabilityReason] = "provider_records_differ"
 
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    """The next statement about a chain of a bound attempt.
+    """The input for the next availability snapshot of a bound attempt's chain.
 
     Attributes:
-        manifest: of the attempt, as execution registered it.
-        binding: the route it took.
-        dimension: evidence dimension key.
+        manifest: the attempt's manifest, as execution registered it.
+        binding: the attempt's route.
+        dimension: the evidence dimension key.
     """
 
     manifest: AttemptExecutionManifest
@@ -72,7 +72,7 @@ class Statement:
 def route_snapshot(
     route_id: str, provider_key: str, cost_dimensions: Iterable[CostDimension], *, captured_at: str
 ) -> GatewayRouteSnapshot:
-    """A route as it is now; its cost dimensions in any order (REF-23)."""
+    """A snapshot of a route. Its cost dimensions may be in any order (REF-23)."""
     dimensions = sorted(cost_dimensions, key=lambda one: one.source_evidence_dimension_key)
     content = digest_of([one.to_json() for one in dimensions])
     return GatewayRouteSnapshot.assemble(
@@ -87,7 +87,7 @@ def route_snapshot(
 def route_binding(
     snapshot: GatewayRouteSnapshot, *, execution_attempt_id: str, gateway_deployment_id: str, bound_at: str
 ) -> AttemptRouteBinding:
-    """Which route an attempt takes on a deployment (REF-23)."""
+    """The binding of an attempt to a route on a deployment (REF-23)."""
     return AttemptRouteBinding.assemble(
         attempt_route_binding_ref=det("attempt_route_binding", execution_attempt_id, gateway_deployment_id),
         **quad_fields("gateway_route_snapshot", snapshot.quad()),
@@ -111,9 +111,9 @@ def evidence(
     """One number that a provider reported (REF-22).
 
     Args:
-        value: decimal text in any spelling.
-        measure: the unit of a usage, the currency of a cost.
-        provider_record_digest: of the record as the provider sent it, 64 hexadecimal digits.
+        value: decimal text, which need not be canonical.
+        measure: the unit of a usage, or the currency of a cost.
+        provider_record_digest: the digest of the record as the provider sent it, in 64 hexadecimal digits.
     """
     number = parse_quantity(value, "value") if kind == "provider_usage" else parse_amount(value, "value", signed=True)
     return GatewayEvidence.assemble(
@@ -145,7 +145,7 @@ def evidence_conflict(
     conflict_kind: ConflictKind = "evidence",
     reason_code: ConflictReason = "evidence_differs",
 ) -> GatewayEvidenceConflictFact:
-    """Two claims about the evidence of a chain exclude each other (REF-24); the digest is that of the refused one."""
+    """A conflict between two submissions of a chain's evidence, with the rejected one's digest (REF-24)."""
     chain = EvidenceChain(
         execution_attempt_id=binding.execution_attempt_id,
         gateway_deployment_id=binding.gateway_deployment_id,
@@ -171,7 +171,7 @@ def binding_conflict(
     conflict_kind: ConflictKind = "binding",
     reason_code: ConflictReason = "binding_differs",
 ) -> GatewayBindingConflictFact:
-    """Two claims about the route of an attempt exclude each other (REF-24); the digest is that of the refused one."""
+    """A conflict between two submissions of an attempt's route, with the rejected one's digest (REF-24)."""
     return GatewayBindingConflictFact.assemble(
         gateway_binding_conflict_fact_ref=det(
             "gateway_binding_conflict_fact",
@@ -190,7 +190,7 @@ def binding_conflict(
 
 
 def snapshot(statement: Statement, before: Quint | None, *, recorded_at: str) -> GatewayEvidenceAvailabilitySnapshot:
-    """A statement as the successor of the current one of its chain, or as its first (REF-22)."""
+    """The snapshot that follows `before` in its chain, or the chain's first (REF-22)."""
     attempt, deployment, kind, dimension = statement.chain
     predecessor: Absent | GatewayEvidenceAvailabilityPresent = Absent()
     version = 1

@@ -1,7 +1,7 @@
-"""The owner reads of the gateway (REF-25, REF-30): bodies of announced events, and whether something is still current.
+"""The gateway's reads (REF-25, REF-30): the records that its events refer to, and whether a record is current.
 
-A question repeats what its caller was told. A stored fact answers it only when every field that both have is the same;
-an open conflict is answered with the quad of its fact and nothing else (SEC-16).
+A request repeats the identifiers that its caller received. A stored fact is returned only if all their common fields
+match. For an open conflict, only the quad of the conflict fact is returned (SEC-16).
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ _BINDING: Final = "attemptRouteBinding"
 
 
 def register(serving: Serving, pool: SyncPool) -> None:
-    """Serve the reads of the gateway from these connections."""
+    """Serve the gateway's reads from this pool."""
     reads = _Reads(pool)
     serving.register(READ_GATEWAY_SOURCE_EVENT, reads.source_event)
     serving.register(VALIDATE_GATEWAY_AVAILABILITY_CURRENT, reads.availability)
@@ -72,7 +72,7 @@ def register(serving: Serving, pool: SyncPool) -> None:
 
 
 class _Reads:
-    """The functions behind the operations, on one pool."""
+    """Implements the read operations on one pool."""
 
     def __init__(self, pool: SyncPool) -> None:
         self._pool = pool
@@ -80,7 +80,7 @@ class _Reads:
     def source_event(
         self, _caller: Caller, questions: Sequence[SourceEventQuestion]
     ) -> list[SourceEventAnswer | bytes]:
-        """The bodies that an event names; nothing here is a receipt (MTR-26, MTR-29)."""
+        """The records that an event refers to. No receipt is issued (MTR-26, MTR-29)."""
         with durable_read(self._pool) as connection:
             rows = store.sources(connection, refs=[one.current_availability_ref for one in questions])
         return [_source(question, row) for question, row in zip(questions, rows, strict=True)]
@@ -88,14 +88,14 @@ class _Reads:
     def availability(
         self, _caller: Caller, questions: Sequence[AvailabilityValidation]
     ) -> list[AvailabilityValidationAnswer | bytes]:
-        """Whether a statement is the current one of its chain, for one operation (REF-30)."""
+        """Validate, for one operation, that a snapshot is the current one of its chain (REF-30)."""
         with durable_read(self._pool) as connection:
             rows = store.current_availability(connection, chains=[_chain(one.subject) for one in questions])
             answers = [_availability(question, row) for question, row in zip(questions, rows, strict=True)]
             return _issued(connection, answers)
 
     def route(self, _caller: Caller, questions: Sequence[RouteValidation]) -> list[RouteValidationAnswer | bytes]:
-        """Whether a binding is the route of its attempt, for one operation (REF-30)."""
+        """Validate, for one operation, that a binding is its attempt's route (REF-30)."""
         pairs = [(one.subject.execution_attempt_id, one.subject.gateway_deployment_id) for one in questions]
         with durable_read(self._pool) as connection:
             rows = store.current_routes(connection, bindings=pairs)
@@ -124,7 +124,7 @@ def _source(question: SourceEventQuestion, row: store.SourceRow) -> SourceEventA
 
 
 def _announced(question: SourceEventQuestion, stored: Document, event_id: str, sha256: str | None) -> bool:
-    """Whether the question repeats the event that announced this statement, and the identity of the statement."""
+    """Whether the request matches the snapshot's identity and the event that announced it."""
     event = GatewayEvidenceAvailabilityCurrentChanged
     announced = (event_id, event.event_type, event.event_schema_version, ALGORITHM, sha256)
     asked = (
@@ -146,7 +146,7 @@ def _announced(question: SourceEventQuestion, stored: Document, event_id: str, s
 
 
 def _cost_binding(question: SourceEventQuestion, route: bytes | None) -> Document | None:
-    """How the cost of this chain is read: the item of the bound route; a usage has none (REF-23)."""
+    """The bound route's cost binding for this chain; None for a usage chain (REF-23)."""
     if question.provider_evidence_kind != "provider_cost" or route is None:
         return None
     dimensions: Iterable[Document] = json.loads(route)["costDimensions"]
@@ -210,7 +210,7 @@ def _receipt(
 
 
 def _issued(connection: Any, answers: Sequence[Any]) -> list[Any]:  # noqa: ANN401 - answers of one operation
-    """The answers, with each receipt kept and put into `current`; whoever asks again gets the first receipt."""
+    """Store each receipt and wrap it in a `current` result. A repeated request gets the original receipt."""
     receipts = [one for one in answers if isinstance(one, CurrentValidationReceipt)]
     kept = iter(store.issue(connection, receipts=[one.canonical() for one in receipts]) if receipts else ())
     return [

@@ -1,4 +1,4 @@
-"""Calls of the functions of the gateway: one function, one round trip."""
+"""Calls the gateway's SQL functions, with one round trip each."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     RouteRow = tuple[bytes | None, bytes | None, bytes | None]
 
 NOTHING: Final = b""
-"""Stands for evidence or a conflict fact that a statement does not have."""
+"""The placeholder for a snapshot's missing evidence or conflict fact."""
 
 _BIND: Final = "select gateway.route_bind_v1(%b, %b)"
 _PRE_BINDING: Final = "select gateway.availability_record_pre_binding_v1(%b, %b, %b, %b, %b, %b)"
@@ -38,7 +38,7 @@ _ISSUE: Final = "select * from gateway.validation_issue_v1(%b)"
 
 
 def bind_routes(connection: Connection[Any], *, snapshots: Iterable[bytes], bindings: Iterable[bytes]) -> int:
-    """Bind attempts to routes; how many bindings are new (REF-23)."""
+    """Bind attempts to routes, and return the number of new bindings (REF-23)."""
     with translating():
         [(new,)] = call(connection, _BIND, (ByteaArray(snapshots), ByteaArray(bindings)))
     return int(new)
@@ -47,13 +47,13 @@ def bind_routes(connection: Connection[Any], *, snapshots: Iterable[bytes], bind
 def record_pre_binding(
     connection: Connection[Any], *, snapshot: str, deployment: str, route: str, kind: str, dimension: str, state: str
 ) -> None:
-    """Keep what a deployment can report before any attempt is bound (APP-17)."""
+    """Store what a deployment can report before any attempt is bound (APP-17)."""
     with translating():
         call(connection, _PRE_BINDING, (snapshot, deployment, route, kind, dimension, state))
 
 
 def current(connection: Connection[Any], *, chains: Sequence[Chain]) -> list[Quint | None]:
-    """The current statement of chains of attempt, deployment, kind and dimension, in order."""
+    """The current snapshot of each chain (attempt, deployment, kind, dimension), in order."""
     with translating():
         rows = call(connection, _CURRENT, _columns(chains))
     return [None if row[0] is None else Quint(*row) for row in rows]
@@ -73,7 +73,7 @@ def advance(
     conflicts: Iterable[bytes],
     events: Iterable[bytes],
 ) -> int:
-    """Advance chains, all or none; `NOTHING` stands for no evidence or fact; how many statements are new (TX-15)."""
+    """Advance chains atomically; return the number of new snapshots. `NOTHING` marks no evidence or fact (TX-15)."""
     arguments = (ByteaArray(snapshots), ByteaArray(evidence), ByteaArray(conflicts), ByteaArray(events))
     with translating():
         [(new,)] = call(connection, _ADVANCE, arguments)
@@ -81,40 +81,40 @@ def advance(
 
 
 def declare_evidence_conflict(connection: Connection[Any], *, document: bytes) -> None:
-    """Record that the gateway's claims about a chain exclude each other."""
+    """Record a conflict about a chain's evidence."""
     with translating():
         call(connection, _DECLARE_EVIDENCE, (document,))
 
 
 def repair_evidence(connection: Connection[Any], *, chain: Chain) -> bool:
-    """End the open conflict of a chain; whether there was one."""
+    """Close a chain's open conflict; return whether there was one."""
     with translating():
         [(repaired,)] = call(connection, _REPAIR_EVIDENCE, chain)
     return bool(repaired)
 
 
 def declare_binding_conflict(connection: Connection[Any], *, document: bytes) -> None:
-    """Record that the gateway's claims about the route of an attempt exclude each other."""
+    """Record a conflict about an attempt's route."""
     with translating():
         call(connection, _DECLARE_BINDING, (document,))
 
 
 def repair_binding(connection: Connection[Any], *, attempt: str, deployment: str) -> bool:
-    """End the open conflict of a binding; whether there was one."""
+    """Close a binding's open conflict; return whether there was one."""
     with translating():
         [(repaired,)] = call(connection, _REPAIR_BINDING, (attempt, deployment))
     return bool(repaired)
 
 
 def sources(connection: Connection[Any], *, refs: Iterable[str]) -> list[SourceRow]:
-    """Statement, evidence, route snapshot, event, its digest, and both open conflicts, in order."""
+    """For each reference: the snapshot, evidence, route snapshot, event, its digest and both open conflicts."""
     with translating():
         rows = call(connection, _SOURCE, (TextArray(refs),))
     return [(*row,) for row in rows]  # pyright: ignore[reportReturnType] - seven columns
 
 
 def current_availability(connection: Connection[Any], *, chains: Sequence[Chain]) -> list[AvailabilityRow]:
-    """The current statement of chains and both open conflicts, in order."""
+    """For each chain: the current snapshot and both open conflicts."""
     with translating():
         rows = call(connection, _VALIDATION_AVAILABILITY, _columns(chains))
     return [(snapshot, evidence, binding) for snapshot, evidence, binding in rows]
@@ -129,7 +129,7 @@ def current_routes(connection: Connection[Any], *, bindings: Sequence[tuple[str,
 
 
 def issue(connection: Connection[Any], *, receipts: Iterable[bytes]) -> list[bytes]:
-    """Keep validation receipts; the first receipt of each operation, in order (REF-30)."""
+    """Store validation receipts, and return the original receipt of each operation, in order (REF-30)."""
     with translating():
         return [document for (document,) in call(connection, _ISSUE, (ByteaArray(receipts),))]
 

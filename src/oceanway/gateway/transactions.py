@@ -1,4 +1,4 @@
-"""What the gateway does in one transaction each (TX-15). The caller owns the transaction; nothing here commits."""
+"""The gateway's write operations (TX-15). Each runs in the caller's transaction and never commits."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 
 def bind_routes(connection: Connection[Any], routes: Sequence[tuple[GatewayRouteSnapshot, AttemptRouteBinding]]) -> int:
-    """Bind attempts to routes as they are now; how many bindings are new (REF-23).
+    """Bind attempts to route snapshots, and return the number of new bindings (REF-23).
 
     Raises:
         OwnerConflict: an attempt is bound to another route of the deployment.
@@ -57,10 +57,10 @@ def record_pre_binding(
     dimension: str,
     state: Literal["available", "pending", "not_reported", "unavailable"],
 ) -> None:
-    """Keep what a deployment can report on a route before any attempt is bound; there is no event (APP-17).
+    """Store what a deployment can report on a route before any attempt is bound. No event is appended (APP-17).
 
     Raises:
-        OwnerConflict: the snapshot is known with other content.
+        OwnerConflict: the snapshot exists with different content.
     """
     store.record_pre_binding(
         connection,
@@ -74,26 +74,26 @@ def record_pre_binding(
 
 
 def current_availability(connection: Connection[Any], chains: Sequence[Chain]) -> list[Quint | None]:
-    """The current statement of chains of attempt, deployment, kind and dimension, in order; None without one."""
+    """The current snapshot of each chain (attempt, deployment, kind, dimension), in order; None if it has none."""
     return store.current(connection, chains=chains)
 
 
 def advance_availability(
     connection: Connection[Any], statements: Sequence[Statement], *, recorded_at: str
 ) -> list[GatewayEvidenceAvailabilitySnapshot]:
-    """Say what is available now: each chain advances by one, with its only event, all or none (TX-15, APP-16).
+    """Atomically append a snapshot and its event for each statement (TX-15, APP-16).
 
     A provider record counts once. Repeating it returns its snapshot and leaves later corrections in place, so a
     correction back to an earlier number needs a record digest of its own.
 
     Args:
-        statements: several about one chain follow each other.
+        statements: those of one chain are applied in order.
         recorded_at: RFC 3339 in UTC with microseconds.
 
     Raises:
-        Stale: somebody else advanced one of the chains at this moment; redo the transaction.
+        Stale: a concurrent transaction advanced one of the chains; retry the transaction.
         NotFound: an attempt is not bound.
-        InvalidArgument: the manifest of an attempt is not that of its chain, or usage is in the wrong unit.
+        InvalidArgument: an attempt's manifest does not match its chain, or usage is in the wrong unit.
     """
     for statement in statements:
         _check_unit(statement)
@@ -119,7 +119,7 @@ def _record(statement: Statement) -> tuple[str, str] | None:
 
 
 def _without_repeats(statements: Sequence[Statement]) -> list[list[Statement]]:
-    """Split before each record whose chain the part has already advanced: stored history decides on repeats."""
+    """Split before a provider record whose chain is already in the batch, so that stored rows reveal duplicates."""
     parts: list[list[Statement]] = [[]]
     seen: set[Chain] = set()
     for statement in statements:
@@ -175,29 +175,29 @@ def _write(connection: Connection[Any], new: Sequence[tuple[Statement, GatewayEv
 
 
 def quint(snapshot: GatewayEvidenceAvailabilitySnapshot) -> Quint:
-    """The complete identity of a statement."""
+    """The complete identity of a snapshot."""
     quad = snapshot.quad()
     version = snapshot.gateway_evidence_availability_snapshot_state_version
     return Quint(quad.ref, quad.schema_version, quad.digest_algorithm_version, quad.digest, version)
 
 
 def declare_evidence_conflict(connection: Connection[Any], fact: GatewayEvidenceConflictFact) -> None:
-    """Answer reads about this chain with `conflicting` until the repair (REF-24).
+    """Open a conflict: reads of this chain return `conflicting` until it is repaired (REF-24).
 
     Raises:
         OwnerConflict: another conflict of the chain is open, or this one was repaired.
-        NotFound: the chain has no statement.
+        NotFound: the chain has no snapshot.
     """
     store.declare_evidence_conflict(connection, document=fact.canonical())
 
 
 def repair_evidence(connection: Connection[Any], chain: Chain) -> bool:
-    """End the open conflict of a chain; whether there was one."""
+    """Close a chain's open conflict; return whether there was one."""
     return store.repair_evidence(connection, chain=chain)
 
 
 def declare_binding_conflict(connection: Connection[Any], fact: GatewayBindingConflictFact) -> None:
-    """Answer reads about the route of this attempt with `conflicting` until the repair (REF-24).
+    """Open a conflict: reads of this attempt's route return `conflicting` until it is repaired (REF-24).
 
     Raises:
         OwnerConflict: another conflict of the binding is open, or this one was repaired.
@@ -207,7 +207,7 @@ def declare_binding_conflict(connection: Connection[Any], fact: GatewayBindingCo
 
 
 def repair_binding(connection: Connection[Any], *, execution_attempt_id: str, gateway_deployment_id: str) -> bool:
-    """End the open conflict of a binding; whether there was one."""
+    """Close a binding's open conflict; return whether there was one."""
     return store.repair_binding(connection, attempt=execution_attempt_id, deployment=gateway_deployment_id)
 
 

@@ -1,4 +1,4 @@
-"""One database of the installation: the kernel's schema with strict guards, and the schemas of its owners."""
+"""Installs one database: Seapost's schema with strict guards, and the schemas of its services."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Installed:
-    """What `install` did with one database."""
+    """The result of `install` for one database."""
 
     database: str
     schemas: tuple[str, ...]
@@ -28,7 +28,7 @@ class Installed:
 
     @property
     def changed(self) -> bool:
-        """Whether anything was not already as it should be."""
+        """Whether `install` changed anything."""
         return self.migrated or self.activated
 
 
@@ -40,20 +40,20 @@ def install(
     projections: Sequence[ProjectionTarget] = (),
     version: str = VERSION,
 ) -> Installed:
-    """Bring one database to this release; running it again changes nothing.
+    """Migrate one database to this release. Idempotent.
 
     Args:
         dsn: a direct connection as a superuser or as a member of every owner role.
-        trees: the schemas of the owners in this database, in order.
+        trees: the schemas of the services in this database, in order.
         application: the release to activate.
-        projections: what the consumers of this database apply.
+        projections: the projections that this database's consumers apply.
 
     Raises:
         SeapostError: as `seapost.database.installer.migrate` and `activate_release`.
     """
     reports = [migrate(dsn, guards=GuardLevel.STRICT, roles="separate"), *(migrate(dsn, tree=tree) for tree in trees)]
     for consumer in {tree.schema for tree in trees}.intersection(DESTINATIONS.values()):
-        with connect(dsn) as connection:  # every time: an upgrade of the kernel recreates its views
+        with connect(dsn) as connection:  # every time, because upgrading Seapost recreates its views
             store.grant_receipt_reads(connection, f"oceanway_{consumer}_reader")
     if application is not None:
         register_projections(dsn, application, projections)
@@ -67,9 +67,9 @@ def install(
 
 
 def ensure_databases(server_dsn: str, names: Sequence[str]) -> list[str]:
-    """Make the databases that are not there, on the server that a superuser's `server_dsn` names; the DSN of each.
+    """Create the missing databases on the server of `server_dsn`, a superuser's, and return the DSN of each.
 
-    The kernel goes into the first new one and is copied into the others, which is much faster than installing it again.
+    The first new database gets Seapost's schema and is the template of the others, which is much faster.
     """
     with connect(check_dsn(server_dsn), autocommit=True) as connection:
         new = [name for name in names if not store.database_exists(connection, name)]

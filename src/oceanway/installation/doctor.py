@@ -35,7 +35,7 @@ async def examine_database(
         found = {"seapost": replace(kernel, findings=findings + (await audit_findings(connection) if data else []))}
         for tree in trees:
             own = await examine(connection, tree=tree, data=data)
-            # Server settings are reported once, with the kernel.
+            # Server settings are reported once, with Seapost's schema.
             findings = [one for one in own.findings if not one.subject.startswith("setting ")]
             found[tree.schema] = replace(own, findings=findings)
         return found

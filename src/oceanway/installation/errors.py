@@ -1,4 +1,4 @@
-"""What an installation refuses to work with."""
+"""The errors of an installation."""
 
 from __future__ import annotations
 

@@ -28,7 +28,7 @@ def signing_key_file(folder: Path) -> Path:
 
 
 def ensure_grant_keys(folder: Path, trusted: Iterable[Ed25519PublicKey] = ()) -> list[str]:
-    """Generate the missing keys and register further ones; the names of those that are new."""
+    """Generate the missing keys and register the `trusted` ones; return the names of the new keys."""
     registry = folder / PUBLIC / GRANTS
     registry.mkdir(mode=0o755, parents=True, exist_ok=True)
     new = [

@@ -1,7 +1,7 @@
-"""A signing key for each workload, and the verifier that knows whose key is whose.
+"""A signing key for each workload, and a verifier that binds each key to its workload.
 
-The private halves are given to their processes, the public ones to every owner. A token is believed only when it is
-signed with the key of the very workload that it names, so that no process can speak as another one (REF-11).
+Each process gets its private key, and every service gets the public keys. A token is accepted only if it is signed with
+the key of the workload that it names, so no process can impersonate another (REF-11).
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ CALLERS: Final = tuple(process.workload for process in PROCESSES if process.kind
 
 
 class WorkloadVerifier(TokenVerifier):
-    """Believes the keys of several workloads, each for its own workload alone.
+    """Verifies the tokens of several workloads, accepting each key only for its own workload.
 
     Args:
         keys: the public key of each workload.
@@ -69,7 +69,7 @@ def _key_id_of(head: str) -> str:
 
 
 def ensure_keys(folder: Path) -> list[str]:
-    """Make the key pairs that are missing; the names of the workloads that got one."""
+    """Create the missing key pairs, and return the names of their workloads."""
     (folder / PUBLIC).mkdir(mode=0o755, parents=True, exist_ok=True)
     return [
         workload
@@ -84,7 +84,7 @@ def load_signer(folder: Path, workload: str, *, issuer: str) -> TokenSigner:
 
 
 def load_verifier(folder: Path, *, issuer: str, kinds: frozenset[Kind] = frozenset(Kind)) -> WorkloadVerifier:
-    """What an owner believes: the public keys of the workloads of these kinds."""
+    """A verifier with the public keys of the workloads of these kinds."""
     keys = {
         process.workload: load_public_key(_read(folder / PUBLIC / f"{process.workload}.pem"))
         for process in PROCESSES

@@ -1,7 +1,7 @@
-"""What stands where: five databases, the owners in each, the processes and what each may do.
+"""The deployment layout: five databases, the services in each, and the processes with their privileges.
 
 The wire name of a workload is the name of its process: `dispatch.core`, `serve.metering`, `work.finalization`.
-Every workload that calls another one has a signing key of its own, and every process a login role in its database.
+Every workload that calls another has its own signing key, and every process has a login role in its database.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ COMMAND_GATEWAY: Final = "drive.operations"
 
 
 class Database(StrEnum):
-    """A database of one fact boundary (GEN-07)."""
+    """One of the five databases, each a separate fact boundary (GEN-07)."""
 
     CORE = "core"
     EXECUTION = "execution"
@@ -30,7 +30,7 @@ class Database(StrEnum):
 
 
 class Kind(StrEnum):
-    """What a process does all day; `drive` stands for the applications that begin a transaction of an owner."""
+    """The kind of a process. `drive` represents the applications that start a service's transactions."""
 
     SERVE = "serve"
     DISPATCH = "dispatch"
@@ -48,19 +48,19 @@ OWNERS: Final[Mapping[Database, tuple[str, ...]]] = MappingProxyType(
         Database.BILLING: ("billing",),
     }
 )
-"""The owners whose schemas lie in a database, in the order in which they are made."""
+"""The services whose schemas are in each database, in creation order."""
 
 DATABASE_OF: Final[Mapping[str, Database]] = MappingProxyType(
     {owner: database for database, owners in OWNERS.items() for owner in owners}
 )
 
 SERVED: Final = ("execution", "gateway", "metering", "billing", "operations")
-"""Owners with reads, consumers or both: each listens on one port."""
+"""The services that have reads, consumers or both. Each listens on one port."""
 
 WORKS: Final[Mapping[str, str]] = MappingProxyType(
     {"metering": "metering", "finalization": "billing", "catch-up": "billing"}
 )
-"""The work loops, each with the owner of its works."""
+"""The work loops, each with the service that owns its work items."""
 
 DESTINATIONS: Final[Mapping[str, str]] = MappingProxyType(
     {
@@ -70,7 +70,7 @@ DESTINATIONS: Final[Mapping[str, str]] = MappingProxyType(
         "core_operations": "operations",
     }
 )
-"""Each destination of the release, and the owner whose process receives for it."""
+"""Each destination of the release, and the service that receives its deliveries."""
 
 DISPATCHED: Final[Mapping[Database, tuple[str, ...]]] = MappingProxyType(
     {
@@ -89,8 +89,8 @@ class Process:
     """One process of the installation.
 
     Attributes:
-        subject: the owner it serves or works for, the database it dispatches from, or the loop it runs.
-        roles: what its login role is a member of, in `database`.
+        subject: the service it serves or works for, the database it dispatches from, or the loop it runs.
+        roles: the roles that its login is a member of, in `database`.
     """
 
     kind: Kind
@@ -100,7 +100,7 @@ class Process:
 
     @property
     def workload(self) -> str:
-        """Who the process is to those it calls, and the name of its key."""
+        """The process's identity in calls to other services, and the name of its key."""
         return f"{self.kind}.{self.subject}"
 
     @property
@@ -125,7 +125,7 @@ def _working(loop: str, owner: str) -> Process:
 _COMMANDED: Final[Mapping[Database, tuple[str, ...]]] = MappingProxyType(
     {Database.BILLING: ("oceanway_billing_consumer",)}
 )
-"""Billing receives commands with the rights of its consumers."""
+"""Billing runs commands with the privileges of its consumers."""
 
 PROCESSES: Final[tuple[Process, ...]] = (
     *(_serving(owner) for owner in SERVED),

@@ -1,6 +1,6 @@
-"""A login role for each process, a member of exactly what the process needs, with a password of its own (GEN-07).
+"""Creates a login role for each process, with minimal privileges and its own password (GEN-07).
 
-Passwords are made here, reach the server as SCRAM verifiers and stay in one file that only its user may read.
+Passwords are generated here, sent to the server as SCRAM verifiers, and stored in a file that only its owner can read.
 """
 
 from __future__ import annotations
@@ -31,10 +31,10 @@ def processes_of(database: Database) -> tuple[Process, ...]:
 
 
 def other_installation(dsn: str, database: Database, prefix: str, name: str | None = None) -> str | None:
-    """A database of another installation that uses the login roles which this one would get.
+    """Find a database of another installation that already uses this installation's login role names.
 
     Args:
-        name: of this installation's database, which need not exist yet; by default the one in `dsn`.
+        name: this installation's database, which need not exist yet; by default the one in `dsn`.
     """
     with connect(check_dsn(dsn), autocommit=True) as connection:
         for process in processes_of(database):
@@ -45,11 +45,11 @@ def other_installation(dsn: str, database: Database, prefix: str, name: str | No
 
 
 def ensure_logins(dsn: str, database: Database, folder: Path, prefix: str = LOGIN_PREFIX) -> list[str]:
-    """Make the login roles of one database and let nobody else in; the roles that were made or got a new password.
+    """Create a database's login roles and restrict connections to them. Return the roles that got a new password.
 
     Args:
-        dsn: as a superuser, or as whoever may create roles and grant those of the trees.
-        folder: where the file with the passwords lies.
+        dsn: a superuser, or a login that may create roles and grant the roles of the services' schemas.
+        folder: the directory of the password file.
     """
     name = str(conninfo.conninfo_to_dict(check_dsn(dsn)).get("dbname", ""))
     passwords = _Passwords(password_file(folder))

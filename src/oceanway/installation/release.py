@@ -1,7 +1,7 @@
 """The release: one delivery set definition that all five databases register and activate (AMB-03).
 
-A definition has one version and one digest everywhere. A producer that would freeze an incomplete definition into its
-events does not start (SET-37).
+A definition has the same version and digest in every database. A producer does not start if its events would get an
+incomplete definition (SET-37).
 """
 
 from __future__ import annotations
@@ -31,22 +31,22 @@ RETIRED: Final = "retired"
 
 
 def version_of(view: str) -> str:
-    """The version under which the release sends to this version of the operations view: `1`, then `1.2` and so on."""
+    """The release version that routes to this version of the operations view: `1`, then `1.2` and so on."""
     return VERSION if view == PROJECTION[1] else f"{VERSION}.{view}"
 
 
 def current_view(dsn: str) -> str:
-    """The version of the operations view that is read in the core's database; the first one where none is yet."""
+    """The version of the operations view that serves reads in the core database, or the first if none does yet."""
     with connect(part_dsn(dsn, "release", program="oceanway")) as connection:
         found = projection_cutover.current(connection, name=PROJECTION[0]) if store.is_installed(connection) else None
         return found or PROJECTION[1]
 
 
 def activate_release(dsn: str, application: Application, *, version: str = VERSION, actor: str = ACTOR) -> bool:
-    """Register the release in one database and make it the one that new events freeze; whether anything changed.
+    """Register the release in one database and activate it for new events; return whether anything changed.
 
     Args:
-        dsn: as a member of `seapost_operator`.
+        dsn: a login that is a member of `seapost_operator`.
 
     Raises:
         DeliverySetConflict: the version is registered with another definition.
@@ -60,7 +60,7 @@ async def _activate(dsn: str, application: Application, version: str, actor: str
     async with await connect_async(part_dsn(dsn, "release", program="oceanway")) as connection:
         wanted = await routes.plan(connection, application, version=version)
         if not (wanted.added or wanted.removed or wanted.events_added or wanted.events_removed or wanted.fair_lanes):
-            return False  # under another version perhaps, after a switch and back
+            return False  # possibly under another version, after a cutover was reverted
         await routes.apply(
             connection,
             wanted.definition,
@@ -72,7 +72,7 @@ async def _activate(dsn: str, application: Application, version: str, actor: str
 
 
 def _line(member: DeliverySetMember) -> DeliverySetMember:
-    """A member without the version of its projection, which operators switch and no release decides (SET-30)."""
+    """A member without its projection version, which a cutover determines and not the release (SET-30)."""
     target = member.projection_target
     if not isinstance(target, RequiredProjectionTarget):
         return member
@@ -81,10 +81,10 @@ def _line(member: DeliverySetMember) -> DeliverySetMember:
 
 
 def register_release(dsn: str, application: Application, *, version: str, actor: str = ACTOR) -> bytes:
-    """Register a release without activating it, as every database must before one does; the digest (AMB-03).
+    """Register a release and return its digest. Every database must register it before any activates it (AMB-03).
 
     Args:
-        dsn: as a member of `seapost_operator`.
+        dsn: a login that is a member of `seapost_operator`.
 
     Raises:
         DeliverySetConflict: the version is registered with another definition.
@@ -103,9 +103,9 @@ def register_release(dsn: str, application: Application, *, version: str, actor:
 def register_projections(
     dsn: str, application: Application, targets: Iterable[ProjectionTarget], *, actor: str = ACTOR
 ) -> None:
-    """Make the projections that a database applies known to it; again changes nothing (REF-05).
+    """Register the projections that a database applies. Idempotent (REF-05).
 
-    A version folds what the release sends to it. Its rows stand in tables that versions share, so none is its own.
+    A version applies the events that the release routes to it. Versions share their tables, so no table is registered.
     """
     with connect(part_dsn(dsn, "release", program="oceanway")) as connection:
         for target in targets:
@@ -124,10 +124,10 @@ def register_projections(
 
 
 def projected_versions(dsn: str, owner: str) -> list[str]:
-    """The versions of an owner's projection that its database knows and that may still be given events.
+    """The registered versions of a service's projection that may still receive events.
 
     Args:
-        dsn: as a member of `seapost_consumer`. The projection has the name of its owner.
+        dsn: a login that is a member of `seapost_consumer`. The projection is named after its service.
     """
     with connect(part_dsn(dsn, "start", program="oceanway"), autocommit=True) as connection:
         return [
@@ -138,14 +138,14 @@ def projected_versions(dsn: str, owner: str) -> list[str]:
 
 
 def check_release(connection: Connection[Any], application: Application, events: Iterable[type[Event]]) -> None:
-    """Prove that the active definition holds these events with exactly their declared members (SET-37).
+    """Verify that the active definition has exactly the declared members for these events (SET-37).
 
     Args:
         connection: the producer's own database, as a role that may read the registry.
-        events: what the producer is about to write.
+        events: the event types that the producer appends.
 
     Raises:
-        ReleaseIncomplete: no definition is active, or the first event that it lacks or routes otherwise.
+        ReleaseIncomplete: no definition is active, or it lacks an event or routes it differently.
     """
     candidate = store.active_candidate(connection)
     if candidate is None:

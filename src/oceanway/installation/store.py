@@ -1,4 +1,4 @@
-"""What the installation asks of a database and changes in it; the statements of roles name identifiers safely."""
+"""The SQL statements of the installation. Role and database names are quoted as identifiers."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ def database_exists(connection: Connection[Any], name: str) -> bool:
 
 
 def is_installed(connection: Connection[Any]) -> bool:
-    """Whether the kernel's schema is there, with versions of projections."""
+    """Whether Seapost's schema is installed, including its projection versions."""
     found = connection.execute("select pg_catalog.to_regprocedure('seapost.projection_current(text)') is not null")
     return bool(found.fetchone() == (True,))
 
 
 def create_database(connection: Connection[Any], name: str, *, like: str | None = None) -> None:
-    """Make an empty database, or a copy of another one that nobody uses; the connection is in autocommit mode."""
+    """Create an empty database, or a copy of one that has no connections. Needs autocommit mode."""
     if like is None:
         statement = sql.SQL("create database {} template template0 encoding 'UTF8'").format(sql.Identifier(name))
     else:
@@ -38,7 +38,7 @@ def create_database(connection: Connection[Any], name: str, *, like: str | None 
 
 
 def login_role_exists(connection: Connection[Any], role: str) -> bool:
-    """Whether the server knows a role of this name."""
+    """Whether a role of this name exists."""
     return connection.execute("select 1 from pg_catalog.pg_roles where rolname = %s", (role,)).fetchone() is not None
 
 
@@ -51,24 +51,24 @@ def databases_of(connection: Connection[Any], role: str) -> set[str]:
 
 
 def create_login_role(connection: Connection[Any], role: str, verifier: str) -> None:
-    """Make a role that may log in and nothing else; `verifier` is the SCRAM verifier, never the password."""
+    """Create a login role without privileges. `verifier` is the SCRAM verifier, never the password."""
     statement = sql.SQL("create role {} login nosuperuser nocreatedb nocreaterole password {}")
     _ = connection.execute(statement.format(sql.Identifier(role), sql.Literal(verifier)))
 
 
 def set_password(connection: Connection[Any], role: str, verifier: str) -> None:
-    """Give a login role another password, as its SCRAM verifier."""
+    """Set a login role's password from its SCRAM verifier."""
     statement = sql.SQL("alter role {} password {}")
     _ = connection.execute(statement.format(sql.Identifier(role), sql.Literal(verifier)))
 
 
 def grant_role(connection: Connection[Any], role: str, member: str) -> None:
-    """Make `member` a member of `role`; again changes nothing."""
+    """Make `member` a member of `role`. Idempotent."""
     _ = connection.execute(sql.SQL("grant {} to {}").format(sql.Identifier(role), sql.Identifier(member)))
 
 
 def grant_registry(connection: Connection[Any], member: str) -> None:
-    """Let a login role read which definition is active, which a producer proves at its start (SET-37)."""
+    """Let a login role read the active definition, which a producer verifies at startup (SET-37)."""
     name = sql.Identifier(member)
     _ = connection.execute(sql.SQL("grant usage on schema seapost to {}").format(name))
     _ = connection.execute(sql.SQL("grant select on seapost.delivery_set_versions to {}").format(name))

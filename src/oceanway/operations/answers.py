@@ -1,4 +1,4 @@
-"""Owners' answers that a projection used, kept with it, so that a rebuild asks nobody again (AMB-39)."""
+"""Stores the read results that a projection used, so that a rebuild does not call other services (AMB-39)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Answered:
-    """One question and its answer, both as canonical text, with the quad of the object that was found."""
+    """A read request and its result, both as canonical text, with the quad of the record that was found."""
 
     operation: str
     purpose: str
@@ -29,7 +29,7 @@ class Answered:
     answer: bytes
 
     def identity(self) -> dict[str, str]:
-        """What names the stored answer."""
+        """The key of the stored result."""
         return {
             "operation": self.operation,
             "purpose": self.purpose,
@@ -41,7 +41,7 @@ class Answered:
 
 
 class Sessions(Protocol):
-    """Lends connections; a pool, for instance."""
+    """A source of connections, such as a pool."""
 
     def connection(self) -> AbstractContextManager[Connection[Any]]:
         """A connection for one call."""
@@ -49,20 +49,20 @@ class Sessions(Protocol):
 
 
 class KeptAnswers:
-    """A `Reader` that answers from what was stored with the projection, and asks no owner.
+    """A `Reader` that returns the results stored with the projection, without calling another service.
 
     Args:
-        sessions: of the database of operations, as its consumer.
+        sessions: connections to the operations database, with the consumer's role.
     """
 
     def __init__(self, sessions: Sessions) -> None:
         self._sessions = sessions
 
     def call(self, operation: ReadOperation[A, R], arguments: Sequence[A]) -> list[R]:
-        """One stored answer for each of the arguments, in order.
+        """One stored result for each of the arguments, in order.
 
         Raises:
-            OwnerUnreadable: one of the questions was never answered.
+            OwnerUnreadable: a request has no stored result.
         """
         with self._sessions.connection() as connection:
             found = store_sources.read_results(

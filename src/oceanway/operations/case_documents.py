@@ -1,4 +1,4 @@
-"""The questions, checks and documents of finalization cases, from their events (CASE-06, CASE-09, CASE-22)."""
+"""Builds the read requests, checks and documents for finalization case events (CASE-06, CASE-09, CASE-22)."""
 
 from __future__ import annotations
 
@@ -24,15 +24,15 @@ _RESOLUTION: Final = "finalization_reconciliation_resolution_applied"
 
 
 def decision_question(event: FinalizationReconciliationCaseRequested) -> DecisionForOperations:
-    """Every identity that a request states."""
+    """The read request for a case's decision, with all the identifiers in the event."""
     return DecisionForOperations(**{name: getattr(event, name) for name in DecisionForOperations.model_fields})
 
 
 def verify_decision(event: FinalizationReconciliationCaseRequested, decision: BillingFinalizationDecision) -> None:
-    """Require the owner's decision to be the one that requests this case, item by item (CASE-06).
+    """Require billing's decision to match the case request, field by field (CASE-06).
 
     Raises:
-        Reject: an identity, the work, the operation or the reason differs.
+        Reject: an identifier, the work item, the operation or the reason differs.
     """
     outcome = decision.outcome
     fits = (
@@ -48,17 +48,17 @@ def verify_decision(event: FinalizationReconciliationCaseRequested, decision: Bi
 
 
 def resolution_question(event: FinalizationReconciliationResolutionAppliedEvent) -> ResolutionForOperations:
-    """Every identity that a resolution event states."""
+    """The read request for a resolution, with all the identifiers in the event."""
     return ResolutionForOperations(**{name: getattr(event, name) for name in ResolutionForOperations.model_fields})
 
 
 def verify_resolution(
     event: FinalizationReconciliationResolutionAppliedEvent, fact: FinalizationReconciliationResolutionApplied
 ) -> None:
-    """Require the owner's fact to be the one that the event announces, item by item.
+    """Require billing's fact to match the event, field by field.
 
     Raises:
-        Reject: anything differs.
+        Reject: a field differs.
     """
     stated = ResolutionForOperations.model_fields.keys() - quad_fields(_RESOLUTION, fact.quad()).keys()
     fits = fact.quad() == quad_of(event, _RESOLUTION) and all(
@@ -95,7 +95,7 @@ def pending_successor(
     envelope_sha256: str,
     recorded_at: str,
 ) -> PendingFinalizationCaseSuccessor:
-    """The successor that this request is until its predecessor has ended (CASE-09)."""
+    """The pending successor that represents this request until its predecessor is resolved (CASE-09)."""
     return PendingFinalizationCaseSuccessor.assemble(
         pending_finalization_case_successor_ref=det("pending_finalization_case_successor", event_id),
         **{name: getattr(event, name) for name in (*_REQUEST, *_CAUSE)},
@@ -110,7 +110,7 @@ def pending_successor(
 
 
 def row_of(case: Case) -> dict[str, Any]:
-    """A decided case as `case_materialise` reads it."""
+    """A case in the form that `case_materialise` takes."""
     ended, follows = case.ended_by, case.follows
     return {
         "generation": case.generation,

@@ -1,8 +1,7 @@
-"""The cases of one finalization fence, decided from everything known about it (CASE-07 to CASE-14, AMB-13).
+"""Derives the cases of one finalization fence from its requests and resolutions (CASE-07 to CASE-14, AMB-13).
 
-What is known is a set: the requests and the resolutions of generations 1, 2, 3 … A generation is ended by its
-resolution. Generations end in order, so the resolutions known without a gap from the first generation on say how far
-the fence has come:
+The input is the set of known requests and resolutions of generations 1, 2, 3 and so on. A resolution ends its
+generation. Generations end in order, so the unbroken run of resolutions from generation 1 gives the fence's progress:
 
 ```
 generation          1         2         3         4
@@ -10,8 +9,8 @@ resolution known    yes       yes       no        no        →  two are ended
 request known       → ended   → ended   → open    → pending successor
 ```
 
-A resolution beyond the gap waits like a request does. No order of arrival takes part, so every order gives the same
-cases, at most one of them open.
+A resolution after a gap stays pending, like a request. The result does not depend on the order of arrival, and has at
+most one open case.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from uuid import UUID
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A case request of one generation that was verified with its owner."""
+    """The case request of one generation, verified with billing."""
 
     event_id: UUID
     case_ref: str
@@ -32,7 +31,7 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class Resolution:
-    """Billing's fact that ends one generation, and the event that brought it."""
+    """Billing's fact that ends one generation, and the event that announced it."""
 
     event_id: UUID
     fact_ref: str
@@ -45,7 +44,7 @@ class Case:
 
     Attributes:
         ended_by: the resolution of this generation, unless the case is open.
-        follows: the resolution of the generation before, on which this case came to be; None for the first.
+        follows: the previous generation's resolution, which allowed this case to open; None for the first.
     """
 
     generation: int
@@ -72,7 +71,7 @@ def decide(requests: Mapping[int, Request], resolutions: Mapping[int, Resolution
 
 
 def ended_generations(resolutions: Mapping[int, Resolution]) -> int:
-    """How many generations, from the first on without a gap, are ended."""
+    """The number of consecutive ended generations, starting from the first."""
     ended = 0
     while ended + 1 in resolutions:
         ended += 1

@@ -1,10 +1,10 @@
-"""A chain of decisions: steps in a fixed order, each content-addressed and bound to the one before (CASE-25, REF-41).
+"""An approval chain: steps in a fixed order, each content-addressed and linked to the previous one (CASE-25, REF-41).
 
-Authority: the stored steps. A step is recorded once; the same step again returns the first one, another one is refused,
-and so is a step whose predecessor is missing or has another digest.
+The stored steps are authoritative. Repeating a step returns the original. A step with different content is rejected, as
+is one whose predecessor is missing or has another digest.
 
-A chain can end without an effect: refused, or with an approval or grant that ran out. A later request then begins the
-next chain of the same operation, so that no case is left without a way out.
+A chain ends without effect if it is refused or its approval or grant expires. A later request then starts a new chain
+for the same operation, so that every case can still be resolved.
 """
 
 from __future__ import annotations
@@ -35,22 +35,22 @@ class Chain:
     """The stored steps of one chain.
 
     Attributes:
-        chain_id: the operation that it is about, with the number of the attempt.
-        documents: canonical texts by the name of their step.
+        chain_id: the operation ID and the attempt number.
+        documents: canonical texts by step name.
     """
 
     chain_id: str
     documents: Mapping[str, bytes]
 
     def has(self, name: str) -> bool:
-        """Whether this step was taken."""
+        """Whether this step is recorded."""
         return name in self.documents
 
     def step(self, name: str, kind: type[T]) -> T:
-        """A step that must have been taken.
+        """Return a recorded step.
 
         Raises:
-            Incomplete: it was not.
+            Incomplete: the step is not recorded.
         """
         document = self.documents.get(name)
         if document is None:
@@ -59,11 +59,11 @@ class Chain:
 
 
 def current(connection: Connection[Any], operation_id: str, is_over: Callable[[Chain], bool]) -> Chain:
-    """The chain of an operation that goes on, or the next one without steps.
+    """The operation's chain in progress, or else a new, empty one.
 
     Args:
-        operation_id: what the chain will allow.
-        is_over: whether a chain ended without an effect.
+        operation_id: the operation that the chain authorizes.
+        is_over: whether a chain ended without effect.
 
     Raises:
         OwnerConflict: too many chains of this operation ended without an effect.
@@ -85,16 +85,16 @@ def record(
     after: ContentAddressed | None,
     actor: str,
 ) -> T:
-    """Take a step, or return the first one in the transaction of the caller.
+    """Record a step in the caller's transaction, or return the original if it is already recorded.
 
     Args:
         step: its number and name.
-        after: the object of the step before.
-        actor: who takes it.
+        after: the previous step's document.
+        actor: the operator who performs it.
 
     Raises:
-        OwnerConflict: the step was taken with other content.
-        Stale: the step before is missing or another.
+        OwnerConflict: the step is recorded with different content.
+        Stale: the previous step is missing or differs.
     """
     quad = made.quad()
     number, name = step
@@ -111,7 +111,7 @@ def record(
 
 
 def sign_grant(grant: ContentAddressed, key: Ed25519PrivateKey) -> str:
-    """The token of a grant: its whole document as claims. The same grant and key make the same token."""
+    """Sign a token whose claims are the grant's document. The same grant and key give the same token."""
     return jwt.encode(
         dict(grant.to_json()),  # pyright: ignore[reportArgumentType] - a document is an object
         key,
@@ -121,5 +121,5 @@ def sign_grant(grant: ContentAddressed, key: Ed25519PrivateKey) -> str:
 
 
 def moment_of(now: datetime | None) -> datetime:
-    """The given moment, or the clock's."""
+    """The given time, or else the current time."""
     return datetime.now(UTC) if now is None else now

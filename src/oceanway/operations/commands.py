@@ -1,8 +1,8 @@
-"""The chain of decisions that resolves a finalization case (ADR-031; CASE-25, REF-41, REF-42).
+"""The approval chain that resolves a finalization case (ADR-031; CASE-25, REF-41, REF-42).
 
-request → preview → approval by somebody else → candidate → decision → signed grant. Nothing in it carries an amount, a
-ledger entry or a wish to ignore the conflict: the only action is to evaluate the owners' state again (CASE-22). Billing
-applies the grant; operations ends the case when billing's event says so.
+The steps are request, preview, approval by a second operator, candidate, decision and signed grant. None carries an
+amount, a ledger entry or an instruction to ignore the conflict: the only action is to re-evaluate the services' state
+(CASE-22). Billing applies the grant, and operations closes the case when it receives billing's event.
 """
 
 from __future__ import annotations
@@ -51,12 +51,12 @@ _BILLING_DECISION: Final = "billing_finalization_decision"
 
 @dataclass(frozen=True, slots=True)
 class Preview:
-    """What a resolution of a case would set in motion: one evaluation of the owners' current state, nothing else.
+    """The effect of resolving a case: one re-evaluation of the services' current state.
 
     Attributes:
-        decision: the decision of billing that requested the case, and that would be taken anew.
+        decision: billing's decision that requested the case, and that would be made again.
         reason: why it could not settle the run.
-        work_generation: of the work that decided so; a resolution schedules a later one.
+        work_generation: the generation of the work item that made the decision; a resolution schedules a later one.
     """
 
     case_ref: str
@@ -72,7 +72,7 @@ class Preview:
 
 
 def preview(connection: Connection[Any], case_ref: str, *, version: str | None = None) -> Preview:
-    """Show what a resolution of this case would set in motion.
+    """Show the effect of resolving this case.
 
     Raises:
         NotFound: there is no such case.
@@ -100,12 +100,12 @@ def request_resolution(
     version: str | None = None,
     now: datetime | None = None,
 ) -> FinalizationReconciliationRequest:
-    """Ask for an open case to be re-evaluated.
+    """Request the re-evaluation of an open case.
 
     Raises:
         NotFound: there is no such case.
         Stale: it is not open any more.
-        OwnerConflict: somebody asked otherwise, and that chain still goes on.
+        OwnerConflict: a different request is still in progress.
         ContractError: the references are empty, unsorted, repeated or of an unknown type.
     """
     _, event = _open_case(connection, case_ref, version)
@@ -140,13 +140,13 @@ def approve(
     """Approve the request of a case for a limited time, after its preview.
 
     Args:
-        approver: anybody but who asked.
+        approver: an operator other than the requester.
         seen: the decision that the preview showed.
 
     Raises:
-        InvalidArgument: the requester approves.
+        InvalidArgument: the approver is the requester.
         Stale: the case is not open, or the preview showed another decision.
-        Incomplete: nobody asked.
+        Incomplete: there is no request.
     """
     moment = moment_of(now)
     chain, event = _running(connection, case_ref, version, moment)
@@ -174,7 +174,7 @@ def approve(
 def prepare_candidate(
     connection: Connection[Any], case_ref: str, *, version: str | None = None, now: datetime | None = None
 ) -> FinalizationReconciliationCandidate:
-    """Write the resolution as it would be applied.
+    """Record the candidate: the resolution as it would be applied.
 
     Raises:
         Incomplete: the request or its approval is missing.
@@ -203,12 +203,12 @@ def decide(
     version: str | None = None,
     now: datetime | None = None,
 ) -> FinalizationReconciliationDecision:
-    """Let the candidate go ahead, or not.
+    """Grant or refuse the candidate.
 
     Raises:
         Incomplete: there is no candidate.
         Stale: the case is not open.
-        OwnerConflict: it was decided otherwise.
+        OwnerConflict: a different decision is recorded.
     """
     moment = moment_of(now)
     chain, _ = _running(connection, case_ref, version, moment)
@@ -228,7 +228,7 @@ def decide(
 
 @dataclass(frozen=True, slots=True)
 class Granted:
-    """Everything that the admin command gateway presents to billing; the token is in no representation."""
+    """Everything that the admin command gateway presents to billing. `repr` omits the token."""
 
     request: FinalizationReconciliationRequest
     candidate: FinalizationReconciliationCandidate
@@ -250,15 +250,15 @@ def mint_grant(
     version: str | None = None,
     now: datetime | None = None,
 ) -> Granted:
-    """Sign the one grant of a granted decision; asked again while it lasts, the same one.
+    """Sign the grant of a granted decision. Repeating the call returns the same grant until it expires.
 
     Args:
-        key: of operations.
+        key: the signing key of operations.
         bound_workload: the workload that will present the command to billing, `sub` of its own token (SEC-14).
         lifetime_seconds: 1 to 300.
 
     Raises:
-        Incomplete: there is no decision, or it refused.
+        Incomplete: there is no decision, or the candidate was refused.
         InvalidArgument: the lifetime is out of range.
         Stale: the case is not open.
         OwnerConflict: the grant is bound to another workload.

@@ -1,7 +1,7 @@
-"""The chain of decisions that closes a late case by hand: command, approval by somebody else, signed grant (REF-50).
+"""The approval chain that closes a late case manually: command, approval by a second operator, signed grant (REF-50).
 
-The same form as for a finalization case, with one difference: the command says what shall happen to the exposure as it
-stands, `charge` or `waive`, and its revision. A newer step of the dimension makes it another operation.
+It works like that of a finalization case, except that the command names an action, `charge` or `waive`, and the
+exposure's revision. After a newer step of the dimension, a command belongs to a different operation.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ _COMMAND: Final = "late_settlement_command"
 class LateSettlementApproval(
     LateSettlementCommandQuad, ContentAddressed, prefix="lateSettlementApproval", outside=("approvedAt",)
 ):
-    """Another person saw the exposure that the command is about, and approved for a limited time."""
+    """A second operator reviewed the exposure and approved the command for a limited time."""
 
     late_settlement_approval_ref: Identifier
     late_settlement_approval_schema_version: Version
@@ -64,7 +64,7 @@ class LateSettlementApproval(
 
 @dataclass(frozen=True, slots=True)
 class GrantedLate:
-    """What the admin command gateway presents to billing; the token is in no representation."""
+    """What the admin command gateway presents to billing. `repr` omits the token."""
 
     command: LateSettlementCommand
     grant: LateSettlementGrant
@@ -76,7 +76,7 @@ class GrantedLate:
 
 @dataclass(frozen=True, slots=True)
 class OpenExposure:
-    """A late case as it stands: what a command would charge or waive."""
+    """The current exposure of a late case, which a command would charge or waive."""
 
     case_ref: str
     state_revision: int
@@ -89,7 +89,7 @@ def preview(connection: Connection[Any], case_ref: str, *, version: str | None =
 
     Raises:
         NotFound: there is no such case.
-        Stale: it is not open, or the dimension that it is about is not known yet.
+        Stale: it is not open, or its dimension is not projected yet.
     """
     stored = store_queries.late_case(connection, version=version, case_ref=case_ref)
     if stored is None:
@@ -110,12 +110,12 @@ def request_command(
     version: str | None = None,
     now: datetime | None = None,
 ) -> LateSettlementCommand:
-    """Ask for the open exposure to be charged or waived.
+    """Request that the open exposure be charged or waived.
 
     Raises:
         NotFound: there is no such case.
         Stale: it is not open.
-        OwnerConflict: somebody asked otherwise at this revision, and that chain still goes on.
+        OwnerConflict: a different command for this revision is still in progress.
     """
     moment = moment_of(now)
     chain, seen = _running(connection, case_ref, version, moment)
@@ -144,8 +144,8 @@ def approve(
     """Approve the command of a case for a limited time.
 
     Raises:
-        InvalidArgument: who asked approves.
-        Incomplete: nobody asked at this revision.
+        InvalidArgument: the approver is the requester.
+        Incomplete: there is no command for this revision.
         Stale: the case is not open.
     """
     moment = moment_of(now)
@@ -178,7 +178,7 @@ def mint_grant(
     version: str | None = None,
     now: datetime | None = None,
 ) -> GrantedLate:
-    """Sign the one grant of an approved command; asked again while it lasts, the same one.
+    """Sign the grant of an approved command. Repeating the call returns the same grant until it expires.
 
     Raises:
         Incomplete: there is no command or no approval.

@@ -1,8 +1,7 @@
-"""What operations must show of a set of events, computed in memory from their envelopes alone.
+"""Computes the expected operations view of a set of events in memory, from their envelopes alone.
 
-For auditors: this shares nothing with the projector, neither code nor tables, and needs no order. It reads the payloads
-as plain JSON, puts them into sets, and says what follows from the sets. `view_of` puts a queried operation into the
-same form, so that the two can be compared.
+This is an oracle for audits: it shares neither code nor tables with the projector, and ignores event order. It reads
+the payloads as plain JSON. `view_of` converts a queried operation to the same form, for comparison.
 """
 
 from __future__ import annotations
@@ -17,12 +16,12 @@ from oceanway.contracts.money import total
 
 _OPENS: Final = "request_open"
 _ELSEWHERE: Final = ("execution.", "gateway.", "metering.")
-"""Event types that operations is not told of."""
+"""Event types that are not routed to operations."""
 View = dict[str, Any]
 
 
 def fold(envelopes: Iterable[bytes]) -> dict[str, View]:
-    """What must be shown of each run whose run event is among these canonical envelopes, by its identifier."""
+    """By run ID, the expected view of each run whose run event is among these canonical envelopes."""
     runs: dict[str, list[dict[str, Any]]] = defaultdict(list)
     for envelope in envelopes:
         event = json.loads(envelope)
@@ -32,7 +31,7 @@ def fold(envelopes: Iterable[bytes]) -> dict[str, View]:
 
 
 def view_of(operation: Mapping[str, Any]) -> View:
-    """The same form from what a query for operators returned of one operation."""
+    """Convert an operation, as queried for the `operator` audience, to the form that `fold` returns."""
     reservation, finalization = operation["reservation"], operation["finalization"]
     return {
         "reserved": None if reservation is None else Decimal(reservation["reservedAmount"]),

@@ -1,7 +1,7 @@
-"""The identities of finalization cases: reserved before they are needed, one for each generation of a fence (CASE-01).
+"""Reserves the identities of finalization cases in advance, one per generation of a fence (CASE-01).
 
-Authority: the primary key of fence and generation. A repetition by whatever work returns the first identity, so that
-one reserved for a work that was superseded meanwhile is simply found again (CASE-12, AMB-54).
+The primary key on fence and generation enforces this. A repeated request from any work item returns the original
+identity, so an identity that was reserved for a superseded work item is reused (CASE-12, AMB-54).
 """
 
 from __future__ import annotations
@@ -29,10 +29,10 @@ if TYPE_CHECKING:
 def reserve(
     connection: Connection[Any], candidate: FinalizationReconciliationCaseIdentityReservation
 ) -> CaseIdentityReservationAnswer:
-    """Reserve an identity in the caller's transaction, or return the first one (TX-25).
+    """Reserve an identity in the caller's transaction, or return the existing one (TX-25).
 
     Raises:
-        DigestMismatch: the candidate's digest is not that of its content.
+        DigestMismatch: the candidate's digest does not match its content.
     """
     candidate.verify()
     result, stored = store.reserve(connection, document=candidate.canonical())
@@ -45,7 +45,7 @@ def reserve(
 
 
 def read(connection: Connection[Any], questions: Sequence[CaseIdentityQuestion]) -> list[CaseIdentityAnswer]:
-    """The reserved identities, each compared with everything that its question states."""
+    """Read reserved identities, comparing each with every field of its request."""
     keys = [(one.billing_finalization_fence_id, one.reconciliation_generation) for one in questions]
     documents = store.read(connection, keys=keys)
     return [_answer(question, document) for question, document in zip(questions, documents, strict=True)]

@@ -1,7 +1,7 @@
-"""The chain of steps behind the resolution of a late case, asked of its owner and verified (CASE-28, CASE-29).
+"""Requests and verifies the exposure chain that leads to a late case's resolution (CASE-28, CASE-29).
 
-A case is named by the revision that opened it, so the question can be complete before anything else of the case is
-known: from the state before the opening to the step that the resolution rests on.
+A case's reference is derived from the revision that opened it, so the request needs no other event of the case. It
+covers the steps from the state before the opening to the step that resolved the case.
 """
 
 from __future__ import annotations
@@ -24,16 +24,16 @@ from oceanway.contracts.reads_billing import (
 from oceanway.operations.refusals import refuse
 
 STEPS_MAX: Final = 10_000
-"""Steps that a dimension may have; far above any real one, so that a wrong case reference is not searched for ever."""
+"""The most steps of a dimension. It is far above any real number, and bounds the search for a wrong case reference."""
 
 _SUBJECT: Final = tuple(EconomicFields.model_fields)
 
 
 def question_of(event: CaseResolutionApplied) -> ExposureChainQuestion:
-    """What has to be asked before this resolution may be believed.
+    """The read request that verifies this resolution.
 
     Raises:
-        Reject: no revision before the resolution can have opened this case.
+        Reject: the case reference matches no earlier revision.
     """
     quad = owner_fact(event)
     return ExposureChainQuestion(
@@ -63,10 +63,10 @@ def opening_revision(event: CaseResolutionApplied) -> int:
 
 
 def verify(event: CaseResolutionApplied, asked: ExposureChainQuestion, found: ExposureChainFound) -> None:
-    """Require the owner's chain to lead from the opening of this case to this resolution.
+    """Require billing's chain to lead from the opening of this case to this resolution.
 
     Raises:
-        Reject: it does not, in any item.
+        Reject: any part of the chain does not match.
     """
     steps = found.chain
     first, last = steps[0].step(), steps[-1].step()

@@ -1,9 +1,8 @@
-"""The operations projector: nine event types, one version, any order (OPS-13, OPS-14, CASE-26).
+"""The operations projector: applies nine event types, in any order, to one version (OPS-13, OPS-14, CASE-26).
 
-Within an aggregate the kernel's room keeps the order and records gaps. Across aggregates nothing waits: an edge
-between two events is checked by whichever comes second, and one that does not hold is `identity_conflict`. What must
-be asked of an owner is asked before the transaction; an owner that cannot answer makes the event wait, and nothing is
-written (CASE-30).
+Within an aggregate, `seapost.projections` keeps the order and records gaps. Events of different aggregates never wait
+for each other: the second to arrive checks the link between them, and a mismatch is an `identity_conflict`. Reads from
+other services happen before the transaction. If one fails, the event is retried and nothing is written (CASE-30).
 """
 
 from __future__ import annotations
@@ -48,8 +47,8 @@ def build_projection(reader: Reader, *, version: str = PROJECTION[1]) -> Project
     """The projection with a handler for each event type that operations receives.
 
     Args:
-        reader: asks billing; for a rebuild, `KeptAnswers` asks nobody.
-        version: of the projection; each has rows of its own.
+        reader: reads from billing; a rebuild uses `KeptAnswers`, which makes no calls.
+        version: the projection version; each has its own rows.
     """
     projection = new_projection(version)
     plain = Handlers(version)
@@ -69,7 +68,7 @@ def build_projection(reader: Reader, *, version: str = PROJECTION[1]) -> Project
 
 
 def new_projection(version: str) -> Projection:
-    """One version of the projection without handlers: its target, and how its receipts look."""
+    """One version of the projection, with its target and receipt type but no handlers."""
     return Projection(
         PROJECTION[0],
         version,
@@ -83,9 +82,9 @@ def new_projection(version: str) -> Projection:
 
 
 def sense_of(version: str) -> SemanticCheck:
-    """What can be said about a version of the view that no count can (ORD-05).
+    """The semantic check of a view version, which finds errors that counting receipts cannot (ORD-05).
 
-    Its rows stand in tables that all versions share, each under its version, so a proof cannot watch whole tables.
+    All versions share the same tables, so a completeness proof cannot use digests of whole tables.
     """
 
     def look(connection: Connection[Any], /) -> CheckResult:
@@ -96,25 +95,25 @@ def sense_of(version: str) -> SemanticCheck:
 
 
 class Handlers:
-    """The events that need no owner: one call each."""
+    """Handles the events that need no read from another service, with one SQL call each."""
 
     def __init__(self, version: str) -> None:
         self._version = version
 
     def run_created(self, transaction: Connection[Any], _event: RunCreated, context: Deciding) -> None:
-        """A run makes its summary (OPS-13)."""
+        """Create the run's summary (OPS-13)."""
         with refusing():
             store.run_created(transaction, version=self._version, envelope=context.envelope)
 
     def wallet_reserved(self, transaction: Connection[Any], _event: WalletReserved, context: Deciding) -> None:
-        """A wallet completes the summary, or waits for its run (OPS-14)."""
+        """Add the reservation to the run's summary, or store it until the run's event arrives (OPS-14)."""
         with refusing():
             store.wallet_reserved(transaction, version=self._version, envelope=context.envelope)
 
     def finalization_committed(
         self, transaction: Connection[Any], event: BillingFinalizationCommitted, context: Deciding
     ) -> None:
-        """A run is settled; the root of the causes of its transitions (CASE-31)."""
+        """Record a run's finalization, which starts the causal chain of its transitions (CASE-31)."""
         for one in event.dimensions:
             place = (event.billing_reservation_id, one.run_step_id, one.execution_attempt_id, one.charge_dimension_key)
             if one.settlement_dimension_id != settlement_dimension_id(*place):
@@ -125,9 +124,9 @@ class Handlers:
     def transition_committed(
         self, transaction: Connection[Any], event: SettlementTransitionCommitted, context: Deciding
     ) -> None:
-        """A dimension moved; its direct predecessor must be the event that it names (CASE-31, CASE-32).
+        """Apply a transition of a dimension. It must name the event that directly precedes it (CASE-31, CASE-32).
 
-        That the validation operation follows from this very step is a rule of the payload (CASE-33).
+        The payload's validator checks that the validation operation ID is derived from this step (CASE-33).
         """
         require_cause(event.causation_event_id, context)
         exposure = event.exposure
@@ -151,7 +150,7 @@ class Handlers:
     def late_result_committed(
         self, transaction: Connection[Any], event: LateSettlementCommandResultCommitted, context: Deciding
     ) -> None:
-        """An exposure was charged or waived by hand; a step of its dimension like a transition."""
+        """Apply an operator's charge or waiver as a step of its dimension, like a transition."""
         require_cause(event.causation_event_id, context)
         change = {
             "dimensionId": event.dimension_id,
@@ -172,7 +171,7 @@ class Handlers:
     def late_case_requested(
         self, transaction: Connection[Any], event: LateSettlementCaseRequested, context: Deciding
     ) -> None:
-        """A late case was asked for, by the transition that opened an exposure (CASE-27)."""
+        """Record the late case that a transition requested when it opened an exposure (CASE-27)."""
         require_cause(event.causation_event_id, context)
         case = {
             "caseRef": event.case_ref,
@@ -187,10 +186,10 @@ class Handlers:
 
 
 def require_cause(stated: str, context: Deciding) -> None:
-    """Require payload and envelope to name one cause (TST-05).
+    """Require the payload and the envelope to name the same cause (TST-05).
 
     Raises:
-        Reject: they name two.
+        Reject: they differ.
     """
     if context.received.correlation.causation_id != stated:
         raise refuse("payload and envelope name different causes")

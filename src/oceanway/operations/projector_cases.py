@@ -1,4 +1,4 @@
-"""The handlers of case events, whose owner is asked before the transaction (CASE-06, CASE-22, CASE-29, AMB-35)."""
+"""Handles case events, verifying them with billing before the transaction (CASE-06, CASE-22, CASE-29, AMB-35)."""
 
 from __future__ import annotations
 
@@ -38,15 +38,15 @@ if TYPE_CHECKING:
     from seapost import Arrived, Deciding
 
 Verify = Callable[[Any, A, Any], Quad]
-"""Requires what was found to fit the event; returns the identity of the object that was found."""
+"""Checks that a read's result matches the event, and returns the quad of the record."""
 
 
 class CaseHandlers:
-    """The three case events that an owner must confirm.
+    """Handles the three case events that billing must confirm.
 
     Args:
-        version: of the projection.
-        reader: asks billing.
+        version: the projection version.
+        reader: reads from billing.
     """
 
     def __init__(self, version: str, reader: Reader) -> None:
@@ -54,13 +54,13 @@ class CaseHandlers:
         self._reader = reader
 
     def read_chains(self, items: Sequence[Arrived]) -> list[object]:
-        """The verified chain behind each resolution of a late case."""
+        """Read and verify the exposure chain of each late case resolution."""
         return self._ask(
             items, READ_LATE_SETTLEMENT_EXPOSURE_CHAIN_FOR_OPERATIONS, late_chain.question_of, _verified_chain
         )
 
     def read_decisions(self, items: Sequence[Arrived]) -> list[object]:
-        """The verified decision behind each case request."""
+        """Read and verify the decision of each case request."""
         return self._ask(
             items,
             READ_BILLING_FINALIZATION_DECISION_FOR_OPERATIONS,
@@ -69,13 +69,13 @@ class CaseHandlers:
         )
 
     def read_resolutions(self, items: Sequence[Arrived]) -> list[object]:
-        """The verified fact behind each resolution of a finalization case, by the read for operations (SEC-13)."""
+        """Read and verify the fact of each finalization case resolution, using the read for operations (SEC-13)."""
         return self._ask(
             items, READ_RESOLUTION_APPLIED_FOR_OPERATIONS, documents.resolution_question, _verified_resolution
         )
 
     def late_case_resolved(self, transaction: Connection[Any], event: CaseResolutionApplied, context: Deciding) -> None:
-        """A late case ended; it may wait for its request or its cause, because its chain is verified (CASE-29)."""
+        """Resolve a late case. Its chain is verified, so this may precede its request or its cause (CASE-29)."""
         if context.received.correlation.causation_id != event.causation_event_id:
             raise refuse("payload and envelope name different causes")
         quad = late_chain.owner_fact(event)
@@ -95,7 +95,7 @@ class CaseHandlers:
     def case_requested(
         self, transaction: Connection[Any], event: FinalizationReconciliationCaseRequested, context: Deciding
     ) -> None:
-        """A finalization case was asked for: it opens, is ended, or waits for its predecessor (CASE-07, CASE-08)."""
+        """Apply a case request: the case is open, already resolved, or awaits its predecessor (CASE-07, CASE-08)."""
         envelope, generation = context.envelope, event.reconciliation_generation
         with refusing():
             known = store.case_known(transaction, version=self._version, envelope=envelope)
@@ -128,7 +128,7 @@ class CaseHandlers:
         event: FinalizationReconciliationResolutionAppliedEvent,
         context: Deciding,
     ) -> None:
-        """Billing resolved a case: it ends, and the contiguous chain of waiting successors follows (CASE-11)."""
+        """Resolve a case, and create the pending successors that directly follow it (CASE-11)."""
         quad = quad_of(event, "finalization_reconciliation_resolution_applied")
         with refusing():
             known = store.case_known(transaction, version=self._version, envelope=context.envelope)
@@ -149,7 +149,7 @@ class CaseHandlers:
         question_of: Callable[[Any], A],
         verify: Verify[A],
     ) -> list[object]:
-        """One `Answered` for each event, or its outcome; an owner that cannot be read raises for all of them."""
+        """One `Answered` or outcome per event. Raises for the whole batch if billing cannot be read."""
         asked: list[A | Reject] = []
         for item in items:
             try:
@@ -169,7 +169,7 @@ def _answered(
 ) -> Answered | Reject | Retry:
     found: Any = getattr(answer, "answer")  # noqa: B009 - every answer of a read has this one field
     if isinstance(found, NotFound):
-        # The event says that the fact exists, so the owner will know it again: nothing is written meanwhile (CASE-30).
+        # The event proves that the record exists, so retry until the service returns it, and write nothing (CASE-30).
         return Retry(
             f"{operation.name} did not find the record that the event refers to", code=ErrorCode.OWNER_UNREADABLE
         )

@@ -1,7 +1,7 @@
-"""The operation timeline: one operation by one exact identifier, for one audience (REF-58, OPS-13, OPS-17).
+"""Looks up an operation's timeline by an exact identifier, and redacts it for an audience (REF-58, OPS-13, OPS-17).
 
-There is no prefix, no pattern and no list of everything; an account is an exact identifier too, with a bounded number
-of operations. Everything shown lies in this database: the projection, and what its own outbox knows of deliveries.
+There is no prefix search, pattern search or full listing. A lookup by account returns a bounded number of operations.
+All data comes from this database: the projection, and the deliveries of its own outbox.
 
 | Audience | Tenant and account | Amounts | Everything else |
 |---|---|---|---|
@@ -9,7 +9,7 @@ of operations. Everything shown lies in this database: the projection, and what 
 | `support` | pseudonyms, stable within this database | plain | plain, without names of people |
 | `auditor` | digests | digests | event ids, types, revisions, states and times plain; identifiers as digests |
 
-A digest lets an auditor confirm a value that is known from elsewhere; a pseudonym confirms nothing without the key.
+With a digest, an auditor can confirm a value known from elsewhere. A pseudonym cannot be checked without the key.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ VALUE_LENGTH_MAX: Final = 200
 
 
 class Audience(StrEnum):
-    """Who looks."""
+    """The role that a result is redacted for."""
 
     OPERATOR = "operator"
     SUPPORT = "support"
@@ -41,7 +41,7 @@ class Audience(StrEnum):
 
 
 class IdentifierKind(StrEnum):
-    """What an exact identifier names."""
+    """The kind of identifier to look up."""
 
     RUN = "run"
     RESERVATION = "reservation"
@@ -89,10 +89,10 @@ def find(
     *,
     version: str | None = None,
 ) -> Found:
-    """The operations that one complete identifier belongs to, as this audience may see them.
+    """The operations that an exact identifier belongs to, redacted for this audience.
 
     Raises:
-        InvalidArgument: the value is no identifier of this kind.
+        InvalidArgument: the value is not a valid identifier of this kind.
     """
     if not 1 <= len(value) <= VALUE_LENGTH_MAX:
         raise InvalidArgument(f"The identifier must be 1 to {VALUE_LENGTH_MAX} characters.")
@@ -110,7 +110,7 @@ def find(
 
 
 def redact(document: dict[str, Any], audience: Audience, key: bytes = b"") -> dict[str, Any]:
-    """A document as this audience may see it; `key` makes the pseudonyms of support."""
+    """Redact a document for an audience. `key` derives the pseudonyms for `support`."""
     match audience:
         case Audience.OPERATOR:
             return document
@@ -135,12 +135,12 @@ def _is_uuid(value: str) -> bool:
 
 
 def pseudonym(key: bytes, name: str, value: str) -> str:
-    """A stable name for a value that must not be seen."""
+    """A stable pseudonym for a sensitive value."""
     return f"hidden:{hmac.digest(key, f'{name}:{value}'.encode(), 'sha256').hex()[:32]}"
 
 
 def _walk(value: Any, hide: Callable[[str, Any], Any], name: str = "") -> Any:  # noqa: ANN401 - a JSON value
-    """Every leaf of a document through `hide`, with the name of the field it stands in."""
+    """Apply `hide` to every leaf of a document, passing the name of its field."""
     match value:
         case dict():
             members = cast("dict[str, Any]", value)

@@ -1,4 +1,4 @@
-"""What operations answers to other owners: identities of cases, and the receipts of its projector (RCP-04, CASE-03)."""
+"""The reads of the operations service: case identities and projection receipts (RCP-04, CASE-03)."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 _DISPATCHERS: Final = {
     (event.event_type, event.event_schema_version): f"dispatch.{event.event_producer}" for event in EVENTS
 }
-"""The workload that dispatches an event: that of its producer, and no other asks for its receipt (RCP-06)."""
+"""By event type, the workload that dispatches it. Only that workload may read its receipts (RCP-06)."""
 
 _QUAD: Final = "operations_projection_applied_receipt"
 
@@ -51,7 +51,7 @@ def register(serving: Serving, pool: SyncPool) -> None:
         _caller: Caller, questions: Sequence[CaseIdentityReservationQuestion]
     ) -> list[CaseIdentityReservationAnswer]:
         answers: list[CaseIdentityReservationAnswer] = []
-        for question in questions:  # each is a transaction of its own: one that fails takes no other with it
+        for question in questions:  # one transaction each, so that a failure does not roll back the others
             with pool.connection() as connection, connection.transaction():
                 answers.append(identity.reserve(connection, question.candidate))
         return answers
@@ -74,7 +74,7 @@ def register(serving: Serving, pool: SyncPool) -> None:
 
 
 def read_receipt(connection: Connection[Any], question: ProjectionReceiptQuestion) -> ProjectionReceiptAnswer:
-    """One receipt; which projection it must prove says the member of the frozen definition alone (RCP-05, RCP-08)."""
+    """Read one receipt. Only the event's delivery set member determines the expected projection (RCP-05, RCP-08)."""
     expected = store.expected_receipt(
         connection,
         key=store.MemberKey(

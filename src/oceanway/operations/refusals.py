@@ -1,4 +1,4 @@
-"""How the projector refuses an event that contradicts what is known: for good, as `identity_conflict`."""
+"""Permanently rejects an event that contradicts stored data, with the code `identity_conflict`."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from seapost.model import ErrorCode
 
 
 def refuse(reason: str) -> Reject:
-    """The outcome of an event that contradicts its owner or what is known."""
+    """The outcome for an event that contradicts its producer's records or the projection."""
     return Reject(reason, code=ErrorCode.IDENTITY_CONFLICT)
 
 
 @contextmanager
 def refusing() -> Generator[None]:
-    """Turn a contradiction that the database found into that outcome."""
+    """Convert a conflict that the database reports into that outcome."""
     try:
         yield
     except OwnerConflict as conflict:

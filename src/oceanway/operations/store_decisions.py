@@ -1,4 +1,4 @@
-"""The chain of decisions (`functions/decision/`)."""
+"""Calls the SQL functions of approval chains (`functions/decision/`)."""
 
 from __future__ import annotations
 
@@ -34,11 +34,11 @@ def record(
     predecessor_digest: str | None,
     actor: str,
 ) -> bytes:
-    """Store a step, or return the first one.
+    """Store a step, or return the existing one.
 
     Raises:
-        OwnerConflict: the step exists with other content.
-        Stale: what it builds on is missing or another.
+        OwnerConflict: the step exists with different content.
+        Stale: the previous step is missing or differs.
     """
     arguments = (chain_id, step.number, step.name, object_ref, object_digest, predecessor_digest, actor, step.document)
     with translating():
@@ -47,7 +47,7 @@ def record(
 
 
 def read(connection: Connection[Any], *, chain_id: str) -> dict[str, bytes]:
-    """The documents of a chain by the name of their step."""
+    """The documents of a chain, by step name."""
     with translating():
         return {name: document for _, name, document in call(connection, _READ, (chain_id,))}
 
@@ -55,10 +55,10 @@ def read(connection: Connection[Any], *, chain_id: str) -> dict[str, bytes]:
 def issue_grant(
     connection: Connection[Any], *, chain_id: str, grant_jti: str, grant_digest: str, expires_at: datetime
 ) -> None:
-    """Register the one grant of a chain.
+    """Register the grant of a chain.
 
     Raises:
-        OwnerConflict: it has another one.
+        OwnerConflict: the chain has a different grant.
     """
     with translating():
         _ = call(connection, _ISSUE, (chain_id, grant_jti, grant_digest, expires_at))

@@ -19,7 +19,7 @@ _READ: Final = "select * from operations.identity_read_v1(%b, %b)"
 
 
 def reserve(connection: Connection[Any], *, document: bytes) -> Reserved:
-    """Reserve an identity; the result, and the first document unless it conflicts (TX-25)."""
+    """Reserve an identity; return the result and, unless it conflicts, the stored document (TX-25)."""
     with translating():
         [(result, stored)] = call(connection, _RESERVE, (document,))
     return result, stored

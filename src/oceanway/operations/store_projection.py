@@ -1,4 +1,4 @@
-"""The projector's calls (`functions/{run,finalization,settlement,late,case}/`), in its transaction."""
+"""Calls the projector's SQL functions (`functions/{run,finalization,settlement,late,case}/`) in its transaction."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _CASE_RESOLUTION: Final = "select operations.case_resolution_v1(%t, %b, %s, %s, 
 
 @dataclass(frozen=True, slots=True)
 class KnownGeneration:
-    """What is known of one reserved generation of a fence; the event identifiers are None for what is not known."""
+    """One reserved generation of a fence. An event ID is None until that event is applied."""
 
     generation: int
     identity_document: bytes
@@ -83,7 +83,7 @@ def late_resolved(
 
 
 def case_known(connection: Connection[Any], *, version: str, envelope: bytes) -> list[KnownGeneration]:
-    """Lock the run of a finalization case event, and return what is known of its fence."""
+    """Lock the run of a finalization case event, and return its fence's generations."""
     return [KnownGeneration(*row) for row in _call(connection, _CASE_KNOWN, (version, envelope))]
 
 
@@ -97,7 +97,7 @@ def case_request(
     cases: Sequence[Mapping[str, Any]],
     answered: Answered,
 ) -> None:
-    """Write a case request and the cases that follow (TX-33, TX-34)."""
+    """Store a case request and the resulting cases (TX-33, TX-34)."""
     identity = Jsonb(answered.identity())
     arguments = (version, envelope, successor, receipt_ref, Jsonb(cases), identity, answered.arguments, answered.answer)
     _ = _call(connection, _CASE_REQUEST, arguments)
@@ -111,7 +111,7 @@ def case_resolution(
     cases: Sequence[Mapping[str, Any]],
     answered: Answered,
 ) -> None:
-    """Write a resolution and the cases that follow (TX-34)."""
+    """Store a resolution and the resulting cases (TX-34)."""
     identity = Jsonb(answered.identity())
     arguments = (version, envelope, Jsonb(cases), identity, answered.arguments, answered.answer)
     _ = _call(connection, _CASE_RESOLUTION, arguments)

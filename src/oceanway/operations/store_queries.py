@@ -1,6 +1,6 @@
-"""What queries read (`functions/query/`, `functions/view/`).
+"""Calls the SQL functions of queries (`functions/query/`, `functions/view/`).
 
-Without a version, each call answers from the one that is read at that moment (SET-30).
+Without a version, each call reads the projection version that currently serves reads (SET-30).
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _PSEUDONYM_KEY: Final = "select operations.query_pseudonym_key_v1()"
 
 
 class StoredCase(NamedTuple):
-    """A finalization case with the identity and the request behind it."""
+    """A finalization case with its identity and request."""
 
     state: str
     identity_document: bytes
@@ -69,7 +69,7 @@ def late_case(connection: Connection[Any], *, version: str | None, case_ref: str
 
 
 def sense(connection: Connection[Any], *, version: str) -> tuple[bool, str]:
-    """Whether a version of the view makes sense, and the digest of what was looked at (ORD-05)."""
+    """Whether a view version passes its semantic check, and the digest of the checked rows (ORD-05)."""
     with translating():
         [(passed, digest)] = call(connection, _SENSE, (version,))
     return passed, digest

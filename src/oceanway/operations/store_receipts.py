@@ -1,4 +1,4 @@
-"""What this database's registry says a receipt of the projector must be for (RCP-05)."""
+"""Looks up the expected fields of a projection receipt in this database's registry (RCP-05)."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _MEMBER: Final = (
 
 
 class MemberKey(NamedTuple):
-    """A definition by its quad, and the coordinates of one of its members."""
+    """The quad of a definition, and the key of one of its members."""
 
     delivery_set_version: str
     definition_schema_version: str

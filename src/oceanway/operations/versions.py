@@ -2,10 +2,10 @@
 
 | Attribute | |
 |---|---|
-| `view_2` | version 2 of the projection; what owners once answered is read from what was kept, and nobody is asked |
-| `routes_2` | the release whose events freeze that version, for `seapost routes apply` |
+| `view_2` | version 2 of the projection; it uses stored read results instead of calling other services |
+| `routes_2` | the release that routes new events to that version, for `seapost routes apply` |
 
-A new version of the same code needs no line of its own: its rows stand in the tables of all versions, under its number.
+A new version needs no new code: all versions share the same tables, keyed by version number.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from seapost import Application, Projection
 
 SERVER: Final = process_of(Kind.SERVE, PROJECTION[0])
-"""Whose login may fold events into the view, and can append none (F39)."""
+"""The process whose login may apply events to the view, but cannot append any (F39)."""
 _NAME: Final = re.compile(r"(view|routes)_([0-9]+)")
 
 
@@ -43,7 +43,7 @@ def __getattr__(name: str) -> Projection | Application:
 
 
 def rebuilt(version: str, dsn_of: Callable[[], str]) -> Projection:
-    """A version that is fed from what this database keeps; `dsn_of` is asked when an answer is looked for."""
+    """A version that is rebuilt from this database's data. `dsn_of` is called when a stored read result is needed."""
     return build_projection(KeptAnswers(_Sessions(dsn_of)), version=version)
 
 
@@ -52,7 +52,7 @@ def _configured() -> str:
 
 
 class _Sessions:
-    """A session for each call: few events need an answer."""
+    """Opens a session per call, because few events need a stored read result."""
 
     def __init__(self, dsn_of: Callable[[], str]) -> None:
         self._dsn_of = dsn_of

@@ -1,8 +1,8 @@
-"""One call of an owner read on the wire: many items out, as many answers back in the same order.
+"""The wire format of a read between services: a batch of items, and one result per item in the same order.
 
-The token of a call is bound to its operation, to the number of its items and to their exact text, so that it fits no
-other call (REF-11). Arguments and answers travel as strings that hold their canonical text; nobody on the way can spell
-them differently.
+A call's token is bound to its operation, its item count and the items' exact text, so it is valid for no other call
+(REF-11). Arguments and results are sent as strings that contain their canonical text, so that no intermediary can
+reformat them.
 """
 
 from __future__ import annotations
@@ -58,22 +58,22 @@ class ReadResponse(Contract):
 
 @dataclass(frozen=True, slots=True)
 class Caller:
-    """Who asks, as an authentic token says."""
+    """The caller's identity, from its verified token."""
 
     workload: str
 
 
 def call_bindings(operation: str, items: Sequence[str]) -> Bindings:
-    """What the token of a call is bound to: the operation, and how many items with which text.
+    """The values that a call's token is bound to: the operation, the item count and the digest of the items.
 
-    No canonical text holds a line break, so that as many items with the same digest are the same items.
+    Canonical text contains no line breaks, so the count and the digest identify the items unambiguously.
     """
     digest = sha256("\n".join(items).encode())
     return {"operation": operation, "itemCount": len(items), "itemsSha256": digest.hexdigest()}
 
 
 def encode_request(operation: ReadOperation[A, R], arguments: Sequence[A], signer: TokenSigner) -> bytes:
-    """The body that asks an owner for these arguments, with the token of exactly this call."""
+    """The request body for these arguments, with a token that is bound to this call."""
     items = [one.canonical().decode() for one in arguments]
     token = signer.mint(
         audience=operation.audience,
@@ -85,7 +85,7 @@ def encode_request(operation: ReadOperation[A, R], arguments: Sequence[A], signe
 
 
 def decode_request(body: bytes) -> ReadRequest:
-    """Read the body of a call; raise `ContractError` with the place of the first problem."""
+    """Decode a request body, or raise `ContractError` with the location of the first problem."""
     value = parse(body, limits=_limits(REQUEST_BYTES_MAX, ARGUMENTS_CHARACTERS_MAX))
     try:
         return ReadRequest.model_validate_json(body, by_alias=True, by_name=False)
@@ -94,15 +94,15 @@ def decode_request(body: bytes) -> ReadRequest:
 
 
 def encode_response(answers: Sequence[bytes]) -> bytes:
-    """The body of the answer, from each answer's canonical text."""
+    """The response body, from each result's canonical text."""
     return write_plain({"protocol": PROTOCOL, "answers": [answer.decode() for answer in answers]})
 
 
 def decode_response(operation: ReadOperation[A, R], body: bytes, count: int) -> list[R]:
-    """Read the answers to `count` items.
+    """Decode the results of `count` items.
 
     Raises:
-        ContractError: the body is no answer to this call, or an answer breaks the operation's contract.
+        ContractError: the body does not match this call, or a result violates the operation's contract.
     """
     value = parse(body, limits=_limits(RESPONSE_BYTES_MAX, ANSWER_CHARACTERS_MAX))
     try:

@@ -1,4 +1,4 @@
-"""Asking another owner: the protocol every room is written against, and the reader without a network."""
+"""The `Reader` protocol, through which services read from each other, and its in-process implementation."""
 
 from __future__ import annotations
 
@@ -26,23 +26,23 @@ _log = get_logger("oceanway.reads.client")
 
 
 class Reader(Protocol):
-    """Asks owners; safe to use from several threads."""
+    """Reads from other services. It is thread-safe."""
 
     def call(self, operation: ReadOperation[A, R], arguments: Sequence[A]) -> list[R]:
-        """One answer for each of the arguments, in order; nothing is asked for none.
+        """One result for each of the arguments, in order. Without arguments, no call is made.
 
         Raises:
-            OwnerUnreadable: there are no answers now; nothing is known about any of the arguments.
-            ReadRefused: the owner refuses the call itself.
+            OwnerUnreadable: the call failed, and there are no partial results.
+            ReadRefused: the service rejected the call.
         """
         ...
 
 
 class LocalReader:
-    """Asks owners in this process, with the same tokens, bytes and checks as over a network.
+    """Reads from services in this process, with the same tokens, bytes and checks as over a network.
 
     Args:
-        servings: the owners that can be asked.
+        servings: the services that can be called.
         signer: the caller's identity.
     """
 
@@ -74,7 +74,7 @@ def _ask(serving: Serving, operation: ReadOperation[A, R], arguments: Sequence[A
 
 
 def answers_of(operation: ReadOperation[A, R], body: bytes, count: int) -> list[R]:
-    """The answers in a response; one that breaks its contract is as good as none."""
+    """Decode the results in a response. A result that violates its contract fails the call."""
     try:
         return decode_response(operation, body, count)
     except ContractError as error:
@@ -83,7 +83,7 @@ def answers_of(operation: ReadOperation[A, R], body: bytes, count: int) -> list[
 
 
 def parts_of(arguments: Sequence[A], size: int = ITEMS_MAX) -> Iterable[list[A]]:
-    """The arguments in calls of at most `size` items."""
+    """Split the arguments into batches of at most `size` items."""
     rest = iter(arguments)
     while part := list(islice(rest, size)):
         yield part

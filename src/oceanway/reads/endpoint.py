@@ -1,7 +1,7 @@
-"""The reads of one owner as a small ASGI application, to be mounted beside the receiver of its consumers.
+"""One service's reads as an ASGI application, mounted beside the receiver of its consumers.
 
-The owner's functions are plain ones and run in threads of their own, as many as the owner's pool has connections for
-them; calls beyond a bound are refused at once, not queued.
+The read functions are synchronous and run in dedicated threads, one for each connection of the service's pool. Calls
+beyond the queue limit are rejected immediately.
 """
 
 from __future__ import annotations
@@ -36,8 +36,8 @@ class ReadsEndpoint:
     """Answers `POST /oceanway/v1/reads/{operation}` and nothing else.
 
     Args:
-        serving: the owner's operations.
-        threads: calls that are worked on at once.
+        serving: the service's operations.
+        threads: the number of concurrent calls.
         waiting_max: calls that may wait for a thread; more are refused with 503.
     """
 
@@ -58,12 +58,12 @@ class ReadsEndpoint:
         return path.startswith(f"{PATH}/")
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """One request, as ASGI has it."""
+        """Handle one ASGI request."""
         response = await self.respond(Request(scope, receive))
         await response(scope, receive, send)
 
     async def respond(self, request: Request) -> Response:
-        """The response to one request; every way to fail is a problem document without a stack trace."""
+        """The response to one request. Every failure is a problem document without a stack trace."""
         path = request.url.path
         name = path.removeprefix(f"{PATH}/")
         if not self.serves(path) or not self._serving.knows(name):
@@ -83,7 +83,7 @@ class ReadsEndpoint:
         except CallRefused as refused:
             _log.warning("read_refused", operation=name, status=int(refused.status), rule=refused.reason)
             return problem(refused.status, refused.problem, refused.reason)
-        except Exception as error:  # noqa: BLE001 - nobody gets a stack trace
+        except Exception as error:  # noqa: BLE001 - the response must not contain a stack trace
             reference = new_reference()
             _log.error("read_failed", operation=name, reference=reference, exc_info=error)
             return _failure(error, reference)

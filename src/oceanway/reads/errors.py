@@ -1,4 +1,4 @@
-"""What a caller of an owner read may meet instead of answers."""
+"""The errors of reads between services."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ ITEM_STATUSES: Final = frozenset({400, 413, 500})
 
 
 class OwnerUnreadable(Retry):
-    """The owner could not be read; what needs the answer is done again later (AMB-35).
+    """The service could not be read; the work that needs the result is retried later (AMB-35).
 
-    As a `Retry` of the kernel it ends a delivery as retryable with the code `owner_unreadable`, which never counts
-    towards a configured maximum of attempts (AMB-18).
+    As a Seapost `Retry`, it fails a delivery as retryable with the code `owner_unreadable`, which never counts towards
+    a configured maximum of attempts (AMB-18).
 
     Attributes:
-        owner: whom the read asked.
-        operation: wire name of the read.
-        is_outage: no item of the call is to blame, so a smaller call would fail too.
+        owner: the service that was called.
+        operation: the read's wire name.
+        is_outage: no single item caused the failure, so a smaller call would fail too.
     """
 
     def __init__(self, owner: str, operation: str, reason: str, *, is_outage: bool = True) -> None:
@@ -31,16 +31,16 @@ class OwnerUnreadable(Retry):
 
 
 class ReadRefused(OwnerUnreadable):
-    """The owner refused the call itself: its token, its form or its operation; the reason names the broken rule."""
+    """The service rejected the call's token, format or operation; the reason names the violated rule."""
 
 
 class CallRefused(Exception):
-    """On the owner's side: a call that gets no answers.
+    """Raised in the called service to reject a whole call.
 
     Attributes:
         status: HTTP status.
-        problem: name of the problem, one of `seapost.server.problems.TITLES`.
-        reason: the broken rule in words, without any value of the call.
+        problem: the problem type, one of `seapost.server.problems.TITLES`.
+        reason: a description of the violated rule, without any value from the call.
     """
 
     def __init__(self, status: int, problem: str, reason: str) -> None:

@@ -1,4 +1,4 @@
-"""Reads over HTTP: one POST for a batch, on connections that stay open; only a complete 200 response is answers."""
+"""Reads over HTTP, with one POST per batch on persistent connections. Only a complete 200 response is accepted."""
 
 from __future__ import annotations
 
@@ -31,12 +31,12 @@ _PASSING: Final = frozenset({HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQ
 
 @dataclass(frozen=True, slots=True)
 class ReadLimits:
-    """What one call may cost.
+    """The limits of a reader.
 
     Attributes:
-        items_max: items in one POST; more go out in several.
-        seconds_max: for connecting, and for each wait on the other side.
-        connections_max: at once, to all owners together.
+        items_max: items per POST; larger batches are split.
+        seconds_max: the timeout for connecting, and for each wait for the service.
+        connections_max: concurrent connections, over all services.
     """
 
     items_max: int = 200
@@ -45,7 +45,7 @@ class ReadLimits:
     response_bytes_max: int = RESPONSE_BYTES_MAX
 
     def __post_init__(self) -> None:
-        """Refuse limits that let nothing through."""
+        """Validate the limits."""
         if min(self.items_max, self.seconds_max, self.connections_max, self.response_bytes_max) <= 0:
             raise InvalidSetting("Reader limits must be greater than 0.")
         if self.items_max > ITEMS_MAX:
@@ -53,10 +53,10 @@ class ReadLimits:
 
 
 class HttpReader:
-    """Asks owners at their addresses; a context manager that closes its connections.
+    """Reads from services over HTTP. As a context manager, it closes its connections on exit.
 
     Args:
-        owners: base URL of each owner, such as `http://127.0.0.1:8701`.
+        owners: the base URL of each service, such as `http://127.0.0.1:8701`.
         signer: the caller's identity.
     """
 
@@ -64,7 +64,7 @@ class HttpReader:
         self._owners = MappingProxyType({owner: url.rstrip("/") for owner, url in owners.items()})
         self._signer = signer
         self._limits = limits or ReadLimits()
-        # Without a client around it: no redirect, proxy or setting of the environment takes part.
+        # The transport is used without a client, so redirects, proxies and environment settings do not apply.
         self._transport = httpx.HTTPTransport(
             limits=httpx.Limits(
                 max_connections=self._limits.connections_max, max_keepalive_connections=self._limits.connections_max
@@ -123,7 +123,7 @@ class HttpReader:
 
 
 def _reason(content: bytes) -> str:
-    """What a problem document says, for logs: one printable line."""
+    """The reason in a problem document, as one printable line for logs."""
     try:
         detail = json.loads(content).get("detail", "")
     except (ValueError, AttributeError, RecursionError):

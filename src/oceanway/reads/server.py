@@ -1,9 +1,8 @@
-"""The owner's side of its reads: a closed list of operations, and what a call must show before one is asked.
+"""The server side of a service's reads: a fixed list of operations, and the checks of each call.
 
-Order of checks: the operation exists under this name and purpose; the caller's token is authentic; it names this
-audience, scope and purpose, and is bound to exactly this call; its workload is one of the operation's callers; every
-argument keeps its contract. Only then is the database asked. There is no list, no latest and no administrative read
-(SEC-08).
+The checks, in order: the operation exists with this name and purpose; the caller's token is authentic; it names this
+audience, scope and purpose, and is bound to this call; its workload may call the operation; every argument is valid.
+Only then is the database queried. There are no listing, "latest" or administrative reads (SEC-08).
 """
 
 from __future__ import annotations
@@ -23,13 +22,13 @@ A = TypeVar("A", bound=Contract)
 R = TypeVar("R", bound=Contract)
 
 ReadFunction = Callable[[Caller, Sequence[A]], Sequence[R | bytes]]
-"""Answers a batch in order; an answer is the contract, or its canonical text put together from stored bytes."""
+"""Answers a batch in order. Each result is a contract, or its canonical text assembled from stored bytes."""
 
 _Registered = tuple[ReadOperation[Any, Any], ReadFunction[Any, Any]]
 
 
 class Serving:
-    """The reads of one owner.
+    """The reads of one service.
 
     Args:
         owner: the audience of every operation registered here.
@@ -43,18 +42,18 @@ class Serving:
 
     @property
     def operations(self) -> tuple[ReadOperation[Any, Any], ...]:
-        """Everything that can be asked here."""
+        """All registered operations."""
         return tuple(entry[0] for purposes in self._registered.values() for entry in purposes.values())
 
     def knows(self, name: str) -> bool:
-        """Whether an operation of this name is served, for whatever purpose."""
+        """Whether an operation of this name is registered, for any purpose."""
         return name in self._registered
 
     def register(self, operation: ReadOperation[A, R], function: ReadFunction[A, R]) -> None:
-        """Serve an operation with a function of this owner.
+        """Register the function that implements an operation.
 
         Raises:
-            InvalidSetting: the operation belongs to another owner, has no caller, or is served already.
+            InvalidSetting: the operation belongs to another service, has no caller, or is already registered.
         """
         if operation.audience != self.owner:
             raise InvalidSetting(f"{operation.name} is a read of {operation.audience}, not of {self.owner}.")
@@ -66,11 +65,11 @@ class Serving:
         purposes[operation.purpose] = (operation, function)
 
     def answer(self, name: str, body: bytes) -> bytes:
-        """The body of the answer to one call.
+        """The response body for one call.
 
         Raises:
-            CallRefused: the call gets no answers.
-            Exception: whatever the owner's function raises.
+            CallRefused: the call is rejected.
+            Exception: any exception of the operation's function.
         """
         purposes = self._registered.get(name)
         if purposes is None:
@@ -91,7 +90,7 @@ class Serving:
         return encode_response([one if isinstance(one, bytes) else one.canonical() for one in answers])
 
     def _checked(self, operation: ReadOperation[Any, Any], request: ReadRequest) -> tuple[list[Any], Caller]:
-        """The arguments of an authentic call, and who asks."""
+        """Authenticate a call, and return its arguments and caller."""
         try:
             claims = self._verifier.verify(request.token)
         except InvalidToken as error:
