@@ -120,6 +120,6 @@ def sign_grant(grant: ContentAddressed, key: Ed25519PrivateKey) -> str:
     )
 
 
-def moment_of(now: datetime | None) -> datetime:
+def time_or_now(now: datetime | None) -> datetime:
     """The given time, or else the current time."""
     return datetime.now(UTC) if now is None else now

@@ -28,7 +28,7 @@ from oceanway.contracts.facts.resolution import (
 from oceanway.contracts.identity import Quad, det, quad_fields, quad_of
 from oceanway.operations import chain as chains
 from oceanway.operations import store_decisions, store_queries
-from oceanway.operations.chain import Chain, moment_of
+from oceanway.operations.chain import Chain, time_or_now
 from seapost.contracts import check_canonical, write_timestamp
 from seapost.store import barrier
 
@@ -109,9 +109,9 @@ def request_resolution(
         ContractError: the references are empty, unsorted, repeated or of an unknown type.
     """
     _, event = _open_case(connection, case_ref, version)
-    moment = moment_of(now)
+    current_time = time_or_now(now)
     operation_id = resolution_operation_id(case_ref, event.reconciliation_generation)
-    chain = _chain(connection, operation_id, moment)
+    chain = _chain(connection, operation_id, current_time)
     identity = "finalization_case_identity_reservation"
     names = set(_COMMAND) & FinalizationReconciliationCaseRequested.model_fields.keys()
     request = FinalizationReconciliationRequest.assemble(
@@ -123,7 +123,7 @@ def request_resolution(
         action="reevaluate_current_owner_state",
         actor_workforce_principal_id=actor,
         investigation_evidence_references=list(references),
-        requested_at=write_timestamp(moment),
+        requested_at=write_timestamp(current_time),
     )
     return chains.record(connection, chain, (1, "request"), request, after=None, actor=actor)
 
@@ -148,8 +148,8 @@ def approve(
         Stale: the case is not open, or the preview showed another decision.
         Incomplete: there is no request.
     """
-    moment = moment_of(now)
-    chain, event = _running(connection, case_ref, version, moment)
+    current_time = time_or_now(now)
+    chain, event = _running(connection, case_ref, version, current_time)
     request = chain.step("request", FinalizationReconciliationRequest)
     if approver == request.actor_workforce_principal_id:
         raise InvalidArgument("The approver must be different from the requester.")
@@ -160,8 +160,8 @@ def approve(
         **quad_fields(_REQUEST, request.quad()),
         **quad_fields(_BILLING_DECISION, seen),
         approver_workforce_principal_id=approver,
-        approved_at=write_timestamp(moment),
-        expires_at=write_timestamp(moment + APPROVAL_LIFETIME),
+        approved_at=write_timestamp(current_time),
+        expires_at=write_timestamp(current_time + APPROVAL_LIFETIME),
     )
     if chain.has("approval"):
         first = chain.step("approval", FinalizationReconciliationApproval)
@@ -180,8 +180,8 @@ def prepare_candidate(
         Incomplete: the request or its approval is missing.
         Stale: the case is not open.
     """
-    moment = moment_of(now)
-    chain, _ = _running(connection, case_ref, version, moment)
+    current_time = time_or_now(now)
+    chain, _ = _running(connection, case_ref, version, current_time)
     request = chain.step("request", FinalizationReconciliationRequest)
     approval = chain.step("approval", FinalizationReconciliationApproval)
     candidate = FinalizationReconciliationCandidate.assemble(
@@ -189,7 +189,7 @@ def prepare_candidate(
         **{name: getattr(request, name) for name in _COMMAND},
         **quad_fields(_REQUEST, request.quad()),
         **quad_fields("finalization_reconciliation_approval", approval.quad()),
-        prepared_at=write_timestamp(moment),
+        prepared_at=write_timestamp(current_time),
     )
     actor = request.actor_workforce_principal_id
     return chains.record(connection, chain, (3, "candidate"), candidate, after=approval, actor=actor)
@@ -210,8 +210,8 @@ def decide(
         Stale: the case is not open.
         OwnerConflict: a different decision is recorded.
     """
-    moment = moment_of(now)
-    chain, _ = _running(connection, case_ref, version, moment)
+    current_time = time_or_now(now)
+    chain, _ = _running(connection, case_ref, version, current_time)
     request = chain.step("request", FinalizationReconciliationRequest)
     candidate = chain.step("candidate", FinalizationReconciliationCandidate)
     decision = FinalizationReconciliationDecision.assemble(
@@ -220,7 +220,7 @@ def decide(
         **quad_fields(_REQUEST, request.quad()),
         **quad_fields(_CANDIDATE, candidate.quad()),
         verdict=verdict,
-        decided_at=write_timestamp(moment),
+        decided_at=write_timestamp(current_time),
     )
     actor = candidate.actor_workforce_principal_id
     return chains.record(connection, chain, (4, "decision"), decision, after=candidate, actor=actor)
@@ -265,15 +265,15 @@ def mint_grant(
     """
     if not 1 <= lifetime_seconds <= GRANT_LIFETIME_SECONDS_MAX:
         raise InvalidArgument(f"The grant lifetime must be 1 to {GRANT_LIFETIME_SECONDS_MAX} seconds.")
-    moment = moment_of(now)
-    chain, event = _running(connection, case_ref, version, moment)
+    current_time = time_or_now(now)
+    chain, event = _running(connection, case_ref, version, current_time)
     request = chain.step("request", FinalizationReconciliationRequest)
     candidate = chain.step("candidate", FinalizationReconciliationCandidate)
     decision = chain.step("decision", FinalizationReconciliationDecision)
     if decision.verdict != "granted":
         raise Incomplete("The decision refused the candidate.")
     first = chain.step("grant", FinalizationReconciliationGrant) if chain.has("grant") else None
-    issued_at = int(moment.timestamp()) if first is None else first.iat
+    issued_at = int(current_time.timestamp()) if first is None else first.iat
     grant = FinalizationReconciliationGrant.assemble(
         finalization_reconciliation_grant_ref=det("finalization_reconciliation_grant", chain.chain_id),
         jti=uuid4().hex if first is None else first.jti,
@@ -299,7 +299,7 @@ def mint_grant(
         chain_id=chain.chain_id,
         grant_jti=stored.jti,
         grant_digest=stored.quad().digest,
-        expires_at=datetime.fromtimestamp(stored.exp, tz=moment.tzinfo),
+        expires_at=datetime.fromtimestamp(stored.exp, tz=current_time.tzinfo),
     )
     return Granted(request, candidate, decision, stored, chains.sign_grant(stored, key))
 
@@ -324,22 +324,22 @@ def _open_case(
 
 
 def _running(
-    connection: Connection[Any], case_ref: str, version: str | None, moment: datetime
+    connection: Connection[Any], case_ref: str, version: str | None, current_time: datetime
 ) -> tuple[Chain, FinalizationReconciliationCaseRequested]:
     _, event = _open_case(connection, case_ref, version)
     operation_id = resolution_operation_id(case_ref, event.reconciliation_generation)
-    return _chain(connection, operation_id, moment), event
+    return _chain(connection, operation_id, current_time), event
 
 
-def _chain(connection: Connection[Any], operation_id: str, moment: datetime) -> Chain:
+def _chain(connection: Connection[Any], operation_id: str, current_time: datetime) -> Chain:
     def is_over(chain: Chain) -> bool:
         if chain.has("grant"):
-            return chain.step("grant", FinalizationReconciliationGrant).exp <= moment.timestamp()
+            return chain.step("grant", FinalizationReconciliationGrant).exp <= current_time.timestamp()
         if chain.has("decision") and _is_refused(chain):
             return True
         if chain.has("approval"):
             approval = chain.step("approval", FinalizationReconciliationApproval)
-            return datetime.fromisoformat(approval.expires_at) <= moment
+            return datetime.fromisoformat(approval.expires_at) <= current_time
         return False
 
     return chains.current(connection, operation_id, is_over)

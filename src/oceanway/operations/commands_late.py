@@ -24,7 +24,7 @@ from oceanway.contracts.identity import det, quad_fields
 from oceanway.contracts.quads_billing import LateSettlementCommandQuad
 from oceanway.operations import chain as chains
 from oceanway.operations import store_decisions, store_queries
-from oceanway.operations.chain import Chain, moment_of
+from oceanway.operations.chain import Chain, time_or_now
 from seapost.contracts import (
     Algorithm,
     ContentAddressed,
@@ -117,8 +117,8 @@ def request_command(
         Stale: it is not open.
         OwnerConflict: a different command for this revision is still in progress.
     """
-    moment = moment_of(now)
-    chain, seen = _running(connection, case_ref, version, moment)
+    current_time = time_or_now(now)
+    chain, seen = _running(connection, case_ref, version, current_time)
     command = LateSettlementCommand.assemble(
         late_settlement_command_ref=det(_COMMAND, chain.chain_id),
         **{name: getattr(seen.event, name) for name in EconomicFields.model_fields},
@@ -128,7 +128,7 @@ def request_command(
         actor_workforce_principal_id=actor,
         expected_state_revision=seen.state_revision,
         exposure_amount=seen.exposure_amount,
-        requested_at=write_timestamp(moment),
+        requested_at=write_timestamp(current_time),
     )
     return chains.record(connection, chain, (1, "command"), command, after=None, actor=actor)
 
@@ -148,8 +148,8 @@ def approve(
         Incomplete: there is no command for this revision.
         Stale: the case is not open.
     """
-    moment = moment_of(now)
-    chain, _ = _running(connection, case_ref, version, moment)
+    current_time = time_or_now(now)
+    chain, _ = _running(connection, case_ref, version, current_time)
     command = chain.step("command", LateSettlementCommand)
     if approver == command.actor_workforce_principal_id:
         raise InvalidArgument("The approver must be different from the requester.")
@@ -162,8 +162,8 @@ def approve(
         late_settlement_approval_ref=det("late_settlement_approval", chain.chain_id),
         **quad_fields(_COMMAND, command.quad()),
         approver_workforce_principal_id=approver,
-        approved_at=write_timestamp(moment),
-        expires_at=write_timestamp(moment + APPROVAL_LIFETIME),
+        approved_at=write_timestamp(current_time),
+        expires_at=write_timestamp(current_time + APPROVAL_LIFETIME),
     )
     return chains.record(connection, chain, (2, "approval"), approval, after=command, actor=approver)
 
@@ -188,12 +188,12 @@ def mint_grant(
     """
     if not 1 <= lifetime_seconds <= GRANT_LIFETIME_SECONDS_MAX:
         raise InvalidArgument(f"The grant lifetime must be 1 to {GRANT_LIFETIME_SECONDS_MAX} seconds.")
-    moment = moment_of(now)
-    chain, _ = _running(connection, case_ref, version, moment)
+    current_time = time_or_now(now)
+    chain, _ = _running(connection, case_ref, version, current_time)
     command = chain.step("command", LateSettlementCommand)
     approval = chain.step("approval", LateSettlementApproval)
     first = chain.step("grant", LateSettlementGrant) if chain.has("grant") else None
-    issued_at = int(moment.timestamp()) if first is None else first.iat
+    issued_at = int(current_time.timestamp()) if first is None else first.iat
     grant = LateSettlementGrant.assemble(
         late_settlement_grant_ref=det("late_settlement_grant", chain.chain_id),
         jti=uuid4().hex if first is None else first.jti,
@@ -215,20 +215,20 @@ def mint_grant(
         chain_id=chain.chain_id,
         grant_jti=stored.jti,
         grant_digest=stored.quad().digest,
-        expires_at=datetime.fromtimestamp(stored.exp, tz=moment.tzinfo),
+        expires_at=datetime.fromtimestamp(stored.exp, tz=current_time.tzinfo),
     )
     return GrantedLate(command, stored, chains.sign_grant(stored, key))
 
 
 def _running(
-    connection: Connection[Any], case_ref: str, version: str | None, moment: datetime
+    connection: Connection[Any], case_ref: str, version: str | None, current_time: datetime
 ) -> tuple[Chain, OpenExposure]:
     def is_over(chain: Chain) -> bool:
         if chain.has("grant"):
-            return chain.step("grant", LateSettlementGrant).exp <= moment.timestamp()
+            return chain.step("grant", LateSettlementGrant).exp <= current_time.timestamp()
         if chain.has("approval"):
             approval = chain.step("approval", LateSettlementApproval)
-            return datetime.fromisoformat(approval.expires_at) <= moment
+            return datetime.fromisoformat(approval.expires_at) <= current_time
         return False
 
     seen = preview(connection, case_ref, version=version)

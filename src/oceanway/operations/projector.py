@@ -87,11 +87,11 @@ def sense_of(version: str) -> SemanticCheck:
     All versions share the same tables, so a completeness proof cannot use digests of whole tables.
     """
 
-    def look(connection: Connection[Any], /) -> CheckResult:
-        return CheckResult(*store_queries.sense(connection, version=version))
+    def check(connection: Connection[Any], /) -> CheckResult:
+        return CheckResult(*store_queries.check_view(connection, version=version))
 
-    look.__qualname__ = sense_of.__qualname__
-    return look
+    check.__qualname__ = sense_of.__qualname__
+    return check
 
 
 class Handlers:

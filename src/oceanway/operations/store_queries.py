@@ -68,7 +68,7 @@ def late_case(connection: Connection[Any], *, version: str | None, case_ref: str
     return StoredLateCase(*rows[0]) if rows else None
 
 
-def sense(connection: Connection[Any], *, version: str) -> tuple[bool, str]:
+def check_view(connection: Connection[Any], *, version: str) -> tuple[bool, str]:
     """Whether a view version passes its semantic check, and the digest of the checked rows (ORD-05)."""
     with translating():
         [(passed, digest)] = call(connection, _SENSE, (version,))
