@@ -13,7 +13,7 @@ from seapost.contracts import Algorithm, Digest, Identifier, Revision, Version
 
 
 class Absent(Contract):
-    """There is none; the branch that says so."""
+    """The variant of an optional record that does not exist."""
 
     state: Literal["none"] = "none"
 
@@ -31,13 +31,13 @@ class CostAvailabilityQuint(CostAvailabilityQuad):
 
 
 class SettlementInputQuint(SettlementInputSnapshotQuad):
-    """One settlement input snapshot; its fifth field has a name of its own (section 0.2)."""
+    """One settlement input snapshot. Its state version field does not follow the prefix (section 0.2)."""
 
     settlement_input_state_version: Revision
 
 
 class SettlementInputPresent(SettlementInputQuint):
-    """There is a settlement input, and it is this one."""
+    """A settlement input that exists."""
 
     state: Literal["present"] = "present"
 
@@ -47,7 +47,7 @@ OptionalSettlementInput = Annotated[Absent | SettlementInputPresent, Field(discr
 
 
 class DimensionKey(Contract):
-    """One charge dimension inside a reservation: what sets of dimensions are sorted by (REF-32)."""
+    """One charge dimension within a reservation; the sort key of dimension sets (REF-32)."""
 
     run_step_id: Identifier
     execution_attempt_id: Identifier

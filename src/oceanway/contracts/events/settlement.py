@@ -71,7 +71,7 @@ class OwnerTransition(SettlementTransitionQuad):
 
 
 class OwnerLateCommandResult(LateSettlementCommandResultQuad):
-    """A late command closed the exposure by hand."""
+    """An operator's late settlement command closed the exposure."""
 
     kind: Literal["late_settlement_command_result"] = "late_settlement_command_result"
 

@@ -65,7 +65,7 @@ class CaseRequestFields(CaseFields):
 
 
 class CasePredecessorDirect(FinalizationCaseIdentityReservationQuad):
-    """The case generation right before."""
+    """The preceding case generation."""
 
     state: Literal["direct"] = "direct"
     reconciliation_case_ref: Identifier
@@ -79,7 +79,7 @@ class FinalizationReconciliationCaseIdentityReservation(
     prefix="finalizationCaseIdentityReservation",
     outside=("reservedAt",),
 ):
-    """Who a case will be; it knows no work and no finalization operation (CASE-03)."""
+    """The reserved identity of a future case. It refers to no work item or finalization operation (CASE-03)."""
 
     predecessor: Annotated[Absent | CasePredecessorDirect, Field(discriminator="state")]
     reserved_at: Timestamp
@@ -116,7 +116,7 @@ class PendingFinalizationCaseSuccessor(
     prefix="pendingFinalizationCaseSuccessor",
     outside=("recordedAt",),
 ):
-    """A requested case whose predecessor has not ended; it wakes up with the predecessor's end (CASE-08, CASE-09).
+    """A requested case that stays pending until its predecessor is resolved (CASE-08, CASE-09).
 
     `case_requested_envelope` is the canonical text of the event's envelope.
     """

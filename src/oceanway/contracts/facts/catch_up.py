@@ -19,7 +19,7 @@ from seapost.contracts import Identifier, Revision
 
 
 class CatchUpActiveWork(BillingSettlementCatchUpWorkQuad):
-    """The work that is to be done next."""
+    """The next work item to process."""
 
     state: Literal["pending"] = "pending"
     work_generation: Revision
@@ -27,35 +27,35 @@ class CatchUpActiveWork(BillingSettlementCatchUpWorkQuad):
 
 
 class CatchUpAwaitingFinalization(Contract):
-    """The reservation is not finalized, so there is nothing to catch up with."""
+    """The reservation is not finalized, so catch-up has not started."""
 
     state: Literal["awaiting_finalization"] = "awaiting_finalization"
     active_work: Absent
 
 
 class CatchUpPendingVerification(Contract):
-    """There is work to do."""
+    """A work item is pending."""
 
     state: Literal["pending_verification"] = "pending_verification"
     active_work: CatchUpActiveWork
 
 
 class CatchUpBlockedOnOwnerConflict(BillingSettlementCatchUpWorkAttemptBlockedQuad):
-    """The work is pending, but metering contradicts itself."""
+    """The work item is blocked by conflicting records in metering."""
 
     state: Literal["blocked_on_owner_conflict"] = "blocked_on_owner_conflict"
     active_work: CatchUpActiveWork
 
 
 class CatchUpCaughtUp(CurrentValidationReceiptQuad):
-    """Nothing newer existed when metering confirmed it."""
+    """Metering confirmed that there was no newer settlement input."""
 
     state: Literal["caught_up"] = "caught_up"
     active_work: Absent
 
 
 class BillingSettlementCatchUpFence(SettlementDimensionFields):
-    """The state of one dimension's catch-up; it changes, and so has no digest."""
+    """The state of one dimension's catch-up. It is mutable, so it has no digest."""
 
     settlement_catch_up_fence_revision: Revision
     latest_work_generation: Generation

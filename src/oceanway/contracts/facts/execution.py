@@ -38,7 +38,7 @@ GatewayBinding = Annotated[Absent | GatewayBindingBound, Field(discriminator="st
 
 
 class ChargeDimension(Contract):
-    """What gateway usage becomes which charge, and at whose price: the only such mapping (REF-18)."""
+    """The only mapping from gateway usage to a charge and its price book (REF-18)."""
 
     charge_dimension_key: Identifier
     usage_dimension_key: Identifier
@@ -55,7 +55,7 @@ class AttemptExecutionManifest(
     prefix="attemptExecutionManifest",
     outside=("createdAt",),
 ):
-    """What one attempt is, where it runs and what it may be charged for."""
+    """An attempt's identity, gateway binding and charge dimensions."""
 
     gateway_binding: GatewayBinding
     charge_dimensions: Annotated[list[ChargeDimension], ascending("charge_dimension_key")]
@@ -71,13 +71,13 @@ class FailureFact(Contract):
 
 
 class ResultSucceeded(Contract):
-    """The attempt did its work."""
+    """The attempt succeeded."""
 
     state: Literal["succeeded"] = "succeeded"
 
 
 class ResultFailed(Contract):
-    """The attempt ended without its work done."""
+    """The attempt failed."""
 
     state: Literal["failed"] = "failed"
     failure_fact: FailureFact
@@ -87,7 +87,7 @@ AttemptResult = Annotated[ResultSucceeded | ResultFailed, Field(discriminator="s
 
 
 class DispositionGatewayBound(AttemptRouteBindingQuad):
-    """The attempt reached a gateway, so usage is to be expected."""
+    """The attempt reached a gateway, so usage is expected."""
 
     kind: Literal["gateway_bound"] = "gateway_bound"
     gateway_deployment_id: Identifier
@@ -102,7 +102,7 @@ class NotDispatchedFact(Contract):
 
 
 class DispositionNotDispatched(Contract):
-    """The attempt never reached a gateway; nothing is to be waited for (RCP-32)."""
+    """The attempt never reached a gateway, so no usage is expected (RCP-32)."""
 
     kind: Literal["not_dispatched"] = "not_dispatched"
     not_dispatched_fact: NotDispatchedFact
@@ -184,7 +184,7 @@ class ExecutionEligibilityConflictFact(
     prefix="executionEligibilityConflictFact",
     outside=("detectedAt",),
 ):
-    """Two claims about how an attempt ended exclude each other."""
+    """Two submissions of an attempt's outcome conflict."""
 
 
 class RunExecutionFinalizationConflictFact(
@@ -195,4 +195,4 @@ class RunExecutionFinalizationConflictFact(
     prefix="runExecutionFinalizationConflictFact",
     outside=("detectedAt",),
 ):
-    """Two claims about the closure of a run exclude each other."""
+    """Two submissions of a run's closure conflict."""

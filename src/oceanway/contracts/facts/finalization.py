@@ -43,33 +43,33 @@ class Price(Contract):
 
 
 class FinalizedDimension(DimensionKey, SettlementInputQuint):
-    """One dimension of a settled run: its input, and the amount that follows from it."""
+    """One dimension of a settled run: its input and the resulting amount."""
 
     settlement_dimension_id: Identifier
     amount: UnsignedAmount
 
 
 class DecisionFinalize(Contract):
-    """Every input is there, and this is what it costs."""
+    """All settlement inputs are present and priced."""
 
     state: Literal["finalize"] = "finalize"
     dimensions: Annotated[list[FinalizedDimension], Dimensions]
 
 
 class ReasonExecutionConflict(RunExecutionFinalizationConflictFactQuad):
-    """Execution holds two claims about the closure."""
+    """Execution has conflicting records of the closure."""
 
     kind: Literal["execution_conflict"] = "execution_conflict"
 
 
 class ReasonSettlementConflict(SettlementInputConflictFactQuad):
-    """Metering holds two claims about a settlement input."""
+    """Metering has conflicting records of a settlement input."""
 
     kind: Literal["settlement_conflict"] = "settlement_conflict"
 
 
 class DecisionReconciliationRequired(Contract):
-    """An owner contradicts itself; nobody may settle this run before a case is resolved."""
+    """A service has conflicting records. The run cannot be settled until a case is resolved."""
 
     state: Literal["reconciliation_required"] = "reconciliation_required"
     reason: Annotated[ReasonExecutionConflict | ReasonSettlementConflict, Field(discriminator="kind")]
@@ -83,7 +83,7 @@ class BillingFinalizationDecision(
     prefix="billingFinalizationDecision",
     outside=("decidedAt",),
 ):
-    """What one work decided about its run."""
+    """A work item's decision about its run."""
 
     billing_finalization_operation_id: Identifier
     work_generation: Revision
@@ -130,7 +130,7 @@ class BillingFinalizationFact(
     prefix="billingFinalizationFact",
     outside=("finalizedAt",),
 ):
-    """A run is settled: the Owner Fact behind `billing.finalization.committed@1`."""
+    """A run is settled. `billing.finalization.committed@1` announces this fact."""
 
     finalization_fence_revision: Revision
     billing_finalization_operation_id: Identifier
@@ -139,7 +139,7 @@ class BillingFinalizationFact(
 
 
 class FenceClosureApplied(RunExecutionFinalizationQuad, BillingFinalizationCoordinatorConsumerReceiptQuad):
-    """The closure as the fence knows it, with the coordinator's receipt."""
+    """The closure recorded on the fence, with the coordinator's receipt."""
 
     state: Literal["applied"] = "applied"
     closure_event_id: EventId
@@ -148,7 +148,7 @@ class FenceClosureApplied(RunExecutionFinalizationQuad, BillingFinalizationCoord
 
 
 class FencePending(BillingFinalizationWorkQuad):
-    """There is work to do."""
+    """A work item is pending."""
 
     state: Literal["pending"] = "pending"
     work_generation: Revision
@@ -168,7 +168,7 @@ class FenceWaitingForSettlementInput(Contract):
 
 
 class FenceReconciliationRequired(FinalizationCaseIdentityReservationQuad):
-    """The fence is in a case and leaves it by its resolution only."""
+    """The fence has an open case, and stays in this state until the case is resolved."""
 
     state: Literal["reconciliation_required"] = "reconciliation_required"
     reconciliation_case_ref: Identifier
@@ -183,7 +183,7 @@ class FenceFinalized(BillingFinalizationFactQuad):
 
 
 class BillingFinalizationFence(FenceFields):
-    """The state of a run's finalization, as billing shows it; it changes, and so has no digest."""
+    """The state of a run's finalization, as billing reports it. It is mutable, so it has no digest."""
 
     finalization_fence_revision: Revision
     latest_work_generation: Generation

@@ -84,14 +84,14 @@ class GatewayEvidence(GatewayEvidenceQuad, ContentAddressed, prefix="gatewayEvid
 
 
 class GatewayEvidenceAvailabilityPresent(GatewayEvidenceAvailabilitySnapshotQuad):
-    """The snapshot before, with its state version."""
+    """The previous snapshot, with its state version."""
 
     state: Literal["present"] = "present"
     gateway_evidence_availability_snapshot_state_version: Revision
 
 
 class AvailabilityAvailable(GatewayEvidenceQuad):
-    """The evidence is there."""
+    """The evidence is available."""
 
     state: Literal["available"] = "available"
 
@@ -109,14 +109,14 @@ class AvailabilityNotReported(Contract):
 
 
 class AvailabilityUnavailable(Contract):
-    """The evidence will not come."""
+    """The evidence is permanently unavailable."""
 
     state: Literal["unavailable"] = "unavailable"
     state_reason_code: AvailabilityReason
 
 
 class AvailabilityConflicting(GatewayEvidenceConflictFactQuad):
-    """The provider reported numbers that exclude each other."""
+    """The provider reported conflicting numbers."""
 
     state: Literal["conflicting"] = "conflicting"
     state_reason_code: AvailabilityReason
@@ -151,7 +151,7 @@ class GatewayEvidenceAvailabilitySnapshot(
     prefix="gatewayEvidenceAvailabilitySnapshot",
     outside=("recordedAt",),
 ):
-    """Whether the evidence of one chain is there, at one state version."""
+    """The availability of one chain's evidence, at one state version."""
 
     gateway_evidence_availability_snapshot_state_version: Revision
     predecessor: Annotated[Absent | GatewayEvidenceAvailabilityPresent, Field(discriminator="state")]
@@ -175,7 +175,7 @@ class GatewayEvidenceConflictFact(
     prefix="gatewayEvidenceConflictFact",
     outside=("detectedAt",),
 ):
-    """Two claims about the evidence of one chain exclude each other."""
+    """Two submissions of one chain's evidence conflict."""
 
 
 class GatewayBindingConflictFact(
@@ -185,7 +185,7 @@ class GatewayBindingConflictFact(
     prefix="gatewayBindingConflictFact",
     outside=("detectedAt",),
 ):
-    """Two claims about the route of one attempt exclude each other."""
+    """Two submissions of one attempt's route conflict."""
 
     execution_attempt_id: Identifier
     gateway_deployment_id: Identifier

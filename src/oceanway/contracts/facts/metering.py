@@ -32,7 +32,7 @@ from seapost.contracts import Algorithm, ContentAddressed, Digest, Identifier, R
 
 
 class BasisEvidencePresent(GatewayEvidenceQuad):
-    """The evidence that the availability names."""
+    """The evidence that the availability snapshot refers to."""
 
     state: Literal["present"] = "present"
 
@@ -46,7 +46,7 @@ class BasisUsage(CurrentAvailabilityQuint):
 
 
 class EligibilityBasis(ExecutionEligibilityFactQuad, AttemptExecutionManifestQuad):
-    """Everything a decision about one attempt rests on."""
+    """All inputs of the eligibility decision for one attempt."""
 
     usage: Annotated[list[BasisUsage], ascending("gateway_deployment_id", "evidence_dimension_key")]
 
@@ -108,7 +108,7 @@ class ProviderCostFact(
 
 
 class ProcessingAvailableApplied(ProviderCostFactQuad, AvailabilityValidationReceiptQuad, RouteValidationReceiptQuad):
-    """The cost was booked, and both validations confirmed its sources (MTR-31)."""
+    """The cost was recorded, and both validations confirmed its sources (MTR-31)."""
 
     state: Literal["available_applied"] = "available_applied"
     availability_state: Literal["available"] = "available"
@@ -129,7 +129,7 @@ class ProcessingNoCostEvidence(Contract):
 
 
 class ProcessingReconciliationRequired(Contract):
-    """The provider's reports exclude each other (MTR-34); never a case."""
+    """The provider's reports conflict (MTR-34). This never opens a case."""
 
     state: Literal["reconciliation_required"] = "reconciliation_required"
     availability_state: Literal["conflicting"] = "conflicting"
@@ -144,7 +144,7 @@ class ProviderCostAvailabilityProcessingFact(
     prefix="providerCostAvailabilityProcessing",
     outside=("processedAt",),
 ):
-    """What became of one availability of a provider cost."""
+    """The result of processing one availability snapshot of a provider cost."""
 
     metering_input_work_operation_id: Identifier
     work_generation: Revision
@@ -170,7 +170,7 @@ class ProviderCostAvailabilityProcessingFact(
 
 
 class SubjectAvailability(EvidenceChain):
-    """A chain of the gateway."""
+    """An evidence chain in the gateway."""
 
     kind: Literal["gateway_availability"] = "gateway_availability"
 
@@ -216,7 +216,7 @@ def validation_operation_id(
 class CurrentValidationReceipt(
     CurrentValidationReceiptQuad, ContentAddressed, prefix="currentValidationReceipt", outside=("issuedAt",)
 ):
-    """An owner confirms to one operation that this is current; no other operation may use it."""
+    """A service's confirmation that a record is current. It is valid only for the operation that requested it."""
 
     purpose: ValidationPurpose
     validation_operation_id: Identifier

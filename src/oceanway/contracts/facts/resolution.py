@@ -32,7 +32,7 @@ ResolutionAction = Literal["reevaluate_current_owner_state"]
 
 
 class InvestigationEvidenceReference(Contract):
-    """Where somebody looked into the conflict. The types are a closed registry, and nobody follows them (CASE-19)."""
+    """A reference to an investigation of the conflict, of a fixed set of types. It is never fetched (CASE-19)."""
 
     reference_type: Literal["incident", "investigation", "owner_repair", "provider_statement"]
     reference_schema_version: Literal["1"]
@@ -84,7 +84,7 @@ class FinalizationReconciliationRequest(
     prefix="finalizationReconciliationRequest",
     outside=("requestedAt",),
 ):
-    """Somebody asks for a case to be re-evaluated."""
+    """An operator's request to re-evaluate a case."""
 
     requested_at: Timestamp
 
@@ -97,7 +97,7 @@ class FinalizationReconciliationApproval(
     prefix="finalizationReconciliationApproval",
     outside=("approvedAt",),
 ):
-    """Another person saw the decision that the request is about, and approved for a limited time."""
+    """A second operator reviewed the case's decision and approved the request for a limited time."""
 
     approver_workforce_principal_id: Identifier
     approved_at: Timestamp
@@ -127,7 +127,7 @@ class FinalizationReconciliationDecision(
     prefix="finalizationReconciliationDecision",
     outside=("decidedAt",),
 ):
-    """Operations lets the candidate go ahead, or not."""
+    """Whether operations grants or refuses the candidate."""
 
     verdict: Literal["granted", "refused"]
     decided_at: Timestamp

@@ -50,7 +50,7 @@ def _economic_digest(dimension_id: str, key: str, unit: str, currency: str, book
 
 
 class SettlementEconomicIdentity(Contract):
-    """What a dimension means in money: its unit, currency and price (REF-33). Make one with `of`."""
+    """A dimension's unit, currency and price (REF-33). Create one with `of`."""
 
     settlement_dimension_id: Identifier
     charge_dimension_key: Identifier
@@ -190,7 +190,7 @@ class SettlementConsumption(
     prefix="settlementConsumption",
     outside=("consumedAt",),
 ):
-    """One use of one settlement input by one booking (REF-48)."""
+    """The use of a settlement input by one finalization or transition (REF-48)."""
 
     consumer: Annotated[ConsumerTransition | ConsumerFinalization, Field(discriminator="kind")]
     consumed_at: Timestamp
@@ -205,4 +205,4 @@ class SettlementInputConflictFact(
     prefix="settlementInputConflictFact",
     outside=("detectedAt",),
 ):
-    """Two claims about one settlement input exclude each other; the quint is the conflicting one (REF-49)."""
+    """Two submissions of one settlement input conflict. The quint is the conflicting one (REF-49)."""

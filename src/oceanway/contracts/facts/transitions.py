@@ -67,7 +67,7 @@ class RevisionStep(EconomicFields):
 
 
 class ExposureOpen(Contract):
-    """This amount is claimed, but the account does not cover it; nothing of it is booked."""
+    """An amount is owed that the account cannot cover. None of it is posted to the ledger."""
 
     state: Literal["open"] = "open"
     case_ref: Identifier
@@ -158,7 +158,7 @@ class LateSettlementExposure(
     prefix="lateSettlementExposure",
     outside=("recordedAt",),
 ):
-    """The exposure of a case as one step of its dimension left it."""
+    """The exposure of a case after one step of its dimension."""
 
     case_ref: Identifier
     opening_revision: Revision
@@ -197,7 +197,7 @@ class LateSettlementCommand(
     prefix="lateSettlementCommand",
     outside=("requestedAt",),
 ):
-    """The wish to close an open exposure by hand: to charge it, or to waive it."""
+    """An operator's command to charge or waive an open exposure."""
 
     expected_state_revision: Revision
     exposure_amount: UnsignedAmount

@@ -21,7 +21,7 @@ from seapost.contracts import Identifier, Receipt, Revision, Timestamp
 
 
 class DurabilityFinalizationWorkScheduled(BillingFinalizationTriggerSnapshotQuad, BillingFinalizationWorkQuad):
-    """The reservation is not finalized: the input made a finalization work (RCP-50)."""
+    """The reservation is not finalized, so the input scheduled a finalization work item (RCP-50)."""
 
     state: Literal["finalization_work_scheduled"] = "finalization_work_scheduled"
     finalization_fence_revision: Revision
@@ -29,7 +29,7 @@ class DurabilityFinalizationWorkScheduled(BillingFinalizationTriggerSnapshotQuad
 
 
 class DurabilitySettlementCatchUpScheduled(BillingSettlementCatchUpWorkQuad):
-    """The reservation is finalized: the input made a catch-up work (RCP-51)."""
+    """The reservation is finalized, so the input scheduled a catch-up work item (RCP-51)."""
 
     state: Literal["settlement_catch_up_scheduled"] = "settlement_catch_up_scheduled"
     settlement_catch_up_fence_revision: Revision
@@ -38,7 +38,7 @@ class DurabilitySettlementCatchUpScheduled(BillingSettlementCatchUpWorkQuad):
 
 
 class DurabilityHeldForResolution(Contract):
-    """The fence is in a case: the input waits, without any work, for the resolution (RCP-52, RCP-53)."""
+    """The fence has an open case. The input is held, without a work item, until it is resolved (RCP-52, RCP-53)."""
 
     state: Literal["held_for_resolution"] = "held_for_resolution"
     finalization_fence_revision: Revision
@@ -73,7 +73,7 @@ class BillingSettlementCatchUpConsumerReceipt(
     prefix="billingSettlementCatchUpConsumerReceipt",
     outside=("committedAt",),
 ):
-    """A settlement input was accepted, and this is what it led to."""
+    """The receipt of an accepted settlement input, with its outcome."""
 
     destination: Literal["billing_settlement_catch_up"]  # pyright: ignore[reportIncompatibleVariableOverride]
     consumer_name: Literal["billing_settlement_catch_up_consumer"]  # pyright: ignore[reportIncompatibleVariableOverride]

@@ -25,7 +25,7 @@ from seapost.contracts import Count, Identifier, Revision, Timestamp
 
 
 class SourceExecutionClosure(RunFields, RunAdmissionManifestQuad, RunExecutionFinalizationQuad, AttemptSetManifestQuad):
-    """The event was execution's: a run was closed."""
+    """A closure event from execution."""
 
     kind: Literal["execution_closure"] = "execution_closure"
     event_type: Literal["execution.run-finalization.closed@1"] = "execution.run-finalization.closed@1"
@@ -47,7 +47,7 @@ class SourceExecutionClosure(RunFields, RunAdmissionManifestQuad, RunExecutionFi
 
 
 class SourceFinalizationReconciliationResolution(ResolutionFields, FinalizationReconciliationResolutionAppliedQuad):
-    """The event was billing's own: a case was resolved."""
+    """A case resolution event from billing."""
 
     kind: Literal["finalization_reconciliation_resolution"] = "finalization_reconciliation_resolution"
     event_type: Literal["billing.finalization-reconciliation-resolution.applied@1"] = (
@@ -63,7 +63,7 @@ class SourceFinalizationReconciliationResolution(ResolutionFields, FinalizationR
 
 
 class OutcomeWorkScheduled(BillingFinalizationTriggerSnapshotQuad, BillingFinalizationWorkQuad):
-    """The event moved the fence and made a work."""
+    """The event advanced the fence and scheduled a work item."""
 
     state: Literal["work_scheduled"] = "work_scheduled"
     finalization_fence_revision: Revision
@@ -71,7 +71,7 @@ class OutcomeWorkScheduled(BillingFinalizationTriggerSnapshotQuad, BillingFinali
 
 
 class OutcomeAlreadySuperseded(Contract):
-    """The resolution had made its work before; this is how far the fence is."""
+    """The resolution had already scheduled its work item. This records the fence's progress."""
 
     state: Literal["already_superseded"] = "already_superseded"
     finalization_fence_revision: Revision
@@ -83,7 +83,7 @@ class BillingFinalizationCoordinatorConsumerReceipt(
     prefix="billingFinalizationCoordinatorConsumerReceipt",
     outside=("committedAt",),
 ):
-    """A closure or resolution was accepted, and this is what it led to."""
+    """The receipt of an accepted closure or resolution, with its outcome."""
 
     destination: Literal["billing_finalization_coordinator"]  # pyright: ignore[reportIncompatibleVariableOverride]
     consumer_name: Literal["billing_finalization_coordinator_consumer"]  # pyright: ignore[reportIncompatibleVariableOverride]

@@ -33,7 +33,7 @@ from seapost.contracts import Algorithm, Digest, Identifier, Revision, Timestamp
 
 
 class SourceExecutionEligibility(AttemptFields, AttemptExecutionManifestQuad, ExecutionEligibilityFactQuad):
-    """The event was execution's: an attempt ended."""
+    """An event from execution: an attempt ended."""
 
     kind: Literal["execution_eligibility"] = "execution_eligibility"
     event_type: Literal["execution.attempt-eligibility.finalized@1"] = "execution.attempt-eligibility.finalized@1"
@@ -41,7 +41,7 @@ class SourceExecutionEligibility(AttemptFields, AttemptExecutionManifestQuad, Ex
 
 
 class SourceGatewayAvailability(EvidenceChain, AttemptExecutionManifestQuad, CurrentAvailabilityQuint):
-    """The event was the gateway's: the availability of a chain changed."""
+    """An event from the gateway: the availability of a chain changed."""
 
     kind: Literal["gateway_availability"] = "gateway_availability"
     event_type: Literal["gateway.evidence-availability.current-changed@1"] = (
@@ -80,7 +80,7 @@ class MeteringInputProcessorConsumerReceipt(
     prefix="meteringInputProcessorConsumerReceipt",
     outside=("committedAt",),
 ):
-    """An input was accepted, and this is what its lane looked like then."""
+    """The receipt of an accepted input, with the resulting state of its lane."""
 
     destination: Literal["metering_input_processor"]  # pyright: ignore[reportIncompatibleVariableOverride]
     consumer_name: Literal["metering_input_processor_consumer"]  # pyright: ignore[reportIncompatibleVariableOverride]

@@ -20,7 +20,7 @@ from seapost.contracts import Count, Identifier, Revision
 
 
 class ActiveWorkPending(MeteringInputWorkQuad):
-    """The work of the lane's latest generation, still to be done."""
+    """The pending work item of the lane's latest generation."""
 
     state: Literal["pending"] = "pending"
     work_generation: Revision
@@ -28,7 +28,7 @@ class ActiveWorkPending(MeteringInputWorkQuad):
 
 
 class LastFinishedWorkAvailable(MeteringInputWorkQuad, MeteringInputWorkAttemptFinishedQuad):
-    """The last work that was finished, with its Finish."""
+    """The last finished work item, with its Finish record."""
 
     state: Literal["available"] = "available"
     work_generation: Revision
@@ -36,7 +36,7 @@ class LastFinishedWorkAvailable(MeteringInputWorkQuad, MeteringInputWorkAttemptF
 
 
 class EligibilityWaiting(Contract):
-    """The other side of the attempt is not known yet (RCP-24)."""
+    """The attempt's outcome or usage has not arrived yet (RCP-24)."""
 
     state: Literal["waiting_for_execution", "waiting_for_gateway_usage"]
     active_work: Absent
@@ -44,7 +44,7 @@ class EligibilityWaiting(Contract):
 
 
 class LanePending(Contract):
-    """There is work to do (RCP-23)."""
+    """A work item is pending (RCP-23)."""
 
     state: Literal["pending"] = "pending"
     active_work: ActiveWorkPending
@@ -70,7 +70,7 @@ class EligibilityApplied(MeteringInputWorkQuad, MeteringInputWorkAttemptFinished
 
 
 class EligibilityBlocked(MeteringInputWorkAttemptBlockedQuad):
-    """The work is pending, but a contradiction keeps it from ending (RCP-26)."""
+    """The pending work item is blocked by a conflict (RCP-26)."""
 
     state: Literal["blocked_on_owner_conflict"] = "blocked_on_owner_conflict"
     active_work: ActiveWorkPending
@@ -92,7 +92,7 @@ class ProviderCostFinished(
 
 
 class ProviderCostAvailabilityProcessed(ProviderCostFinished):
-    """The cost was booked."""
+    """The cost was recorded."""
 
     state: Literal["availability_processed"] = "availability_processed"
     processing_outcome: Literal["available_applied"] = "available_applied"
@@ -113,7 +113,7 @@ class ProviderCostNoCostEvidence(ProviderCostFinished):
 
 
 class ProviderCostReconciliationRequired(ProviderCostFinished):
-    """The provider's reports exclude each other; never a case (RCP-36)."""
+    """The provider's reports conflict. This never opens a case (RCP-36)."""
 
     state: Literal["reconciliation_required"] = "reconciliation_required"
     processing_outcome: Literal["reconciliation_required"] = "reconciliation_required"
@@ -122,7 +122,7 @@ class ProviderCostReconciliationRequired(ProviderCostFinished):
 
 
 class ProviderCostBlocked(MeteringInputWorkAttemptBlockedQuad):
-    """The work is pending, but a contradiction keeps it from ending (RCP-28)."""
+    """The pending work item is blocked by a conflict (RCP-28)."""
 
     state: Literal["blocked_on_processing_conflict"] = "blocked_on_processing_conflict"
     active_work: ActiveWorkPending

@@ -24,7 +24,7 @@ from seapost.contracts import Algorithm, ContentAddressed, Digest, Identifier, R
 
 
 class CatchUpBasis(Contract):
-    """What a catch-up starts from, and where it leads."""
+    """The starting point and the target of a catch-up."""
 
     settlement_dimension_id: Identifier
     last_evaluated_input: OptionalSettlementInput
@@ -90,7 +90,7 @@ class CatchUpAttempt(AccountFields, BillingSettlementCatchUpWorkQuad):
 
 
 class OutcomeCaughtUp(CurrentValidationReceiptQuad):
-    """Nothing newer exists, as metering confirmed to this operation."""
+    """Metering confirmed to this operation that there is no newer input."""
 
     state: Literal["caught_up"] = "caught_up"
 
@@ -105,7 +105,7 @@ class OutcomeRebased(SuccessorBillingSettlementCatchUpWorkQuad):
 
 
 class OutcomeSuperseded(Contract):
-    """A later generation took over."""
+    """A later generation superseded the work item."""
 
     state: Literal["superseded"] = "superseded"
     superseded_by_work_generation: Revision
@@ -121,7 +121,7 @@ class BillingSettlementCatchUpWorkAttemptFinished(
     prefix="billingSettlementCatchUpWorkAttemptFinished",
     outside=("finishedAt",),
 ):
-    """How a catch-up work ended; there is at most one for each work."""
+    """The outcome of a catch-up work item. Each item has at most one."""
 
     outcome: CatchUpOutcome
     finished_at: Timestamp
@@ -156,7 +156,7 @@ class BillingSettlementCatchUpWorkAttemptBlocked(
     prefix="billingSettlementCatchUpWorkAttemptBlocked",
     outside=("blockedAt",),
 ):
-    """Why an attempt could not go on; the work stays pending. It is never a Finish (CAT-16)."""
+    """Why an attempt was blocked. The work item stays pending; this is not a Finish record (CAT-16)."""
 
     blocking_cause: CauseSettlementInputOwnerConflict
     blocked_at: Timestamp

@@ -25,9 +25,9 @@ Dimensions = ascending("run_step_id", "execution_attempt_id", "charge_dimension_
 
 
 class ClosureWatermarkApplied(RunExecutionFinalizationQuad):
-    """The run is closed, by this event.
+    """The event that closed the run.
 
-    The coordinator's receipt names the trigger by its digest, so a trigger cannot name the receipt; the fence does.
+    The coordinator's receipt contains the trigger's digest, so only the fence can refer to the receipt.
     """
 
     state: Literal["applied"] = "applied"
@@ -37,7 +37,7 @@ class ClosureWatermarkApplied(RunExecutionFinalizationQuad):
 
 
 class ResolutionWatermarkApplied(FinalizationReconciliationResolutionAppliedQuad):
-    """The newest case of the run was resolved, by this fact."""
+    """The fact that resolved the run's newest case."""
 
     state: Literal["applied"] = "applied"
     reconciliation_case_ref: Identifier
@@ -55,7 +55,7 @@ class BillingFinalizationTriggerSnapshot(
     prefix="billingFinalizationTriggerSnapshot",
     outside=("createdAt",),
 ):
-    """Everything billing knew of a run when a work was made."""
+    """Billing's state of a run when a work item was created."""
 
     billing_finalization_fence_id: Identifier
     finalization_fence_revision: Revision
@@ -96,7 +96,7 @@ class BillingFinalizationWork(
 
 
 class OutcomeClosureEventNotApplied(Contract):
-    """The run is not closed yet; nothing was asked of execution (FIN-03)."""
+    """The run is not closed yet, so execution was not queried (FIN-03)."""
 
     state: Literal["closure_event_not_applied"] = "closure_event_not_applied"
 
@@ -109,14 +109,14 @@ class OutcomeSettlementInputNotApplied(Contract):
 
 
 class OutcomeSuperseded(Contract):
-    """A later generation took over."""
+    """A later generation superseded the work item."""
 
     state: Literal["superseded"] = "superseded"
     superseded_by_work_generation: Revision
 
 
 class OutcomeReconciliationRequired(BillingFinalizationDecisionQuad):
-    """The owners contradict each other: there is a case."""
+    """The services' records conflict, so a case was requested."""
 
     state: Literal["reconciliation_required"] = "reconciliation_required"
 
@@ -144,7 +144,7 @@ class BillingFinalizationWorkAttemptFinished(
     prefix="billingFinalizationWorkAttemptFinished",
     outside=("finishedAt",),
 ):
-    """How a work ended; there is at most one for each work."""
+    """The outcome of a work item. Each item has at most one."""
 
     billing_finalization_operation_id: Identifier
     work_generation: Revision

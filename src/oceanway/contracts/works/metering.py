@@ -42,7 +42,7 @@ LaneKind = Literal["eligibility_and_settlement_input", "provider_cost"]
 
 
 class LaneEligibility(Contract):
-    """The lane of an attempt that leads to its settlement inputs."""
+    """The lane that produces an attempt's settlement inputs."""
 
     kind: Literal["eligibility_and_settlement_input"] = "eligibility_and_settlement_input"
 
@@ -52,7 +52,7 @@ class LaneEligibility(Contract):
 
 
 class LaneProviderCost(Contract):
-    """The lane of one cost dimension of one deployment; neither may be dropped (MTR-24)."""
+    """The lane of one cost dimension of one deployment. Both are part of its key (MTR-24)."""
 
     kind: Literal["provider_cost"] = "provider_cost"
     gateway_deployment_id: Identifier
@@ -71,7 +71,7 @@ Lane = Annotated[LaneEligibility | LaneProviderCost, Field(discriminator="kind")
 
 
 class TriggerEligibilityPresent(ExecutionEligibilityFactQuad):
-    """Execution's fact is known."""
+    """Execution's eligibility fact has arrived."""
 
     state: Literal["present"] = "present"
     source_event_id: EventId
@@ -85,7 +85,7 @@ class TriggerUsage(CurrentAvailabilityQuint):
 
 
 class EligibilityTrigger(Contract):
-    """Everything the eligibility lane knows when a work is made (REF-28)."""
+    """The inputs of the eligibility lane when a work item is created (REF-28)."""
 
     eligibility: Annotated[Absent | TriggerEligibilityPresent, Field(discriminator="state")]
     usage: Annotated[list[TriggerUsage], ascending("gateway_deployment_id", "evidence_dimension_key")]
@@ -96,7 +96,7 @@ class EligibilityTrigger(Contract):
 
 
 class ProviderCostTrigger(CostAvailabilityQuint):
-    """The availability that a cost work is about (REF-28)."""
+    """The availability snapshot that a cost work item processes (REF-28)."""
 
     gateway_deployment_id: Identifier
     source_evidence_dimension_key: Identifier
@@ -164,7 +164,7 @@ class MeteringInputWork(
 
 
 class FinishedWaiting(Contract):
-    """The other side of the attempt is not known yet."""
+    """The attempt's outcome or usage has not arrived yet."""
 
     kind: Literal["eligibility_and_settlement_input"] = "eligibility_and_settlement_input"
     state: Literal["waiting_for_counterpart"] = "waiting_for_counterpart"
@@ -189,14 +189,14 @@ class FinishedApplied(Contract):
 
 
 class FinishedAvailabilityProcessed(ProviderCostAvailabilityProcessingQuad):
-    """The cost availability was processed; how is said by the processing fact (AMB-10)."""
+    """The cost availability was processed; the processing fact has the result (AMB-10)."""
 
     kind: Literal["provider_cost"] = "provider_cost"
     state: Literal["availability_processed"] = "availability_processed"
 
 
 class FinishedSuperseded(Contract):
-    """A later generation took over."""
+    """A later generation superseded the work item."""
 
     kind: LaneKind
     state: Literal["superseded"] = "superseded"
@@ -223,7 +223,7 @@ class MeteringInputWorkAttemptFinished(
     prefix="meteringInputWorkAttemptFinished",
     outside=("finishedAt",),
 ):
-    """How a work ended; there is at most one for each work."""
+    """The outcome of a work item. Each item has at most one."""
 
     outcome: FinishedOutcome
     finished_at: Timestamp
@@ -268,7 +268,7 @@ class CauseEligibilityProcessingConflict(EligibilityProcessingConflictEvidenceQu
 
 
 class CauseProviderCostProcessingConflict(ProviderCostProcessingConflictEvidenceQuad):
-    """The cost lane is blocked; the evidence says by whom (MTR-22)."""
+    """The cost lane is blocked; the evidence names the source of the conflict (MTR-22)."""
 
     kind: Literal["provider_cost_processing_conflict"] = "provider_cost_processing_conflict"
 
@@ -290,7 +290,7 @@ class MeteringInputWorkAttemptBlocked(
     prefix="meteringInputWorkAttemptBlocked",
     outside=("blockedAt",),
 ):
-    """Why an attempt could not go on; the work stays pending and is tried again (MTR-15)."""
+    """Why an attempt was blocked. The work item stays pending and is retried (MTR-15)."""
 
     blocking_cause: BlockingCause
     blocked_at: Timestamp
@@ -318,7 +318,7 @@ class EligibilityProcessingConflictEvidence(
     prefix="eligibilityProcessingConflictEvidence",
     outside=("observedAt",),
 ):
-    """What contradicted what in the eligibility lane (MTR-16)."""
+    """The details of a conflict in the eligibility lane (MTR-16)."""
 
     lane_trigger_digest_algorithm_version: Algorithm
     lane_trigger_digest: Digest
@@ -348,7 +348,7 @@ class CostCauseGatewayBindingOwnerConflict(GatewayBindingConflictFactQuad):
 
 
 class CostCauseMeteringDeterministicValidation(Contract):
-    """Metering itself found a contradiction; the digest of the refused candidate is frozen (MTR-23)."""
+    """Metering itself found a conflict. The digest of the rejected candidate is recorded (MTR-23)."""
 
     kind: Literal["metering_deterministic_validation"] = "metering_deterministic_validation"
     validation_stage: Literal[
@@ -375,7 +375,7 @@ class ProviderCostProcessingConflictEvidence(
     prefix="providerCostProcessingConflictEvidence",
     outside=("detectedAt",),
 ):
-    """What contradicted what in a cost lane (MTR-17)."""
+    """The details of a conflict in a cost lane (MTR-17)."""
 
     gateway_deployment_id: Identifier
     source_evidence_dimension_key: Identifier
