@@ -1,5 +1,5 @@
--- Purpose: who may do what, current truth. Runtime roles hold EXECUTE on functions, never a right on a table; the auditor
--- reads every table. PUBLIC holds nothing. The settlement part of billing has a file of its own, which runs after this one.
+-- Purpose: all privileges of the schema. Runtime roles get EXECUTE on functions and no table privileges, the auditor
+--   gets SELECT on every table, and PUBLIC gets nothing. settlement.sql runs after this file and adds its grants.
 revoke all on schema billing from public;
 revoke all on all tables in schema billing
     from public, oceanway_billing_service, oceanway_billing_consumer, oceanway_billing_reader, oceanway_auditor;
@@ -26,7 +26,7 @@ grant execute on function
     billing.coordinator_closure_v1, billing.coordinator_resolution_v1
     to oceanway_billing_consumer;
 
--- A command comes in where billing is served, or by the process of the application that drives billing.
+-- Commands run in billing's server or in the application process that calls billing.
 grant execute on function billing.resolution_apply_v1, billing.resolution_read_v1, billing.resolution_case_v1
     to oceanway_billing_service, oceanway_billing_consumer;
 

@@ -1,5 +1,5 @@
--- Purpose: billing's half of the proof that every settlement input it was told of has been evaluated: receipts, watermarks,
---   fences and works (ORD-08). One row from one snapshot; nothing of metering is read.
+-- Purpose: billing's half of the settlement proof (ORD-08): whether every received settlement input was evaluated, from
+--   receipts, watermarks, fences and work items. Returns one row from one snapshot and reads nothing from metering.
 create view billing.settlement_chain with (security_invoker = true) as
 with accepted as (
     select r.document -> 'eventSettlementInput' as input

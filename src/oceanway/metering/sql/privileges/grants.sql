@@ -1,5 +1,5 @@
--- Purpose: who may do what, current truth. Runtime roles hold EXECUTE on functions, the auditor SELECT; PUBLIC holds
--- nothing. Run after every change of functions or views.
+-- Purpose: all privileges of the schema. Runtime roles get EXECUTE on functions, the auditor gets SELECT, and PUBLIC
+--   gets nothing. Runs after every change of functions or views.
 revoke all on schema metering from public;
 revoke all on all tables in schema metering from public, oceanway_metering_service, oceanway_metering_consumer,
     oceanway_metering_reader, oceanway_auditor;

@@ -1,5 +1,5 @@
--- Purpose: metering's half of the proof that billing was told every settlement input: what was published, and how its deliveries
---   to billing stand (ORD-08). One row from one snapshot; nothing of billing is read.
+-- Purpose: metering's half of the settlement proof (ORD-08): the published settlement inputs and the status of their
+--   deliveries to billing. Returns one row from one snapshot and reads nothing from billing.
 create view metering.settlement_chain with (security_invoker = true) as
 with delivered as (
     select d.event_id, d.status from seapost.outbox_deliveries as d where d.destination = 'billing_settlement_catch_up')

@@ -1,5 +1,5 @@
--- Purpose: who may do what, current truth. Runtime roles hold EXECUTE on functions, the auditor SELECT; PUBLIC holds
--- nothing. Run after every change of functions or views.
+-- Purpose: all privileges of the schema. Runtime roles get EXECUTE on functions, the auditor gets SELECT, and PUBLIC
+--   gets nothing. Runs after every change of functions or views.
 revoke all on schema operations from public;
 revoke all on all tables in schema operations from public, oceanway_operations_service, oceanway_operations_consumer,
     oceanway_operations_reader, oceanway_auditor;
@@ -7,15 +7,15 @@ revoke all on all sequences in schema operations from public, oceanway_operation
     oceanway_operations_reader, oceanway_auditor;
 revoke all on all functions in schema operations from public, oceanway_operations_service, oceanway_operations_consumer,
     oceanway_operations_reader, oceanway_auditor, seapost_operator, seapost_verifier, seapost_auditor;
-grant usage on schema operations to oceanway_operations_service, oceanway_operations_consumer, oceanway_operations_reader,
-    oceanway_auditor;
+grant usage on schema operations to oceanway_operations_service, oceanway_operations_consumer,
+    oceanway_operations_reader, oceanway_auditor;
 grant select on operations.schema_versions to oceanway_operations_service, oceanway_operations_consumer,
     oceanway_operations_reader, oceanway_auditor;
 
 grant execute on function
     operations.run_created_v1, operations.run_wallet_reserved_v1, operations.finalization_committed_v1,
-    operations.settlement_advance_v1, operations.late_requested_v1, operations.late_resolved_v1, operations.case_known_v1,
-    operations.case_request_v1, operations.case_resolution_v1
+    operations.settlement_advance_v1, operations.late_requested_v1, operations.late_resolved_v1,
+    operations.case_known_v1, operations.case_request_v1, operations.case_resolution_v1
     to oceanway_operations_consumer;
 grant execute on function operations.query_read_result_v1, operations.query_accepted_v1 to oceanway_operations_consumer;
 
@@ -28,7 +28,7 @@ grant execute on function
     to oceanway_operations_service;
 
 grant execute on function operations.view_current_v1 to oceanway_operations_service, oceanway_auditor;
-grant usage on schema operations to seapost_operator, seapost_verifier, seapost_auditor;  -- who proves, compares and switches
+grant usage on schema operations to seapost_operator, seapost_verifier, seapost_auditor;  -- proofs and cutover
 grant execute on function operations.view_sense_v1 to seapost_operator, seapost_verifier, seapost_auditor;
 
 grant execute on function operations.query_find_v1, operations.query_operation_v1 to oceanway_auditor;  -- the console

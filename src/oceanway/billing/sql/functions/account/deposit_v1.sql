@@ -1,7 +1,7 @@
--- Purpose: books a deposit once, by its reference.
+-- Purpose: records a deposit. Idempotent by its reference.
 -- Locks: the account row.
--- Errors: OW001 the reference belongs to another deposit; OW004 there is no such account; 23514 no positive amount.
--- Returns: whether it was booked now.
+-- Errors: OW001 the reference belongs to another deposit; OW004 no such account; 23514 the amount is not positive.
+-- Returns: whether the deposit is new.
 create or replace function billing.account_deposit_v1(p_deposit_ref text, p_account text, p_amount numeric)
 returns boolean
 language plpgsql

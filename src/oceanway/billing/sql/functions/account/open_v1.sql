@@ -18,6 +18,6 @@ begin
     if not found then
         raise exception using errcode = 'OW001', message = 'the account already exists with a different currency';
     end if;
-    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a no-op retry also waits for synchronous standbys
     return false;
 end $$;

@@ -1,4 +1,4 @@
--- Purpose: unit prices as decimal texts, one for each key in order; null where there is none.
+-- Purpose: unit prices as decimal text, one for each key in order; null where there is none.
 -- Locks: none.
 -- Errors: none.
 create or replace function billing.account_price_read_v1(

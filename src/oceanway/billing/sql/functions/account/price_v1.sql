@@ -1,4 +1,4 @@
--- Purpose: enters one unit price of a version of a price book, or confirms it; a version never changes.
+-- Purpose: stores one unit price of a price book version, or confirms the stored one. Versions are immutable.
 -- Locks: the primary key.
 -- Errors: OW001 the version has another unit price; 23514 a negative price or more than 18 decimal places.
 -- Returns: whether it is new.
@@ -23,6 +23,6 @@ begin
     if not found then
         raise exception using errcode = 'OW001', message = 'this price book version already has a different unit price';
     end if;
-    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a no-op retry also waits for synchronous standbys
     return false;
 end $$;

@@ -1,4 +1,4 @@
--- Purpose: the currency and the money of an account, as decimal texts without superfluous zeros.
+-- Purpose: returns the currency and balances of an account, as decimal text without trailing zeros.
 -- Locks: none.
 -- Errors: none; no row for an unknown account.
 create or replace function billing.account_read_v1(p_account text)

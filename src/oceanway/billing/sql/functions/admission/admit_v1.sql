@@ -1,8 +1,9 @@
--- Purpose: admits reservations, all or none (TX-09, REF-16, AMB-05): each with its fence, first work and booking, and takes
---   what they reserve from their accounts. Items are parallel arrays; one that was admitted before changes nothing.
+-- Purpose: admits reservations atomically (TX-09, REF-16, AMB-05): writes the fence, first work item and ledger entry
+--   of each, and deducts the reserved amounts from the accounts. Arguments are parallel arrays. A repeated admission
+--   changes nothing.
 -- Locks: reservations and fences in the order given, then the accounts in order.
--- Errors: OW001 another admission of a reservation or run; OW003 documents that do not belong together, or a currency that
---   is not the account's; OW004 no such account; OW008 a balance, less open debt, does not cover what is reserved.
+-- Errors: OW001 the reservation or run was admitted with different content; OW003 inconsistent documents, or a currency
+--   other than the account's; OW004 no such account; OW008 the balance, less open debt, does not cover the reservation.
 -- Returns: how many are new.
 create or replace function billing.admission_admit_v1(
     p_manifests bytea[], p_amounts numeric[], p_currencies text[], p_triggers bytea[], p_works bytea[]
@@ -17,7 +18,7 @@ declare
     v_new text[] := '{}';
     v_account text;
 begin
-    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a no-op retry also waits for synchronous standbys
     for v_item in
         select i.* from unnest(p_manifests, p_amounts, p_currencies, p_triggers, p_works)
             as i (manifest, amount, currency, trigger, work)

@@ -1,7 +1,9 @@
 -- Purpose: one page of the open reservations older than an age, oldest first, after a position.
 -- Locks: none.
 -- Errors: none.
-create or replace function billing.admission_overdue_v1(p_age interval, p_after timestamptz, p_after_run text, p_limit integer)
+create or replace function billing.admission_overdue_v1(
+    p_age interval, p_after timestamptz, p_after_run text, p_limit integer
+)
 returns table (admitted_at timestamptz, run_id text, manifest bytea, amount text, currency text)
 language sql
 stable

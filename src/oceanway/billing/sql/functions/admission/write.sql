@@ -1,7 +1,7 @@
--- Purpose: writes one admission: reservation, fence of revision 1, the first work with its trigger, and the booking of
---   the reservation (REF-16, AMB-05); the caller charges the account. The same admission again changes nothing.
+-- Purpose: writes one admission: the reservation, its fence at revision 1, the first work item with its trigger, and
+--   the ledger entry (REF-16, AMB-05). The caller debits the account. Idempotent.
 -- Locks: the primary keys of reservation and fence.
--- Errors: OW001 the reservation or the run has another admission; OW003 the documents do not belong together.
+-- Errors: OW001 the reservation or the run has another admission; OW003 inconsistent documents.
 -- Returns: whether it is new.
 create or replace function billing.admission_write(
     p_manifest bytea, p_amount numeric, p_currency text, p_trigger bytea, p_work bytea

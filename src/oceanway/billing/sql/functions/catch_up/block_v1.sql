@@ -1,12 +1,13 @@
--- Purpose: blocks a work on an owner's conflict (TX-29, CAT-12, CAT-15): the conflict as metering states it, the Blocked of
---   this lease and the fence; the same work stays pending, its lease ends, and it is tried again after a growing pause. The
---   same Blocked again returns the first one.
+-- Purpose: blocks a work item on a conflict that metering reported (TX-29, CAT-12, CAT-15). Stores the conflict and the
+--   blocked record, updates the fence and releases the lease. The work item stays pending and is retried with backoff.
+--   Idempotent.
 -- Locks: the watermark of the dimension, then its catch-up fence.
--- Errors: OW001 the conflict exists with other content; OW002 the lease or the work has moved on; OW003 documents that do not
---   belong together.
--- Returns: the stored Blocked.
+-- Errors: OW001 the conflict exists with different content; OW002 the lease or work item is stale; OW003 inconsistent
+--   documents.
+-- Returns: the stored blocked record.
 create or replace function billing.catch_up_block_v1(
-    p_conflict bytea, p_blocked bytea, p_fencing_token bigint, p_expected_revision bigint, p_base interval, p_max interval
+    p_conflict bytea, p_blocked bytea, p_fencing_token bigint, p_expected_revision bigint, p_base interval,
+    p_max interval
 )
 returns bytea
 language plpgsql
@@ -42,7 +43,8 @@ begin
     end if;
     insert into billing.settlement_input_conflict (settlement_input_conflict_fact_ref, settlement_dimension_id, digest,
         document)
-    values (v_conflict_ref, v_work.settlement_dimension_id, v_conflict ->> 'settlementInputConflictFactDigest', p_conflict)
+    values (v_conflict_ref, v_work.settlement_dimension_id, v_conflict ->> 'settlementInputConflictFactDigest',
+        p_conflict)
     on conflict (settlement_input_conflict_fact_ref) do nothing;
     if not found then
         perform from billing.settlement_input_conflict as x

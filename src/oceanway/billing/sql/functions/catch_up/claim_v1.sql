@@ -1,12 +1,12 @@
--- Purpose: leases the latest works of catch-up fences that are due, longest waiting first, with one Start each (AMB-45), and
---   returns with each what its evaluation needs: the state of the dimension, the price of its unit and what the account
---   covers. An expired lease is claimed anew with the next attempt number.
--- Locks: the catch-up fences claimed; those that others hold are skipped.
+-- Purpose: leases the latest work items of due catch-up fences, oldest first, and writes a start record for each
+--   (AMB-45). Returns each with the dimension's state, its unit price and the account's available balance. An expired
+--   lease is claimed again with the next attempt number.
+-- Locks: the catch-up fences claimed; locked ones are skipped.
 -- Errors: OW003 a limit or a lease that is not positive.
 create or replace function billing.catch_up_claim_v1(p_owner text, p_limit integer, p_lease interval)
 returns table (
-    work bytea, fence_revision bigint, attempt_number integer, fencing_token bigint, dimension jsonb, economic_identity jsonb,
-    unit_price text, available text
+    work bytea, fence_revision bigint, attempt_number integer, fencing_token bigint, dimension jsonb,
+    economic_identity jsonb, unit_price text, available text
 )
 language plpgsql
 security definer

@@ -1,10 +1,10 @@
--- Purpose: ends works whose dimension is caught up (TX-31, CAT-20): each with the current receipt that metering gave for this
---   work's own operation, for the input that was evaluated last, at an unchanged revision and watermark. A work that moved on
---   in the meantime is left alone. A Finish that is stored already counts as written.
+-- Purpose: finishes work items whose dimension is caught up (TX-31, CAT-20). Each needs metering's validation receipt
+--   for its own operation and for the last evaluated input, and an unchanged revision and watermark. Stale work items
+--   are skipped. A finish record that is already stored counts as written.
 -- Locks: the watermarks of the dimensions in order, then the catch-up fences in order.
--- Errors: OW003 arrays of different lengths, or a Finish, receipt and work that do not belong together; those of
+-- Errors: OW003 arrays of different lengths, or a finish record, receipt and work item that do not match; those of
 --   catch_up_receipt_keep.
--- Returns: the works that ended.
+-- Returns: the finished work items.
 create or replace function billing.catch_up_finish_v1(
     p_finishes bytea[], p_receipts bytea[], p_fencing_tokens bigint[], p_expected_revisions bigint[]
 )
@@ -12,7 +12,7 @@ returns text[]
 language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
-set plan_cache_mode = force_generic_plan  -- one plan, not a new one for each call
+set plan_cache_mode = force_generic_plan  -- avoids replanning on every call
 as $$
 declare
     v_item record;
@@ -28,7 +28,8 @@ begin
             convert_from(u.receipt, 'UTF8')::jsonb as validation, w.settlement_dimension_id as dimension,
             w.billing_settlement_catch_up_work_ref as work_ref, convert_from(w.document, 'UTF8')::jsonb as work,
             f.digest as finished
-        from unnest(p_finishes, p_receipts, p_fencing_tokens, p_expected_revisions) as u (finish, receipt, token, revision)
+        from unnest(p_finishes, p_receipts, p_fencing_tokens, p_expected_revisions)
+            as u (finish, receipt, token, revision)
         left join billing.catch_up_work as w on w.billing_settlement_catch_up_work_ref
             = convert_from(u.finish, 'UTF8')::jsonb ->> 'billingSettlementCatchUpWorkRef'
         left join billing.catch_up_work_finish as f
@@ -44,7 +45,8 @@ begin
                 v_item.body #>> '{outcome,currentValidationReceiptDigest}',
                 v_item.validation ->> 'validationOperationId')
             is distinct from ('caught_up', 'billing_catch_up_fence',
-                v_item.validation ->> 'currentValidationReceiptRef', v_item.validation ->> 'currentValidationReceiptDigest',
+                v_item.validation ->> 'currentValidationReceiptRef',
+                v_item.validation ->> 'currentValidationReceiptDigest',
                 v_item.work ->> 'billingCatchUpValidationOperationId') then
             raise exception using errcode = 'OW003', message = 'the receipt must belong to this work item';
         end if;

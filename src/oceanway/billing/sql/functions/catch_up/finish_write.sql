@@ -1,6 +1,6 @@
--- Purpose: stores what became of a work; the caller has checked that the work may end so.
+-- Purpose: stores the finish record of a work item. The caller has validated the outcome.
 -- Locks: the primary key.
--- Errors: 23505 the work has a Finish, which the caller's lock and comparison prevent.
+-- Errors: 23505 the work item is already finished, which the caller's lock and checks prevent.
 create or replace function billing.catch_up_finish_write(p_finish bytea)
 returns void
 language plpgsql

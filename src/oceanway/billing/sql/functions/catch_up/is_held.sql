@@ -1,5 +1,5 @@
--- Purpose: locks the fence of a leased work and says whether the lease, the work and the revision are still the latest and
---   the watermark is still the work's target (CAT-20, REF-09).
+-- Purpose: locks the fence of a leased work item. Returns whether the lease, work item and revision are current and the
+--   watermark is still the work item's target (CAT-20, REF-09).
 -- Locks: the watermark of the dimension, then its catch-up fence.
 -- Errors: none.
 create or replace function billing.catch_up_is_held(p_work_ref text, p_fencing_token bigint, p_expected_revision bigint)

@@ -1,11 +1,11 @@
--- Purpose: locks the dimensions of some works, named by their Finishes.
+-- Purpose: locks the dimensions of the work items that these finish records refer to.
 -- Locks: the watermarks in order, then the catch-up fences in order.
 -- Errors: none.
 create or replace function billing.catch_up_lock(p_finishes bytea[])
 returns void
 language plpgsql
 set search_path = pg_catalog, pg_temp
-set plan_cache_mode = force_generic_plan  -- one plan, not a new one for each call
+set plan_cache_mode = force_generic_plan  -- avoids replanning on every call
 as $$
 declare
     v_dimensions constant text[] := array(

@@ -1,9 +1,10 @@
--- Purpose: opens the catch-up of every dimension of a reservation, as part of its finalization (TX-10, CAT-08, AMB-28): a
---   state at revision 0 and a pending work each, also for dimensions that only the watermarks know. `p_dimension_states`:
---   {settlementDimensionId, runStepId, executionAttemptId, chargeDimensionKey, settledAmount, lastEvaluatedInput}.
+-- Purpose: starts catch-up for every dimension of a reservation during its finalization (TX-10, CAT-08, AMB-28). Each
+--   dimension, including one that has only a watermark, gets a state at revision 0 and a pending work item. Elements of
+--   `p_dimension_states` are {settlementDimensionId, runStepId, executionAttemptId, chargeDimensionKey, settledAmount,
+--   lastEvaluatedInput}.
 -- Locks: the catch-up fences and states in order; the caller holds the finalization fence and the watermarks.
--- Errors: OW002 the reservation is not finalized, or a work's target is not the watermark of its dimension; OW009 a dimension
---   has no work or no state; those of catch_up_schedule.
+-- Errors: OW002 the reservation is not finalized, or a work item's target is not the watermark of its dimension; OW009
+--   a dimension has no work item or no state; those of catch_up_schedule.
 create or replace function billing.catch_up_open_v1(p_reservation text, p_works bytea[], p_dimension_states jsonb)
 returns void
 language plpgsql
@@ -16,13 +17,15 @@ begin
     for v_item in
         select d.item ->> 'settlementDimensionId' as dimension, d.item, w.document, w.target, i.settlement_dimension_id,
             case when i.settlement_dimension_id is not null then billing.settlement_quint(i) end as watermark,
-            (select c.fence_revision from billing.catch_up_fence as c  -- no join, which would read the whole table
+            (select c.fence_revision from billing.catch_up_fence as c  -- a join would scan the table
              where c.settlement_dimension_id = d.item ->> 'settlementDimensionId') as fence_revision
         from jsonb_array_elements(p_dimension_states) as d (item)
         full join (
-            select u.document, u.body ->> 'settlementDimensionId' as dimension, u.body #> '{basis,targetInput}' as target
+            select u.document, u.body ->> 'settlementDimensionId' as dimension,
+                u.body #> '{basis,targetInput}' as target
             -- offset 0: the document is parsed once, not for each use
-            from (select x.document, convert_from(x.document, 'UTF8')::jsonb as body from unnest(p_works) as x (document) offset 0) as u
+            from (select x.document, convert_from(x.document, 'UTF8')::jsonb as body from unnest(p_works)
+                as x (document) offset 0) as u
         ) as w on w.dimension = d.item ->> 'settlementDimensionId'
         full join (select n.* from billing.settlement_inbox as n where n.billing_reservation_id = p_reservation) as i
             on i.settlement_dimension_id = d.item ->> 'settlementDimensionId'

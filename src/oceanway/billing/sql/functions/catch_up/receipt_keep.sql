@@ -1,4 +1,4 @@
--- Purpose: keeps metering's receipt that an input is current, once for its operation (REF-48).
+-- Purpose: stores metering's receipt that an input is current, once per operation (REF-48).
 -- Locks: the primary key.
 -- Errors: OW001 the operation has another receipt; OW003 the receipt is for another input.
 create or replace function billing.catch_up_receipt_keep(p_receipt bytea, p_dimension text, p_input jsonb)

@@ -1,7 +1,7 @@
--- Purpose: gives works back without an end, each after its own growing pause, and keeps the reason (AMB-45).
+-- Purpose: releases unfinished work items for a retry with backoff, and stores the reason (AMB-45).
 -- Locks: the catch-up fences, in order.
--- Errors: none; a work whose lease is lost is left alone.
--- Returns: how many were given back.
+-- Errors: none; lost leases are skipped.
+-- Returns: how many were released.
 create or replace function billing.catch_up_retry_v2(
     p_work_refs text[], p_fencing_tokens bigint[], p_base interval, p_max interval, p_reasons text[]
 )

@@ -1,8 +1,8 @@
--- Purpose: makes the next generation of a dimension's catch-up: the fence is created or reopened, and the work before it is
---   superseded, with a Finish if it was started (CAT-05, AMB-46). The same work again changes nothing.
+-- Purpose: schedules the next generation of a dimension's catch-up. Creates or reopens the fence and supersedes the
+--   previous work item, with a finish record if it was started (CAT-05, AMB-46). Idempotent.
 -- Locks: the catch-up fence.
--- Errors: OW001 the generation has another work; OW002 the fence moved on; OW003 the work is not the next one of the fence;
---   OW009 the Finish of the superseded work is missing.
+-- Errors: OW001 the generation has another work item; OW002 the fence has changed; OW003 the work item is not the next
+--   one of the fence; OW009 the finish record of the superseded work item is missing.
 create or replace function billing.catch_up_schedule(p_work bytea, p_expected_revision bigint, p_superseded bytea)
 returns void
 language plpgsql

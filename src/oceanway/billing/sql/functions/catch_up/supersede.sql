@@ -1,12 +1,12 @@
--- Purpose: ends a work that a newer generation replaces: what was started and not finished gets its only Finish,
---   `superseded`; what nobody started has nothing to finish.
--- Locks: the primary key of the Finish; the caller holds the fence.
--- Errors: OW009 the Finish of the superseded work is missing.
+-- Purpose: ends a work item that a newer generation replaces. One that was started and not finished gets the finish
+--   record `superseded`; one that was never started gets none.
+-- Locks: the primary key of the finish record; the caller holds the fence.
+-- Errors: OW009 the finish record of the superseded work item is missing.
 create or replace function billing.catch_up_supersede(p_work_ref text, p_generation bigint, p_superseded bytea)
 returns void
 language plpgsql
 set search_path = pg_catalog, pg_temp
-set plan_cache_mode = force_generic_plan  -- one plan, not a new one for each call
+set plan_cache_mode = force_generic_plan  -- avoids replanning on every call
 as $$
 declare
     v_finish constant jsonb := convert_from(p_superseded, 'UTF8')::jsonb;

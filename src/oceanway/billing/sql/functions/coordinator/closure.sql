@@ -1,7 +1,7 @@
--- Purpose: applies the only closure event of a run (TX-22, FIN-02): closure watermark with the receipt that is committed in
---   this transaction, and the next generation.
+-- Purpose: applies the single closure event of a run (TX-22, FIN-02): sets the closure watermark, stores the receipt
+--   that this transaction commits, and schedules the next generation.
 -- Locks: the fence, which the caller has locked.
--- Errors: OW002 the fence moved on; OW003 as `finalization_fence_schedule_v1`; OW005 a closure event was applied.
+-- Errors: OW002 the fence has changed; OW003 as `finalization_fence_schedule_v1`; OW005 a closure event was applied.
 create or replace function billing.coordinator_closure(
     p_expected_revision bigint, p_trigger bytea, p_work bytea, p_superseded bytea, p_receipt jsonb
 )
@@ -12,7 +12,8 @@ as $$
 declare
     v_trigger constant jsonb := convert_from(p_trigger, 'UTF8')::jsonb;
 begin
-    if not coalesce(v_trigger #>> '{closureWatermark,state}' = 'applied' and jsonb_typeof(p_receipt) = 'object', false) then
+    if not coalesce(v_trigger #>> '{closureWatermark,state}' = 'applied'
+        and jsonb_typeof(p_receipt) = 'object', false) then
         raise exception using errcode = 'OW003',
             message = 'a closure watermark in the trigger and a receipt are required';
     end if;

@@ -1,5 +1,5 @@
--- Purpose: applies the closure events of a transaction (TX-22); see `coordinator_closure`. An empty superseded Finish stands
---   for none.
+-- Purpose: applies a batch of closure events (TX-22); see `coordinator_closure`. An empty element of `p_superseded`
+--   means none.
 -- Locks: the fences, which the caller has locked.
 -- Errors: those of coordinator_closure; OW003 arrays of different lengths.
 create or replace function billing.coordinator_closure_v1(
@@ -17,7 +17,7 @@ begin
             message = 'each closure must have a revision, trigger, work item and receipt';
     end if;
     for i in 1..cardinality(p_triggers) loop
-        perform billing.coordinator_closure(p_expected_revisions[i], p_triggers[i], p_works[i], nullif(p_superseded[i], ''),
-            p_receipts -> (i - 1));
+        perform billing.coordinator_closure(p_expected_revisions[i], p_triggers[i], p_works[i],
+            nullif(p_superseded[i], ''), p_receipts -> (i - 1));
     end loop;
 end $$;

@@ -1,5 +1,5 @@
--- Purpose: locks the fence that a coordinator event is about and returns its state, with the stored resolution that the event
---   names, if it names one (FIN-02, FIN-09).
+-- Purpose: locks the fence of a coordinator event and returns its state, with the stored resolution if the event refers
+--   to one (FIN-02, FIN-09).
 -- Locks: as `finalization_fence_lock_v1`.
 -- Errors: none; no row when the reservation is not bound yet (FIN-13).
 create or replace function billing.coordinator_lock_v1(p_reservation text, p_resolution_operation_id text)

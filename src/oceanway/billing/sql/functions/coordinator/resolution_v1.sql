@@ -1,8 +1,8 @@
--- Purpose: applies the resolution of the case that the fence is in (TX-23, FIN-10): resolution watermark, and the next
---   generation with every watermark that accumulated meanwhile; the fence leaves the case.
+-- Purpose: applies the resolution of the fence's current case (TX-23, FIN-10): sets the resolution watermark and
+--   schedules the next generation with all watermarks received since. This ends the fence's reconciliation.
 -- Locks: the fence, which the caller has locked.
--- Errors: OW002 the fence moved on or is not in this case; OW003 as `finalization_fence_schedule_v1`; OW004 no such
---   resolution was applied.
+-- Errors: OW002 the fence has changed or has a different current case; OW003 as `finalization_fence_schedule_v1`; OW004
+--   no such resolution was applied.
 create or replace function billing.coordinator_resolution_v1(p_expected_revision bigint, p_trigger bytea, p_work bytea)
 returns void
 language plpgsql

@@ -1,9 +1,9 @@
--- Purpose: moves a dimension to its next revision: every fact that changes its money goes through here, so that the chain of
---   causes has no gap and the books balance (CASE-31, AMB-29). Booked at once: `p_booked` to the account's debit, the exposure
---   to its new amount; what an open exposure gives up returns to what was released.
+-- Purpose: advances a dimension to its next revision. Every fact that changes its amounts calls this, so the causation
+--   chain has no gap and the ledger balances (CASE-31, AMB-29). Debits `p_booked` from the account and sets the
+--   exposure to `p_exposure`. A decrease of an open exposure is added to the released amount.
 -- Locks: the state, the reservation, the account.
--- Errors: OW002 the revision, the cause or the amounts before are no longer current; OW008 what the account covers is not what
---   was decided: `p_covers` true demands that it covers `p_claim`, false that it does not, null does not ask.
+-- Errors: OW002 the revision, cause or previous amounts are stale; OW008 the account's coverage changed since the
+--   decision: with `p_covers` true the balance must cover `p_claim`, with false it must not, and null skips the check.
 create or replace function billing.dimension_advance(
     p_dimension text, p_from_revision bigint, p_cause uuid, p_event uuid, p_kind text, p_fact_ref text,
     p_booked numeric, p_waived numeric, p_exposure numeric, p_case_ref text, p_covers boolean, p_claim numeric

@@ -1,4 +1,4 @@
--- Purpose: the state of a dimension as a decision reads it, amounts as decimal texts.
+-- Purpose: returns the state of a dimension as a document, with amounts as decimal text.
 -- Locks: none.
 -- Errors: none.
 create or replace function billing.dimension_document(p_state billing.dimension_state)
@@ -6,7 +6,7 @@ returns jsonb
 language sql
 stable
 set search_path = pg_catalog, pg_temp
-set plan_cache_mode = force_generic_plan  -- one plan, not a new one for each call
+set plan_cache_mode = force_generic_plan  -- avoids replanning on every call
 as $$
     select jsonb_build_object(
         'settlementDimensionId', (p_state).settlement_dimension_id, 'stateRevision', (p_state).state_revision,

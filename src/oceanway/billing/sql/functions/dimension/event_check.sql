@@ -1,7 +1,7 @@
--- Purpose: requires that an event says what its fact says: the complete economic identity, the revision it made, and the cause
---   (CASE-28, CASE-31), and where a prefix is given the fact's quad.
+-- Purpose: checks that an event matches its fact: the complete economic identity, the resulting revision and the cause
+--   (CASE-28, CASE-31), and the fact's quad if a prefix is given.
 -- Locks: none.
--- Errors: OW003 it does not.
+-- Errors: OW003 a mismatch.
 create or replace function billing.dimension_event_check(p_envelope bytea, p_fact jsonb, p_prefix text)
 returns void
 language plpgsql

@@ -1,5 +1,5 @@
--- Purpose: opens the state of a dimension at revision 0, caused by the finalization (REF-50). A dimension that has a state
---   keeps it.
+-- Purpose: creates the state of a dimension at revision 0, with the finalization as its cause (REF-50). An existing
+--   state is not changed.
 -- Locks: the primary key.
 -- Errors: OW002 the reservation is not finalized.
 create or replace function billing.dimension_open(

@@ -1,8 +1,8 @@
--- Purpose: says which event an owner fact has; the caller writes both ids and appends the event in this transaction
---   (AMB-41, NEG-50).
+-- Purpose: links a fact to its event. The caller stores both IDs and appends the event in this transaction (AMB-41,
+--   NEG-50).
 -- Locks: the primary key of the pair.
 -- Errors: OW001 the fact has an event of this type; OW003 the envelope is of another type.
--- Returns: the event's id.
+-- Returns: the event ID.
 create or replace function billing.event_bind(p_envelope bytea, p_event_type text, p_source_fact_key text)
 returns uuid
 language plpgsql

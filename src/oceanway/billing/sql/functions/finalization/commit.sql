@@ -1,10 +1,11 @@
--- Purpose: finalizes a reservation (TX-10, FIN-05, AMB-28): decision, fact, every booking, the states and catch-up fences of
---   all dimensions with their works, the Finish and the end of the fence; the caller appends the event.
--- Locks: the fence; the settlement watermarks in order; the catch-up fences and dimension states in order; the reservation;
---   the account.
--- Errors: OW001 the fact or the decision has an event or exists with other content; OW002 lease, revision or an input is no
---   longer current; OW003 documents that do not belong together; OW009 no closure event or no coordinator receipt.
--- Returns: the stored fact where it was there before, and nothing was written; null otherwise.
+-- Purpose: finalizes a reservation (TX-10, FIN-05, AMB-28). Writes the decision, the fact, the ledger entries, the
+--   state, catch-up fence and work item of each dimension, and the finish record, and marks the fence finalized. The
+--   caller appends the event.
+-- Locks: the fence; the settlement watermarks in order; the catch-up fences and dimension states in order; the
+--   reservation; the account.
+-- Errors: OW001 the fact or the decision has an event or exists with different content; OW002 lease, revision or an
+--   input is no longer current; OW003 inconsistent documents; OW009 no closure event or no coordinator receipt.
+-- Returns: the stored fact if it already existed, in which case nothing is written; otherwise null.
 create or replace function billing.finalization_commit(
     p_decision bytea, p_fact bytea, p_finish bytea, p_envelope bytea, p_fencing_token bigint,
     p_catch_up_works bytea[], p_dimension_states jsonb
@@ -36,7 +37,8 @@ begin
     end if;
     if not v_fact @> (v_fence.coordinator_receipt || jsonb_build_object(
             'closureEventId', v_fence.closure_watermark -> 'closureEventId',
-            'closureEventEnvelopeDigestAlgorithmVersion', v_fence.closure_watermark -> 'eventEnvelopeDigestAlgorithmVersion',
+            'closureEventEnvelopeDigestAlgorithmVersion',
+                v_fence.closure_watermark -> 'eventEnvelopeDigestAlgorithmVersion',
             'closureEventEnvelopeSha256', v_fence.closure_watermark -> 'eventEnvelopeSha256',
             'billingFinalizationFenceId', v_fence.billing_finalization_fence_id,
             'billingReservationId', v_fence.billing_reservation_id,

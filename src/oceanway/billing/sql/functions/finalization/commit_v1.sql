@@ -1,8 +1,9 @@
--- Purpose: finalizes reservations, all or none, and appends their events together (TX-10); see finalization_commit. Of the
---   catch-up works each reservation has so many as `p_catch_up_counts` says, one after the other; of `p_dimension_states` one
---   element, its states. The same fact again changes nothing.
+-- Purpose: finalizes reservations atomically and appends their events (TX-10); see finalization_commit.
+--   `p_catch_up_works` is flattened, and `p_catch_up_counts` has the number of items per reservation.
+--   `p_dimension_states` has one element per reservation. Idempotent.
 -- Locks: those of finalization_commit for each reservation in the order given; the delivery set, shared.
--- Errors: those of finalization_commit; OW003 arrays of different lengths; what `seapost.outbox_append_prepared_v1` raises.
+-- Errors: those of finalization_commit; OW003 arrays of different lengths; those of
+--   `seapost.outbox_append_prepared_v1`.
 -- Returns: the stored facts in the order given.
 create or replace function billing.finalization_commit_v1(
     p_decisions bytea[], p_facts bytea[], p_finishes bytea[], p_envelopes bytea[], p_fencing_tokens bigint[],
@@ -14,7 +15,7 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
 declare
-    v_works integer := 0;  -- catch-up works of the reservations so far
+    v_works integer := 0;  -- offset into p_catch_up_works
     v_first bytea;
     v_stored bytea[] := '{}';
     v_new bytea[] := '{}';

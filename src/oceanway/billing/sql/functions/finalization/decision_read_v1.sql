@@ -1,5 +1,5 @@
--- Purpose: the stored decisions for references, in order, each with the identity of the case it requested; nulls where there
---   is none (CASE-06).
+-- Purpose: the stored decisions for references, in order, each with the identity of the case it requested; nulls where
+--   there is none (CASE-06).
 -- Locks: none.
 -- Errors: none.
 create or replace function billing.finalization_decision_read_v1(p_decision_refs text[])

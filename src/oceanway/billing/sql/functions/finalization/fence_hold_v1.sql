@@ -1,5 +1,5 @@
--- Purpose: locks the finalization of several reservations in one order, before any of them is decided on in this
---   transaction (AMB-28).
+-- Purpose: locks the fences of several reservations in a fixed order, before this transaction processes any of them
+--   (AMB-28).
 -- Locks: the fences in order, then the settlement watermarks of their reservations in order.
 -- Errors: none.
 create or replace function billing.finalization_fence_hold_v1(p_reservations text[])
@@ -7,7 +7,7 @@ returns void
 language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
-set plan_cache_mode = force_generic_plan  -- one plan, not a new one for each call
+set plan_cache_mode = force_generic_plan  -- avoids replanning on every call
 as $$
 begin
     perform from billing.finalization_fence as f

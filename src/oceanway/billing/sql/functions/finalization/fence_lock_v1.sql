@@ -1,5 +1,5 @@
--- Purpose: locks the finalization of reservations and returns their states, so that the caller can decide on them in
---   this transaction (FIN-02, CAT-02, AMB-28). A reservation that is not bound yet has no row.
+-- Purpose: locks the fences of reservations and returns their states, for a decision in this transaction (FIN-02,
+--   CAT-02, AMB-28). A reservation that is not bound yet has no row.
 -- Locks: the fences in order, then the settlement watermarks of their reservations in order.
 -- Errors: none.
 create or replace function billing.finalization_fence_lock_v1(p_reservations text[])
@@ -7,7 +7,7 @@ returns table (billing_reservation_id text, state jsonb)
 language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
-set plan_cache_mode = force_generic_plan  -- one plan, not a new one for each call
+set plan_cache_mode = force_generic_plan  -- avoids replanning on every call
 as $$
 begin
     perform billing.finalization_fence_hold_v1(p_reservations);

@@ -1,9 +1,9 @@
--- Purpose: makes the next generation of a finalization: the fence's revision and generation advance, the trigger freezes
---   every watermark so far, and the work before it is superseded (FIN-02, CAT-03, AMB-46). What was started and not
---   finished gets the Finish `superseded`; what nobody started has nothing to finish.
+-- Purpose: schedules the next generation of a finalization: advances the fence's revision and generation, stores a
+--   trigger with a snapshot of all watermarks, and supersedes the previous work item (FIN-02, CAT-03, AMB-46). A work
+--   item that was started and not finished gets the finish record `superseded`; one that was never started gets none.
 -- Locks: the fence, which the caller has locked before the settlement watermarks.
--- Errors: OW002 the fence moved on, is finalized, or is in a case that no resolution has ended; OW003 documents that do not
---   belong to the fence or to each other; OW009 the Finish of the superseded work is missing.
+-- Errors: OW002 the fence has changed, is finalized, or has an unresolved case; OW003 the documents do not match the
+--   fence or each other; OW009 the finish record of the superseded work item is missing.
 create or replace function billing.finalization_fence_schedule_v1(
     p_expected_revision bigint, p_trigger bytea, p_work bytea, p_superseded bytea
 )

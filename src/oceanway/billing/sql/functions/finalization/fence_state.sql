@@ -1,4 +1,4 @@
--- Purpose: everything that decides about a fence, as one document; the caller holds its lock.
+-- Purpose: returns the complete state of a fence as one document. The caller holds its lock.
 -- Locks: none of its own.
 -- Errors: none; null when there is no such reservation.
 create or replace function billing.finalization_fence_state(p_reservation text)

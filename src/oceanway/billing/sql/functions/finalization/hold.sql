@@ -1,7 +1,9 @@
--- Purpose: locks the fence of a leased work and requires that the lease and the revision are still current.
+-- Purpose: locks the fence of a leased work item and requires that the lease and the revision are still current.
 -- Locks: the fence.
--- Errors: OW002 the lease, the work or the revision is no longer current.
-create or replace function billing.finalization_hold(p_work_ref text, p_fencing_token bigint, p_expected_revision bigint)
+-- Errors: OW002 the lease, the work item or the revision is no longer current.
+create or replace function billing.finalization_hold(
+    p_work_ref text, p_fencing_token bigint, p_expected_revision bigint
+)
 returns billing.finalization_fence
 language plpgsql
 set search_path = pg_catalog, pg_temp

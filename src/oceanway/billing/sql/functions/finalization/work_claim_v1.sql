@@ -1,6 +1,6 @@
--- Purpose: leases the latest works of fences that are due, longest waiting first, with one Start each (AMB-45). An expired
---   lease is claimed anew with the next attempt number.
--- Locks: the fences claimed; those that others hold are skipped.
+-- Purpose: leases the latest work items of due fences, oldest first, and writes a start record for each (AMB-45). An
+--   expired lease is claimed again with the next attempt number.
+-- Locks: the fences claimed; locked ones are skipped.
 -- Errors: OW003 a limit or a lease that is not positive.
 create or replace function billing.finalization_work_claim_v1(p_owner text, p_limit integer, p_lease interval)
 returns table (

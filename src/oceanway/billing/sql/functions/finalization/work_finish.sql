@@ -1,10 +1,10 @@
--- Purpose: ends a work that cannot go on yet: the closure event or a settlement input has not arrived (TX-24, FIN-03,
---   AMB-34). Nothing but the Finish and the fence's state is written; the event that is missing makes the next generation.
---   The same Finish again returns the first one.
+-- Purpose: finishes a work item that must wait for the closure event or a settlement input (TX-24, FIN-03, AMB-34).
+--   Writes only the finish record and the fence's state; the missing event will schedule the next generation.
+--   Idempotent.
 -- Locks: the fence.
--- Errors: OW002 the lease, the work or the revision is no longer current; OW003 another outcome, or one that the trigger
---   contradicts.
--- Returns: the stored Finish.
+-- Errors: OW002 the lease, the work item or the revision is no longer current; OW003 another outcome, or one that the
+--   trigger contradicts.
+-- Returns: the stored finish record.
 create or replace function billing.finalization_work_finish(
     p_finish bytea, p_fencing_token bigint, p_expected_revision bigint
 )

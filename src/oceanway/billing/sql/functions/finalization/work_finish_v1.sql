@@ -1,7 +1,7 @@
--- Purpose: ends works that cannot go on yet, all or none (TX-24); see finalization_work_finish.
+-- Purpose: atomically finishes work items that must wait for an event (TX-24); see finalization_work_finish.
 -- Locks: the fences in the order given.
 -- Errors: those of finalization_work_finish; OW003 arrays of different lengths.
--- Returns: the stored Finishes in the order given.
+-- Returns: the stored finish records in the order given.
 create or replace function billing.finalization_work_finish_v1(
     p_finishes bytea[], p_fencing_tokens bigint[], p_expected_revisions bigint[]
 )

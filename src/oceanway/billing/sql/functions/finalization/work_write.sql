@@ -1,7 +1,7 @@
--- Purpose: stores a trigger and the work that it orders; the caller has decided that they are the next generation.
+-- Purpose: stores a trigger and its work item. The caller has checked that they are the next generation.
 -- Locks: the primary keys.
--- Errors: 23505 the generation has a work, which the caller's comparison of revisions prevents; OW003 the work
---   does not belong to the trigger.
+-- Errors: 23505 the generation has a work item, which the caller's comparison of revisions prevents; OW003 the work
+--   item does not belong to the trigger.
 create or replace function billing.finalization_work_write(p_trigger bytea, p_work bytea)
 returns void
 language plpgsql

@@ -1,10 +1,10 @@
--- Purpose: closes an open exposure by hand (TX-12, APP-11): consumes the grant; the result, the closed exposure, every booking,
---   the audit and both events. The same operation with the same content returns the first result, without another look at the
---   grant.
+-- Purpose: applies an operator's command that closes an open exposure (TX-12, APP-11). Consumes the grant and writes
+--   the result, the closed exposure, the ledger entries, the audit record and both events. Repeating the operation with
+--   the same content returns the first result without checking the grant again.
 -- Locks: the state of the dimension, the reservation, the account; the primary key of the grant.
--- Errors: OW001 the operation was carried out with other content; OW002 the dimension or its exposure has moved on; OW003
---   documents that do not belong together; OW004 there is no such dimension; OW007 the grant was consumed by another command;
---   OW009 an event is missing.
+-- Errors: OW001 the operation was applied with different content; OW002 the dimension or its exposure has changed;
+--   OW003 inconsistent documents; OW004 no such dimension; OW007 the grant was consumed by another command; OW009 an
+--   event is missing.
 -- Returns: the stored result.
 create or replace function billing.late_command_commit_v1(p_result bytea, p_exposure bytea, p_envelopes bytea[])
 returns bytea
@@ -52,7 +52,8 @@ begin
     if cardinality(p_envelopes) <> 2 then
         raise exception using errcode = 'OW009', message = 'a command must have a result event and a case event';
     end if;
-    insert into billing.grant_consumed (grant_jti, operation_id, action) values (v_fact ->> 'grantJti', v_operation, v_action)
+    insert into billing.grant_consumed (grant_jti, operation_id, action)
+    values (v_fact ->> 'grantJti', v_operation, v_action)
     on conflict (grant_jti) do nothing;
     if not found then
         raise exception using errcode = 'OW007', message = 'the grant was consumed by another command';
@@ -68,7 +69,8 @@ begin
     insert into billing.late_command_result (late_settlement_command_result_ref, operation_id, settlement_dimension_id,
         case_ref, action, amount, from_revision, to_revision, grant_jti, actor_workforce_principal_id,
         result_committed_event_id, case_resolution_event_id, digest, document, exposure)
-    values (v_ref, v_operation, v_dimension, v_fact ->> 'caseRef', v_action, v_state.exposure_amount, v_from, v_from + 1,
+    values (v_ref, v_operation, v_dimension, v_fact ->> 'caseRef', v_action, v_state.exposure_amount, v_from,
+        v_from + 1,
         v_fact ->> 'grantJti', v_fact ->> 'actorWorkforcePrincipalId', v_event, v_second_event, v_digest, p_result,
         p_exposure);
     insert into billing.audit_record (actor, action, subject_ref, object_digest)

@@ -1,5 +1,5 @@
--- Purpose: what a late command starts from (CASE-20): what the same operation came to before; the dimension of the case with
---   its money, whose it is and what it means.
+-- Purpose: returns the inputs of a late command (CASE-20): the case's subject, its dimension with amounts and economic
+--   identity, and the stored result of the same operation, if any.
 -- Locks: none.
 -- Errors: none; one row of nulls for an unknown case.
 create or replace function billing.late_command_read_v1(p_case_ref text, p_operation text)

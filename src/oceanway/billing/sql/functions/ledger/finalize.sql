@@ -1,5 +1,6 @@
--- Purpose: books a finalization in full: what each dimension costs, and the rest of the reservation back to the account;
---   the rest is negative when the costs exceed the reservation, and the account pays the overshoot.
+-- Purpose: posts a finalization to the ledger: settles the cost of each dimension and releases the rest of the
+--   reservation to the account. If the costs exceed the reservation, the release is negative and the account pays the
+--   difference.
 -- Locks: the reservation, then the account; the caller holds the fence.
 -- Errors: OW002 the reservation is finalized already; OW003 the fact's amounts are not those of the reservation.
 create or replace function billing.ledger_finalize(p_fact jsonb)

@@ -1,5 +1,5 @@
--- Purpose: enables the producer of reconciliation cases together with the whole command chain, or disables it (CASE-24,
---   CASE-25, REF-43). A case that is open keeps its way out: the commands are not gated.
+-- Purpose: enables or disables the creation of reconciliation cases; enabling requires the whole command chain
+--   (CASE-24, CASE-25, REF-43). Commands are not gated, so open cases can always be resolved.
 -- Locks: the gate.
 -- Errors: OW006 a part of the command chain is missing.
 create or replace function billing.reconciliation_gate_set_v1(p_enabled boolean, p_command_chain text[], p_actor text)

@@ -1,4 +1,4 @@
--- Purpose: whether the producer of reconciliation cases is enabled, and by which parts of the command chain (REF-43).
+-- Purpose: returns whether case creation is enabled, and the registered parts of the command chain (REF-43).
 -- Locks: none.
 -- Errors: none.
 create or replace function billing.reconciliation_gate_v1()

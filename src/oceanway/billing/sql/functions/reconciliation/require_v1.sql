@@ -1,8 +1,9 @@
--- Purpose: a finalization that meets a conflict enters a case (TX-26, CASE-04): decision, Finish, the identity that
---   operations reserved for this generation, the fence, the audit and the event. The same decision again returns the first one.
+-- Purpose: opens a case for a finalization that found a conflict (TX-26, CASE-04). Writes the decision, the finish
+--   record, the case identity that operations reserved for this generation, the fence, the audit record and the event.
+--   Idempotent.
 -- Locks: the gate, shared; the fence.
--- Errors: OW001 the decision has an event; OW002 lease or revision is no longer current, or the generation is not the next;
---   OW003 documents that do not belong together; OW006 the producer is not enabled (CASE-25).
+-- Errors: OW001 the decision has an event; OW002 lease or revision is no longer current, or the generation is not the
+--   next; OW003 inconsistent documents; OW006 the producer is not enabled (CASE-25).
 -- Returns: the stored decision.
 create or replace function billing.reconciliation_require_v1(
     p_decision bytea, p_identity bytea, p_finish bytea, p_envelope bytea, p_fencing_token bigint,
@@ -43,10 +44,11 @@ begin
         or not v_payload @> jsonb_build_object('billingFinalizationDecisionRef', v_decision_ref,
             'billingFinalizationDecisionDigest', v_decision -> 'billingFinalizationDecisionDigest',
             'finalizationCaseIdentityReservationRef', v_identity -> 'finalizationCaseIdentityReservationRef')
-        or (v_identity ->> 'billingFinalizationFenceId', v_decision #>> '{outcome,state}', v_finish #>> '{outcome,state}',
+        or (v_identity ->> 'billingFinalizationFenceId', v_decision #>> '{outcome,state}',
+            v_finish #>> '{outcome,state}',
             v_finish -> 'billingFinalizationWorkRef', v_finish #>> '{outcome,billingFinalizationDecisionRef}')
-           is distinct from (v_fence.billing_finalization_fence_id, 'reconciliation_required', 'reconciliation_required',
-            v_decision -> 'billingFinalizationWorkRef', v_decision_ref) then
+           is distinct from (v_fence.billing_finalization_fence_id, 'reconciliation_required',
+            'reconciliation_required', v_decision -> 'billingFinalizationWorkRef', v_decision_ref) then
         raise exception using errcode = 'OW003',
             message = 'the decision, identity, finish record and event must match this fence';
     end if;
@@ -54,13 +56,15 @@ begin
         billing_finalization_fence_id, outcome, digest, document)
     values (v_decision_ref, v_fence.active_work_ref, v_fence.billing_finalization_fence_id, 'reconciliation_required',
         v_decision ->> 'billingFinalizationDecisionDigest', p_decision);
-    insert into billing.reconciliation (billing_finalization_fence_id, reconciliation_generation, reconciliation_case_ref,
+    insert into billing.reconciliation
+        (billing_finalization_fence_id, reconciliation_generation, reconciliation_case_ref,
         finalization_case_identity_reservation_ref, finalization_case_identity_reservation_digest,
         billing_finalization_decision_ref, entered_at_fence_revision, case_requested_event_id, case_identity)
     values (v_fence.billing_finalization_fence_id, v_generation, v_identity ->> 'reconciliationCaseRef',
         v_identity ->> 'finalizationCaseIdentityReservationRef',
         v_identity ->> 'finalizationCaseIdentityReservationDigest', v_decision_ref, v_fence.fence_revision + 1,
-        billing.event_bind(p_envelope, 'billing.finalization-reconciliation.case-requested@1', v_decision_ref), p_identity);
+        billing.event_bind(p_envelope, 'billing.finalization-reconciliation.case-requested@1', v_decision_ref),
+        p_identity);
     perform seapost.outbox_append_prepared_v1(array[p_envelope]);
     perform billing.finalization_finish_write(p_finish);
     update billing.finalization_fence as f

@@ -1,9 +1,9 @@
--- Purpose: applies the resolution of one case (TX-27, CASE-15, CASE-21): consumes the grant, and writes the fact, the audit
---   and the event. Nothing of the finalization is decided here. The same operation with the same content returns the first
---   fact, without another look at the grant.
+-- Purpose: applies the resolution of one case (TX-27, CASE-15, CASE-21): consumes the grant and writes the fact, the
+--   audit record and the event. It does not finalize. Repeating the operation with the same content returns the first
+--   fact without checking the grant again.
 -- Locks: the fence; the primary key of the grant.
--- Errors: OW001 the operation was applied with other content; OW002 the case is not the one the fence is in; OW003 documents
---   that do not belong together; OW004 there is no such case; OW007 the grant was consumed by another command.
+-- Errors: OW001 the operation was applied with different content; OW002 this is not the fence's current case; OW003
+--   inconsistent documents; OW004 there is no such case; OW007 the grant was consumed by another command.
 -- Returns: the stored fact.
 create or replace function billing.resolution_apply_v1(p_fact bytea, p_envelope bytea)
 returns bytea

@@ -1,11 +1,11 @@
--- Purpose: the one transaction of a settlement input event (TX-28): the watermark, and what makes it durable. `p_input` is the
---   event's payload; `p_mode` says what follows:
---   unbound: the watermark alone, there is no reservation yet (CAT-07); held: the watermark alone, the finalization is in a
---   case (CAT-04); finalization: the next generation of the finalization (CAT-03); catch_up: the next generation of the
---   dimension's catch-up (CAT-05). An input that is the watermark already is not moved again (AMB-07).
--- Locks: what settlement_lock holds.
--- Errors: OW001 the watermark is another input of this state version; OW002 the watermark, a revision or the phase has moved
---   on; OW003 an unknown mode; those of finalization_fence_schedule_v1 and catch_up_schedule.
+-- Purpose: applies one settlement input event (TX-28): advances the watermark and schedules the resulting work.
+--   `p_input` is the event's payload. Modes: `unbound`, watermark only, as there is no reservation yet (CAT-07);
+--   `held`, watermark only, as the finalization has an open case (CAT-04); `finalization`, schedule the next generation
+--   of the finalization (CAT-03); `catch_up`, schedule the next generation of the dimension's catch-up (CAT-05). An
+--   input equal to the watermark does not move it (AMB-07).
+-- Locks: those of settlement_lock.
+-- Errors: OW001 the watermark has a different input at this state version; OW002 the watermark, a revision or the phase
+--   has changed; OW003 an unknown mode; those of finalization_fence_schedule_v1 and catch_up_schedule.
 create or replace function billing.settlement_advance(
     p_input jsonb, p_expected_inbox_revision bigint, p_mode text, p_expected_revision bigint,
     p_trigger bytea, p_work bytea, p_superseded bytea

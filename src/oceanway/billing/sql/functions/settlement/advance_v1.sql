@@ -1,6 +1,6 @@
--- Purpose: writes what the settlement input events of a transaction change, besides their receipts (TX-28); see
---   `settlement_advance`. `p_inputs` holds their payloads; an empty document stands for none.
--- Locks: what settlement_lock_v1 holds.
+-- Purpose: applies a batch of settlement input events, without writing their receipts (TX-28); see
+--   `settlement_advance`. `p_inputs` holds their payloads; an empty document means none.
+-- Locks: those of settlement_lock_v1.
 -- Errors: those of settlement_advance; OW003 arrays of different lengths.
 create or replace function billing.settlement_advance_v1(
     p_inputs jsonb, p_expected_inbox_revisions bigint[], p_modes text[], p_expected_revisions bigint[],
@@ -13,7 +13,8 @@ set search_path = pg_catalog, pg_temp
 as $$
 begin
     if jsonb_array_length(p_inputs) <> any (array[cardinality(p_expected_inbox_revisions), cardinality(p_modes),
-        cardinality(p_expected_revisions), cardinality(p_triggers), cardinality(p_works), cardinality(p_superseded)]) then
+        cardinality(p_expected_revisions), cardinality(p_triggers), cardinality(p_works),
+        cardinality(p_superseded)]) then
         raise exception using errcode = 'OW003',
             message = 'the input, revision, mode and document arrays must have equal lengths';
     end if;

@@ -1,7 +1,7 @@
--- Purpose: takes everything that the settlement input events of one transaction may change, before the first of them is
---   handled, so that two transactions never wait for each other (AMB-28).
--- Locks: the finalization fences in order, the settlement watermarks of their reservations and the given ones in order, then
---   the catch-up fences in order.
+-- Purpose: locks all rows that a batch of settlement input events may change before the first is handled, to prevent
+--   deadlocks (AMB-28).
+-- Locks: the finalization fences in order, the settlement watermarks of their reservations and the given ones in order,
+--   then the catch-up fences in order.
 -- Errors: none.
 create or replace function billing.settlement_hold(p_reservations text[], p_dimensions text[])
 returns void

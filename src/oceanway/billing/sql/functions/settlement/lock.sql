@@ -1,7 +1,7 @@
--- Purpose: locks what one settlement input event may change and returns it, for a pure decision (CAT-02): the finalization
---   fence, null while the reservation is not bound; the dimension's watermark; its catch-up fence and state.
--- Locks: the finalization fence; the settlement watermarks of the reservation in order, then this dimension's; its catch-up
---   fence and state. While there is no watermark, an advisory lock on the dimension stands for it.
+-- Purpose: locks and returns the rows that one settlement input event may change (CAT-02): the finalization fence (null
+--   while the reservation is not bound), and the dimension's watermark, catch-up fence and state.
+-- Locks: the finalization fence; the settlement watermarks of the reservation in order, then this dimension's; its
+--   catch-up fence and state. If there is no watermark yet, an advisory lock on the dimension is taken instead.
 -- Errors: none.
 create or replace function billing.settlement_lock(p_reservation text, p_dimension text)
 returns table (fence jsonb, watermark jsonb, catch_up jsonb)

@@ -1,7 +1,8 @@
--- Purpose: locks what some settlement input events may change and returns it, for pure decisions (CAT-02); see `settlement_lock`.
+-- Purpose: locks and returns the rows that a batch of settlement input events may change (CAT-02); see
+--   `settlement_lock`.
 -- Locks: those of `settlement_hold` for all of them, then those of `settlement_lock` for each, in the order given.
 -- Errors: OW003 arrays of different lengths.
--- Returns: one row for each event, in the order given; events of one reservation or dimension all get it as it is now.
+-- Returns: one row per event, in the order given. Events of the same reservation or dimension get the same state.
 create or replace function billing.settlement_lock_v1(p_reservations text[], p_dimensions text[])
 returns table (fence jsonb, watermark jsonb, catch_up jsonb)
 language plpgsql

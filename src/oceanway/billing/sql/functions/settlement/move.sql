@@ -1,4 +1,4 @@
--- Purpose: moves a dimension's watermark forward to an input, or finds that it is there (CAT-02, AMB-07, AMB-36).
+-- Purpose: advances a dimension's watermark to an input, unless it is already there (CAT-02, AMB-07, AMB-36).
 -- Locks: the watermark.
 -- Errors: OW001 another input of this state version, or another identity; OW002 the watermark is not the expected one.
 -- Returns: the inbox revision.
@@ -44,7 +44,8 @@ begin
     update billing.settlement_inbox as i
     set inbox_revision = i.inbox_revision + 1, settlement_input_snapshot_ref = p_input ->> 'settlementInputSnapshotRef',
         settlement_input_snapshot_schema_version = p_input ->> 'settlementInputSnapshotSchemaVersion',
-        settlement_input_snapshot_digest_algorithm_version = p_input ->> 'settlementInputSnapshotDigestAlgorithmVersion',
+        settlement_input_snapshot_digest_algorithm_version
+            = p_input ->> 'settlementInputSnapshotDigestAlgorithmVersion',
         settlement_input_snapshot_digest = p_input ->> 'settlementInputSnapshotDigest',
         settlement_input_state_version = v_version,
         settlement_economic_identity = p_input -> 'settlementEconomicIdentity', updated_at = clock_timestamp()

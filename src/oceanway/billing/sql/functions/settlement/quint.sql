@@ -1,4 +1,4 @@
--- Purpose: the five fields by which objects carry a settlement input, from a watermark (section 0.2).
+-- Purpose: returns the five fields that identify a watermark's settlement input (section 0.2).
 -- Locks: none.
 -- Errors: none.
 create or replace function billing.settlement_quint(p_row billing.settlement_inbox)

@@ -1,11 +1,12 @@
--- Purpose: writes what an evaluated work came to, in one transaction (TX-11, TX-30, APP-08..10, CAT-19, CAT-21): with a
---   change, the transition, its consumption and exposure, every booking, the audit and one or two events; in any case the
---   input as evaluated, the Finish and the successor work that verifies it. The same Finish again returns the first one.
+-- Purpose: commits the result of an evaluated work item (TX-11, TX-30, APP-08..10, CAT-19, CAT-21). Always marks the
+--   input as evaluated and writes the finish record and the successor work item that verifies it. If amounts changed,
+--   also writes the transition, its consumption and exposure, the ledger entries, the audit record and one or two
+--   events. Idempotent.
 -- Locks: the watermark of the dimension, its catch-up fence and state; the reservation and the account.
--- Errors: OW001 the operation or the fact exists with other content; OW002 lease, watermark, revision or predecessor has moved
---   on; OW003 documents that do not belong together, or a receipt of another purpose; OW008 what the account covers changed;
---   OW009 an event is missing.
--- Returns: the stored Finish.
+-- Errors: OW001 the operation or fact exists with different content; OW002 the lease, watermark, revision or
+--   predecessor is stale; OW003 inconsistent documents, or a receipt for another purpose; OW008 the account's coverage
+--   changed; OW009 an event is missing.
+-- Returns: the stored finish record.
 create or replace function billing.transition_commit_v1(
     p_finish bytea, p_successor bytea, p_receipt bytea, p_transition bytea, p_consumption bytea, p_exposure bytea,
     p_envelopes bytea[], p_fencing_token bigint, p_expected_revision bigint, p_expected_state_revision bigint

@@ -1,8 +1,8 @@
--- Purpose: books one transition with everything that belongs to it (TX-11): the fact, its consumption and exposure, the
---   dimension's next revision with its ledger entries, the audit, its event and the one that its kind demands.
+-- Purpose: writes one transition (TX-11): the fact, its consumption and exposure, the dimension's next revision and
+--   ledger entries, the audit record, its event, and the case event that its kind requires.
 -- Locks: the state of the dimension, the reservation, the account.
 -- Errors: OW001 the operation, the input or the fact has a transition already; OW002, OW008 as dimension_advance; OW003
---   documents that do not belong together; OW009 an event or the exposure is missing.
+--   inconsistent documents; OW009 an event or the exposure is missing.
 create or replace function billing.transition_write(
     p_transition bytea, p_consumption bytea, p_exposure bytea, p_envelopes bytea[], p_receipt jsonb, p_target jsonb,
     p_expected_state_revision bigint
@@ -61,23 +61,25 @@ begin
         v_second_event := billing.event_bind(p_envelopes[2], v_second, v_exposure_ref);
         perform billing.dimension_event_check(p_envelopes[2], v_fact, null);
     end if;
-    perform billing.dimension_advance(v_dimension, v_from, v_state.last_event_id, v_event, 'transition', v_ref, v_booked,
-        v_state.waived_amount + (v_fact ->> 'waivedDelta')::numeric, v_amount, v_case,
+    perform billing.dimension_advance(v_dimension, v_from, v_state.last_event_id, v_event, 'transition', v_ref,
+        v_booked, v_state.waived_amount + (v_fact ->> 'waivedDelta')::numeric, v_amount, v_case,
         case when v_amount > 0 then false when v_booked > 0 then true end, greatest(v_amount, v_booked));
     insert into billing.transition (settlement_transition_ref, logical_operation_id, validation_operation_id,
-        validation_receipt_ref, settlement_dimension_id, kind, from_revision, to_revision, ledger_delta, exposure_amount,
+        validation_receipt_ref, settlement_dimension_id, kind, from_revision, to_revision, ledger_delta,
+        exposure_amount,
         case_ref, transition_committed_event_id, case_requested_event_id, case_resolution_event_id, digest, document,
         exposure)
     values (v_ref, v_fact ->> 'logicalOperationId', v_fact ->> 'validationOperationId',
-        p_receipt ->> 'currentValidationReceiptRef', v_dimension, v_kind, v_from, v_from + 1, v_booked, v_amount, v_case,
-        v_event, case v_kind when 'request_open' then v_second_event end,
+        p_receipt ->> 'currentValidationReceiptRef', v_dimension, v_kind, v_from, v_from + 1, v_booked, v_amount,
+        v_case, v_event, case v_kind when 'request_open' then v_second_event end,
         case v_kind when 'resolve' then v_second_event end, v_fact ->> 'settlementTransitionDigest', p_transition,
         p_exposure);
     insert into billing.consumption (settlement_consumption_ref, settlement_input_snapshot_ref,
         settlement_input_snapshot_schema_version, settlement_input_snapshot_digest_algorithm_version,
         settlement_input_snapshot_digest, settlement_input_state_version, settlement_transition_ref, digest, document)
     values (v_consumption ->> 'settlementConsumptionRef', p_target ->> 'settlementInputSnapshotRef',
-        p_target ->> 'settlementInputSnapshotSchemaVersion', p_target ->> 'settlementInputSnapshotDigestAlgorithmVersion',
+        p_target ->> 'settlementInputSnapshotSchemaVersion',
+        p_target ->> 'settlementInputSnapshotDigestAlgorithmVersion',
         p_target ->> 'settlementInputSnapshotDigest', (p_target ->> 'settlementInputStateVersion')::bigint, v_ref,
         v_consumption ->> 'settlementConsumptionDigest', p_consumption);
     insert into billing.audit_record (actor, action, subject_ref, object_digest)

@@ -1,9 +1,9 @@
--- Purpose: admits runs, all or none: each with its manifest, its reservation, `run.created@2.0` and `wallet.reserved@2.0`
---   (TX-09). Items are parallel arrays; a run that was admitted before changes nothing and its new envelopes are left out.
+-- Purpose: admits runs atomically, each with its manifest, its reservation, `run.created@2.0` and `wallet.reserved@2.0`
+--   (TX-09). Arguments are parallel arrays. A repeated admission changes nothing and appends no events.
 -- Locks: runs and reservations in order of the run; the delivery set, shared.
--- Errors: OW001 another admission of the run or the reservation; OW003 documents that do not belong together; what
---   `seapost.outbox_append_prepared_v1` raises.
--- Returns: for each item in the order given, what is stored: manifest, both event ids, and whether it is new.
+-- Errors: OW001 another admission of the run or the reservation; OW003 inconsistent documents; those of
+--   `seapost.outbox_append_prepared_v1`.
+-- Returns: for each item in the order given, the stored manifest, both event IDs, and whether it is new.
 create or replace function core.run_admit_v1(p_manifests bytea[], p_run_events bytea[], p_wallet_events bytea[])
 returns table (document bytea, run_created_event_id uuid, wallet_reserved_event_id uuid, is_new boolean)
 language plpgsql
@@ -16,7 +16,7 @@ declare
     v_new text[] := '{}';
     v_envelopes bytea[] := '{}';
 begin
-    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a no-op retry also waits for synchronous standbys
     if cardinality(p_manifests) <> any (array[cardinality(p_run_events), cardinality(p_wallet_events)]) then
         raise exception using errcode = 'OW003', message = 'each manifest must have two events';
     end if;

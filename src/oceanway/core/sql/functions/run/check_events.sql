@@ -1,7 +1,7 @@
--- Purpose: that the two events of an admission are about its manifest: same tenant, account, reservation and run in all
---   three, one aggregate each at revision 1, and the run as the cause of the wallet (REF-15).
+-- Purpose: checks that the two events of an admission match its manifest: the same tenant, account, reservation and run
+--   in all three, one aggregate each at revision 1, and the run event as the cause of the wallet event (REF-15).
 -- Locks: none.
--- Errors: OW003 something differs.
+-- Errors: OW003 a mismatch.
 create or replace function core.run_check_events(p_manifest jsonb, p_run jsonb, p_wallet jsonb)
 returns void
 language plpgsql

@@ -1,7 +1,7 @@
--- Purpose: writes one admission: run, reservation, and which events announce them; the caller appends the events. The same
---   admission again changes nothing.
+-- Purpose: writes one admission: the run, the reservation and the links to their events. The caller appends the events.
+--   Idempotent.
 -- Locks: the primary keys of run and reservation.
--- Errors: OW001 the run or the reservation has another admission; OW003 the documents do not belong together.
+-- Errors: OW001 the run or the reservation has another admission; OW003 inconsistent documents.
 -- Returns: whether it is new.
 create or replace function core.run_write(p_manifest bytea, p_run_event bytea, p_wallet_event bytea)
 returns boolean

@@ -1,7 +1,7 @@
--- Purpose: that an attempt's manifest belongs to its run: the subject of the admission, one of its steps, and exactly the
---   charge dimensions that the step was admitted with (REF-17, REF-18).
+-- Purpose: checks that an attempt's manifest matches its run: the admission's subject, one of its steps, and exactly
+--   the charge dimensions admitted for that step (REF-17, REF-18).
 -- Locks: none.
--- Errors: OW003 something differs.
+-- Errors: OW003 a mismatch.
 create or replace function execution.attempt_check(p_manifest jsonb, p_admission jsonb)
 returns void
 language plpgsql

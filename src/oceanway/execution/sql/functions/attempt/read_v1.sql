@@ -1,6 +1,6 @@
--- Purpose: the manifests of attempts, in the order asked (REF-18).
+-- Purpose: the manifests of attempts, in the order given (REF-18).
 -- Locks: none.
--- Errors: none; an unknown attempt gives null.
+-- Errors: none; an unknown attempt returns null.
 create or replace function execution.attempt_read_v1(p_attempts text[])
 returns setof bytea
 language sql

@@ -1,9 +1,9 @@
--- Purpose: registers attempts of open runs, each under a manifest that never changes (REF-18). The same manifest again
---   changes nothing, also when the run has closed since.
--- Locks: the runs in order, shared, so that a closure waits for registrations in flight and none follows it; the primary
---   keys in order of the attempt.
--- Errors: OW001 the attempt has another manifest; OW003 it does not belong to its run; OW004 no such run; OW005 the run is
---   closed.
+-- Purpose: registers attempts of open runs, each with an immutable manifest (REF-18). Idempotent, even after the run
+--   has closed.
+-- Locks: the runs in order, shared, so that a closure waits for registrations in flight and none follows it; the
+--   primary keys in order of the attempt.
+-- Errors: OW001 the attempt has another manifest; OW003 it does not belong to its run; OW004 no such run; OW005 the run
+--   is closed.
 -- Returns: how many are new.
 create or replace function execution.attempt_register_v1(p_manifests bytea[])
 returns integer

@@ -1,5 +1,6 @@
--- Purpose: records that attempts were handed to their gateway; from now on they can only end as bound. Again: no change.
--- Locks: the attempts in order, as the end of an attempt does.
+-- Purpose: records that attempts were dispatched to their gateway, after which they can only end as `gateway_bound`.
+--   Idempotent.
+-- Locks: the attempts in order, as `eligibility_write` does.
 -- Errors: OW003 an attempt without a gateway; OW004 no such attempt; OW005 it ended already.
 -- Returns: how many are new.
 create or replace function execution.attempt_start_v1(p_attempts text[])

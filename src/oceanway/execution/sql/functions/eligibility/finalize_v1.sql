@@ -1,8 +1,8 @@
--- Purpose: records how attempts ended, all or none: the only fact of each with its only event (TX-13, APP-14, APP-15).
---   Items are parallel arrays; a fact that is there already changes nothing and its new envelope is left out.
+-- Purpose: atomically records the outcomes of attempts, with one fact and one event each (TX-13, APP-14, APP-15).
+--   Arguments are parallel arrays. A repeated fact changes nothing and appends no event.
 -- Locks: the attempts in order; the delivery set, shared.
--- Errors: OW001 the attempt has another fact; OW003 a fact or event that does not fit; OW004 no such attempt; what
---   `seapost.outbox_append_prepared_v1` raises.
+-- Errors: OW001 the attempt has another fact; OW003 a fact or event that does not match the attempt; OW004 no such
+--   attempt; those of `seapost.outbox_append_prepared_v1`.
 -- Returns: for each item in the order given, the stored fact, its event and whether it is new.
 create or replace function execution.eligibility_finalize_v1(p_facts bytea[], p_events bytea[])
 returns table (document bytea, finalized_event_id uuid, is_new boolean)

@@ -1,7 +1,6 @@
--- Purpose: the manifests of attempts and how they ended, each with its event, and the conflict under which an attempt
---   stands, in the order asked (REF-18, REF-19).
+-- Purpose: returns the manifest, outcome, event and open conflict of each attempt, in the order given (REF-18, REF-19).
 -- Locks: none.
--- Errors: none; what is not there is null.
+-- Errors: none; missing values are null.
 create or replace function execution.eligibility_read_v1(p_attempts text[])
 returns table (manifest bytea, fact bytea, event_id uuid, event_envelope_sha256 text, conflict bytea)
 language sql

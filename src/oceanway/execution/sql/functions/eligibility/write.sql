@@ -1,8 +1,8 @@
--- Purpose: writes how one attempt ended, for life, and which event announces it; the caller appends the event. The same
---   fact again changes nothing (TX-13).
+-- Purpose: writes the immutable outcome of one attempt and links it to its event. The caller appends the event.
+--   Idempotent (TX-13).
 -- Locks: the attempt, so that starts and a second fact wait.
--- Errors: OW001 the attempt has another fact; OW003 the fact contradicts the manifest or the start of the attempt, or the
---   event is about something else; OW004 no such attempt.
+-- Errors: OW001 the attempt has another fact; OW003 the fact contradicts the manifest or the start of the attempt, or
+--   the event refers to another fact; OW004 no such attempt.
 -- Returns: whether it is new.
 create or replace function execution.eligibility_write(p_fact bytea, p_event bytea)
 returns boolean
@@ -24,10 +24,13 @@ begin
     if not found then
         raise exception using errcode = 'OW004', message = 'the attempt does not exist';
     end if;
-    if exists (select from unnest(v_subject) as f (field) where v_fact -> f.field is distinct from v_manifest -> f.field)
-        or v_bound is distinct from exists (select from execution.attempt_start as s where s.execution_attempt_id = v_attempt)
+    if exists (select from unnest(v_subject) as f (field) where v_fact -> f.field
+        is distinct from v_manifest -> f.field)
+        or v_bound is distinct from exists
+            (select from execution.attempt_start as s where s.execution_attempt_id = v_attempt)
         or (v_bound and exists (
-            select from unnest(array['gatewayDeploymentId', 'attemptRouteBindingRef', 'attemptRouteBindingSchemaVersion',
+            select from unnest(array['gatewayDeploymentId', 'attemptRouteBindingRef',
+                'attemptRouteBindingSchemaVersion',
                 'attemptRouteBindingDigestAlgorithmVersion', 'attemptRouteBindingDigest']) as f (field)
             where v_fact -> 'disposition' -> f.field is distinct from v_manifest -> 'gatewayBinding' -> f.field)) then
         raise exception using errcode = 'OW003',
@@ -51,7 +54,8 @@ begin
         return false;
     end if;
     perform execution.event_bind(p_event, 'execution.attempt-eligibility.finalized@1',
-        v_fact ->> 'executionEligibilityFactRef', v_fact, v_subject || array['executionEligibilityFactRef', 'executionEligibilityFactSchemaVersion',
+        v_fact ->> 'executionEligibilityFactRef', v_fact,
+        v_subject || array['executionEligibilityFactRef', 'executionEligibilityFactSchemaVersion',
             'executionEligibilityFactDigestAlgorithmVersion', 'executionEligibilityFactDigest']);
     return true;
 end $$;

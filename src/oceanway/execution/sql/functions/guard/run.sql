@@ -1,4 +1,4 @@
--- Purpose: of a run only the closure is added, once: open to closed, nothing else (APP-19, APP-22).
+-- Purpose: allows one update of a run: from open to closed (APP-19, APP-22).
 -- Locks: none.
 -- Errors: 23001.
 create or replace function execution.guard_run()

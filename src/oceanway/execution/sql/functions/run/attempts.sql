@@ -11,7 +11,8 @@ as $$
         'runStepId', a.run_step_id, 'executionAttemptId', a.execution_attempt_id,
         'attemptExecutionManifestRef', m.manifest -> 'attemptExecutionManifestRef',
         'attemptExecutionManifestSchemaVersion', m.manifest -> 'attemptExecutionManifestSchemaVersion',
-        'attemptExecutionManifestDigestAlgorithmVersion', m.manifest -> 'attemptExecutionManifestDigestAlgorithmVersion',
+        'attemptExecutionManifestDigestAlgorithmVersion',
+            m.manifest -> 'attemptExecutionManifestDigestAlgorithmVersion',
         'attemptExecutionManifestDigest', m.manifest -> 'attemptExecutionManifestDigest')
         order by a.run_step_id, a.execution_attempt_id), '[]')
     from execution.attempt as a

@@ -1,7 +1,7 @@
--- Purpose: that closure fact and attempt set belong together and to the admission of the run, and that the set is exactly
---   the attempts stored; the caller holds the run, so none can follow (APP-19, APP-20).
+-- Purpose: checks that the closure fact and attempt set match each other and the run's admission, and that the set
+--   equals the stored attempts. The caller has locked the run, so no attempt can be added (APP-19, APP-20).
 -- Locks: none.
--- Errors: OW002 the stored attempts are others; OW003 the documents do not belong together.
+-- Errors: OW002 the attempt set is stale; OW003 inconsistent documents.
 create or replace function execution.run_check_closure(p_set jsonb, p_fact jsonb, p_admission jsonb)
 returns void
 language plpgsql

@@ -1,8 +1,7 @@
--- Purpose: closes one run: the compare-and-set from open to closed, the attempt set, the closure fact, and which event
---   announces it; the caller appends the event (TX-14, APP-19 to APP-22).
+-- Purpose: closes one run: the compare-and-set from open to closed, the attempt set, the closure fact, and the link to
+--   its event. The caller appends the event (TX-14, APP-19 to APP-22).
 -- Locks: the run, against registrations of attempts.
--- Errors: OW002 the stored attempts are others; OW003 documents that do not belong together; OW004 no such run; OW005 it is
---   closed.
+-- Errors: OW002 the attempt set is stale; OW003 inconsistent documents; OW004 no such run; OW005 it is closed.
 create or replace function execution.run_close(p_set bytea, p_fact bytea, p_event bytea)
 returns void
 language plpgsql
@@ -35,7 +34,8 @@ begin
     perform execution.event_bind(p_event, 'execution.run-finalization.closed@1',
         v_fact ->> 'runExecutionFinalizationRef', v_fact,
         array['tenantKind', 'tenantId', 'workspaceId', 'projectId', 'billingAccountId', 'billingReservationId', 'runId',
-            'runAdmissionManifestRef', 'runAdmissionManifestSchemaVersion', 'runAdmissionManifestDigestAlgorithmVersion',
+            'runAdmissionManifestRef', 'runAdmissionManifestSchemaVersion',
+            'runAdmissionManifestDigestAlgorithmVersion',
             'runAdmissionManifestDigest', 'runExecutionFinalizationRef', 'runExecutionFinalizationSchemaVersion',
             'runExecutionFinalizationDigestAlgorithmVersion', 'runExecutionFinalizationDigest',
             'runExecutionFinalizationStateVersion', 'closureOperationId', 'attemptSetManifestRef',

@@ -1,8 +1,8 @@
--- Purpose: closes runs, all or none: after this no attempt can follow, and the only closure event of each is on its way
---   (TX-14). Items are parallel arrays.
+-- Purpose: closes runs atomically and appends one closure event for each. No attempt can be added afterwards (TX-14).
+--   Arguments are parallel arrays.
 -- Locks: the runs in order; the delivery set, shared.
--- Errors: OW002 an attempt was registered since the set was read; OW003 documents that do not belong together; OW004 no
---   such run; OW005 a run is closed; what `seapost.outbox_append_prepared_v1` raises.
+-- Errors: OW002 an attempt was registered since the set was read; OW003 inconsistent documents; OW004 no such run;
+--   OW005 a run is closed; those of `seapost.outbox_append_prepared_v1`.
 create or replace function execution.run_close_v1(p_sets bytea[], p_facts bytea[], p_events bytea[])
 returns void
 language plpgsql

@@ -1,7 +1,7 @@
--- Purpose: what the closure of runs is made from: the admission, the attempts stored at this moment in order of the set,
---   and the closure fact with its event if there is one. In the order asked.
+-- Purpose: returns the inputs for closing runs, in the order given: the admission, the stored attempts in attempt set
+--   order, and the closure fact and its event, if any.
 -- Locks: none.
--- Errors: none; an unknown run gives a row of nulls.
+-- Errors: none; an unknown run returns a row of nulls.
 create or replace function execution.run_closing_v1(p_runs text[])
 returns table (admission bytea, attempts jsonb, finalization bytea, closed_event_id uuid)
 language sql

@@ -1,6 +1,6 @@
--- Purpose: closure facts with their attempt sets, and the conflict under which a run stands, in the order asked (REF-38).
+-- Purpose: closure facts with their attempt sets, and each run's open conflict, in the order given (REF-38).
 -- Locks: none.
--- Errors: none; a run without a closure gives nulls.
+-- Errors: none; a run without a closure returns nulls.
 create or replace function execution.run_finalization_v1(p_runs text[])
 returns table (finalization bytea, attempt_set bytea, conflict bytea)
 language sql

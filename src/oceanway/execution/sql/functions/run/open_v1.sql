@@ -1,7 +1,6 @@
--- Purpose: takes over runs as core admitted them; from now on they can have attempts. A run that is known with the same
---   manifest is left alone.
+-- Purpose: registers runs that core admitted, so that attempts can be added. Idempotent.
 -- Locks: the primary keys in order of the run.
--- Errors: OW001 the run or its reservation is known with another manifest.
+-- Errors: OW001 the run or its reservation exists with a different manifest.
 -- Returns: how many are new.
 create or replace function execution.run_open_v1(p_manifests bytea[])
 returns integer
@@ -13,7 +12,7 @@ declare
     v_item record;
     v_new integer := 0;
 begin
-    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a no-op retry also waits for synchronous standbys
     for v_item in
         select i.document, m.value, m.value ->> 'runId' as run_id
         from unnest(p_manifests) as i (document)

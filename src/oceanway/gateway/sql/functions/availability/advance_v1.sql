@@ -1,9 +1,10 @@
--- Purpose: advances chains, all or none: each by one statement with its only event (TX-15, APP-16). Items are parallel
---   arrays; an empty evidence or conflict fact stands for none. A statement that is there already changes nothing and its
---   new envelope is left out. One call may advance one chain several times.
+-- Purpose: atomically advances availability chains, each by one snapshot with one event (TX-15, APP-16). Arguments are
+--   parallel arrays; an empty evidence or conflict fact means none. A repeated snapshot changes nothing and appends no
+--   event. One call may advance a chain several times.
 -- Locks: the pointers in order of chain and version; the delivery set, shared.
--- Errors: OW001 evidence known with other content; OW002 a chain has another statement of this version, or is elsewhere;
---   OW003 something does not belong together; OW004 an attempt is not bound; what `seapost.outbox_append_prepared_v1` raises.
+-- Errors: OW001 the evidence exists with different content; OW002 a chain has a different snapshot at this version, or
+--   another predecessor; OW003 inconsistent documents; OW004 an attempt is not bound; those of
+--   `seapost.outbox_append_prepared_v1`.
 -- Returns: how many are new.
 create or replace function gateway.availability_advance_v1(
     p_snapshots bytea[], p_evidence bytea[], p_conflicts bytea[], p_events bytea[]
@@ -27,8 +28,8 @@ begin
         from unnest(p_snapshots, p_evidence, p_conflicts, p_events) as i (snapshot, evidence, conflict, event)
         -- offset 0: the document is parsed once, not for each use
         cross join lateral (select convert_from(i.snapshot, 'UTF8')::jsonb offset 0) as s (value)
-        order by s.value ->> 'executionAttemptId', s.value ->> 'gatewayDeploymentId', s.value ->> 'providerEvidenceKind',
-            s.value ->> 'evidenceDimensionKey',
+        order by s.value ->> 'executionAttemptId', s.value ->> 'gatewayDeploymentId',
+            s.value ->> 'providerEvidenceKind', s.value ->> 'evidenceDimensionKey',
             (s.value ->> 'gatewayEvidenceAvailabilitySnapshotStateVersion')::bigint
     loop
         if gateway.availability_write(v_item.snapshot, v_item.evidence, v_item.conflict, v_item.event) then

@@ -1,7 +1,7 @@
--- Purpose: that a statement belongs to a bound attempt and continues its chain with the same manifest, binding and route
---   (REF-22, APP-16, APP-17), and that evidence or conflict fact are the ones it names.
+-- Purpose: checks that a snapshot belongs to a bound attempt, continues its chain with the same manifest, binding and
+--   route (REF-22, APP-16, APP-17), and refers to the given evidence or conflict fact.
 -- Locks: none.
--- Errors: OW002 the current statement of the chain is another one; OW003 something differs; OW004 the attempt is not bound.
+-- Errors: OW002 the predecessor is not the chain's current snapshot; OW003 a mismatch; OW004 the attempt is not bound.
 create or replace function gateway.availability_check(p_snapshot jsonb, p_evidence bytea, p_conflict bytea)
 returns void
 language plpgsql
@@ -13,7 +13,7 @@ declare
     v_before jsonb;
     v_predecessor jsonb := '{"state": "none"}';
     v_state constant text := p_snapshot #>> '{availability,state}';
-    v_named constant jsonb := convert_from(coalesce(p_evidence, p_conflict), 'UTF8')::jsonb;  -- evidence or conflict fact
+    v_named constant jsonb := convert_from(coalesce(p_evidence, p_conflict), 'UTF8')::jsonb;
 begin
     select convert_from(b.document, 'UTF8')::jsonb into v_binding
     from gateway.route_binding as b
@@ -30,7 +30,8 @@ begin
         where p_snapshot -> f.field is distinct from v_binding -> f.field) then
         raise exception using errcode = 'OW003', message = 'the snapshot refers to a different binding or route';
     end if;
-    if (p_evidence is not null, p_conflict is not null) is distinct from (v_state = 'available', v_state = 'conflicting')
+    if (p_evidence is not null, p_conflict is not null)
+        is distinct from (v_state = 'available', v_state = 'conflicting')
         or exists (
             select from jsonb_object_keys(p_snapshot -> 'availability') as f (field)
             where f.field not in ('state', 'stateReasonCode')
@@ -49,7 +50,8 @@ begin
             'gatewayEvidenceAvailabilitySnapshotDigestAlgorithmVersion', 'gatewayEvidenceAvailabilitySnapshotDigest',
             'gatewayEvidenceAvailabilitySnapshotStateVersion']) as f (field);
         if (v_before -> 'attemptExecutionManifestRef', v_before -> 'attemptExecutionManifestDigest')
-            is distinct from (p_snapshot -> 'attemptExecutionManifestRef', p_snapshot -> 'attemptExecutionManifestDigest')
+            is distinct from (p_snapshot -> 'attemptExecutionManifestRef',
+                p_snapshot -> 'attemptExecutionManifestDigest')
         then
             raise exception using errcode = 'OW003', message = 'the chain belongs to another attempt manifest';
         end if;

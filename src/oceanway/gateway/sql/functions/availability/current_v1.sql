@@ -1,6 +1,6 @@
--- Purpose: the current statement of chains as the predecessor of the next one, in the order asked.
+-- Purpose: returns the current snapshot of each chain, for use as the next one's predecessor, in the order given.
 -- Locks: none.
--- Errors: none; a chain without a statement gives a row of nulls.
+-- Errors: none; a chain without a snapshot returns a row of nulls.
 create or replace function gateway.availability_current_v1(
     p_attempts text[], p_deployments text[], p_kinds text[], p_dimensions text[]
 )

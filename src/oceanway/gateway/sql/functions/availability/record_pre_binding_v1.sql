@@ -1,7 +1,7 @@
--- Purpose: keeps what a deployment can report on a route before any attempt is bound to it. Not applicable to any attempt,
---   so there is no event, and none can follow (APP-17).
+-- Purpose: stores what a deployment can report on a route before an attempt is bound to it. It applies to no attempt,
+--   so it never has an event (APP-17).
 -- Locks: the primary key.
--- Errors: OW001 the snapshot is known with other content.
+-- Errors: OW001 the snapshot exists with different content.
 create or replace function gateway.availability_record_pre_binding_v1(
     p_snapshot text, p_deployment text, p_route text, p_kind text, p_dimension text, p_state text
 )
@@ -11,7 +11,7 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
 begin
-    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a no-op retry also waits for synchronous standbys
     insert into gateway.pre_binding_snapshot (pre_binding_snapshot_id, gateway_deployment_id, route_id,
         provider_evidence_kind, evidence_dimension_key, state)
     values (p_snapshot, p_deployment, p_route, p_kind, p_dimension, p_state)

@@ -1,8 +1,8 @@
--- Purpose: writes one statement about a chain: evidence or conflict fact if it has one, snapshot, pointer, and which event
---   announces it; the caller appends the event (TX-15, APP-16). The same statement again changes nothing.
+-- Purpose: writes one snapshot of a chain, its evidence or conflict fact if any, the pointer, and the link to its
+--   event. The caller appends the event (TX-15, APP-16). Idempotent.
 -- Locks: the pointer of the chain.
--- Errors: OW001 evidence known with other content; OW002 the chain has another statement of this version, or is elsewhere;
---   OW003 something does not belong together; OW004 the attempt is not bound.
+-- Errors: OW001 the evidence exists with different content; OW002 the chain has a different snapshot at this version,
+--   or another predecessor; OW003 inconsistent documents; OW004 the attempt is not bound.
 -- Returns: whether it is new.
 create or replace function gateway.availability_write(
     p_snapshot bytea, p_evidence bytea, p_conflict bytea, p_event bytea

@@ -1,5 +1,5 @@
--- Purpose: records that the gateway's own claims about the route of an attempt exclude each other; until the repair its
---   reads answer `conflicting` (REF-24). The same fact again, while it is open, changes nothing.
+-- Purpose: records a conflict between the gateway's own claims about the route of an attempt. Reads return
+--   `conflicting` until it is repaired (REF-24). Idempotent while the conflict is open.
 -- Locks: the binding.
 -- Errors: OW001 another conflict of the binding is open, or this one was repaired; OW004 the attempt is not bound.
 create or replace function gateway.binding_declare_conflict_v1(p_document bytea)
@@ -18,8 +18,8 @@ begin
     if not found then
         raise exception using errcode = 'OW004', message = 'the attempt is not bound to the deployment';
     end if;
-    insert into gateway.binding_conflict (gateway_binding_conflict_fact_ref, execution_attempt_id, gateway_deployment_id,
-        digest, document)
+    insert into gateway.binding_conflict
+        (gateway_binding_conflict_fact_ref, execution_attempt_id, gateway_deployment_id, digest, document)
     values (v_fact ->> 'gatewayBindingConflictFactRef', v_fact ->> 'executionAttemptId',
         v_fact ->> 'gatewayDeploymentId', v_fact ->> 'gatewayBindingConflictFactDigest', p_document)
     on conflict do nothing;
@@ -27,6 +27,7 @@ begin
         select from gateway.binding_conflict as c
         where c.gateway_binding_conflict_fact_ref = v_fact ->> 'gatewayBindingConflictFactRef'
           and c.digest = v_fact ->> 'gatewayBindingConflictFactDigest' and c.repaired_at is null) then
-        raise exception using errcode = 'OW001', message = 'another conflict of the binding is open, or this one was repaired';
+        raise exception using errcode = 'OW001',
+            message = 'another conflict of the binding is open, or this one was repaired';
     end if;
 end $$;

@@ -1,7 +1,7 @@
--- Purpose: records that the gateway's own claims about a chain exclude each other; until the repair its reads answer
---   `conflicting` (REF-24). The same fact again, while it is open, changes nothing.
+-- Purpose: records a conflict between the gateway's own claims about a chain. Reads return `conflicting` until it is
+--   repaired (REF-24). Idempotent while the conflict is open.
 -- Locks: the pointer of the chain.
--- Errors: OW001 another conflict of the chain is open, or this one was repaired; OW004 the chain has no statement.
+-- Errors: OW001 another conflict of the chain is open, or this one was repaired; OW004 the chain has no snapshot.
 create or replace function gateway.evidence_declare_conflict_v1(p_document bytea)
 returns void
 language plpgsql
@@ -20,7 +20,8 @@ begin
         raise exception using errcode = 'OW004', message = 'the chain has no snapshot';
     end if;
     perform gateway.evidence_keep_conflict(p_document);
-    insert into gateway.evidence_conflict (gateway_evidence_conflict_fact_ref, execution_attempt_id, gateway_deployment_id,
+    insert into gateway.evidence_conflict
+        (gateway_evidence_conflict_fact_ref, execution_attempt_id, gateway_deployment_id,
         provider_evidence_kind, evidence_dimension_key)
     values (v_fact ->> 'gatewayEvidenceConflictFactRef', v_fact ->> 'executionAttemptId',
         v_fact ->> 'gatewayDeploymentId', v_fact ->> 'providerEvidenceKind', v_fact ->> 'evidenceDimensionKey')

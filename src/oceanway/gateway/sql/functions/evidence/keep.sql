@@ -1,12 +1,12 @@
--- Purpose: keeps what a provider reported on a chain, once; the same evidence may be stated again later (REF-22).
+-- Purpose: stores a provider's report for a chain once. Later snapshots may refer to the same evidence (REF-22).
 -- Locks: the primary key.
--- Errors: OW001 the evidence is known with other content, or belongs to another chain; OW003 it is of another kind or
+-- Errors: OW001 the evidence exists with different content, or belongs to another chain; OW003 it is of another kind or
 --   dimension than its chain.
 create or replace function gateway.evidence_keep(p_snapshot jsonb, p_document bytea)
 returns void
 language plpgsql
 set search_path = pg_catalog, pg_temp
-set plan_cache_mode = force_generic_plan  -- one plan, not a new one for each call
+set plan_cache_mode = force_generic_plan  -- avoids replanning on every call
 as $$
 declare
     v_evidence constant jsonb := convert_from(p_document, 'UTF8')::jsonb;

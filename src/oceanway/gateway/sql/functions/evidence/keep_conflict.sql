@@ -1,6 +1,6 @@
--- Purpose: keeps the fact that two reports on a chain exclude each other, once (REF-24).
+-- Purpose: stores the fact that two reports on a chain conflict. Idempotent (REF-24).
 -- Locks: the primary key.
--- Errors: OW001 the fact is known with other content.
+-- Errors: OW001 the fact exists with different content.
 create or replace function gateway.evidence_keep_conflict(p_document bytea)
 returns void
 language plpgsql

@@ -1,5 +1,6 @@
--- Purpose: for each provider record that its chain has already accepted, the newest snapshot that names it (REF-22). A
---   record followed only by `pending` or `conflicting` snapshots is left out: stating it again confirms it.
+-- Purpose: for each provider record that its chain has already accepted, returns the newest snapshot that refers to it
+--   (REF-22). A record followed only by `pending` or `conflicting` snapshots is omitted, because reporting it again
+--   confirms it.
 -- Locks: none; the compare-and-set of the pointer detects a concurrent report.
 -- Errors: none.
 create or replace function gateway.evidence_repeated_v1(p_refs text[])
@@ -9,7 +10,7 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
 begin
-    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a no-op retry also waits for synchronous standbys
     return query
     select e.gateway_evidence_ref, e.digest, s.document
     from gateway.evidence as e
@@ -19,7 +20,8 @@ begin
             max(c.state_version) as newest
         from gateway.availability_snapshot as c
         where (c.execution_attempt_id, c.gateway_deployment_id, c.provider_evidence_kind, c.evidence_dimension_key)
-            = (e.execution_attempt_id, e.gateway_deployment_id, e.provider_evidence_kind, e.evidence_dimension_key)) as v
+            = (e.execution_attempt_id, e.gateway_deployment_id, e.provider_evidence_kind,
+                e.evidence_dimension_key)) as v
     join gateway.availability_snapshot as s
         using (execution_attempt_id, gateway_deployment_id, provider_evidence_kind, evidence_dimension_key)
     where e.gateway_evidence_ref = any (p_refs) and s.state_version = v.stated

@@ -1,4 +1,4 @@
--- Purpose: the current statement of a chain moves by exactly one state version (REF-22).
+-- Purpose: allows the pointer of a chain to advance only by one state version (REF-22).
 -- Locks: none.
 -- Errors: 23001.
 create or replace function gateway.guard_pointer()

@@ -1,8 +1,8 @@
--- Purpose: binds attempts to routes of deployments, each with the route as it is now (REF-23). Items are parallel arrays;
---   snapshot or binding known with the same content are left alone.
+-- Purpose: binds attempts to routes of deployments, each with a snapshot of the current route (REF-23). Arguments are
+--   parallel arrays. Idempotent.
 -- Locks: the primary keys in order of snapshot and attempt.
--- Errors: OW001 a snapshot or a binding of this attempt and deployment with other content; OW003 a binding that does not
---   name its snapshot.
+-- Errors: OW001 a snapshot or a binding of this attempt and deployment with different content; OW003 a binding that
+--   does not name its snapshot.
 -- Returns: how many bindings are new.
 create or replace function gateway.route_bind_v1(p_snapshots bytea[], p_bindings bytea[])
 returns integer
@@ -14,14 +14,15 @@ declare
     v_item record;
     v_new integer := 0;
 begin
-    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a no-op retry also waits for synchronous standbys
     for v_item in
         select i.snapshot as document, s.value, i.binding as binding_document, b.value as binding
         from unnest(p_snapshots, p_bindings) as i (snapshot, binding)
         -- offset 0: the document is parsed once, not for each use
         cross join lateral (select convert_from(i.snapshot, 'UTF8')::jsonb offset 0) as s (value)
         cross join lateral (select convert_from(i.binding, 'UTF8')::jsonb offset 0) as b (value)
-        order by s.value ->> 'gatewayRouteSnapshotRef', b.value ->> 'executionAttemptId', b.value ->> 'gatewayDeploymentId'
+        order by s.value ->> 'gatewayRouteSnapshotRef', b.value ->> 'executionAttemptId',
+            b.value ->> 'gatewayDeploymentId'
     loop
         perform gateway.route_keep_snapshot(v_item.value, v_item.document);
         if exists (

@@ -1,6 +1,6 @@
--- Purpose: keeps a route snapshot, once (REF-23).
+-- Purpose: stores a route snapshot. Idempotent (REF-23).
 -- Locks: the primary key.
--- Errors: OW001 the reference is known with other content.
+-- Errors: OW001 the reference exists with different content.
 create or replace function gateway.route_keep_snapshot(p_snapshot jsonb, p_document bytea)
 returns void
 language plpgsql

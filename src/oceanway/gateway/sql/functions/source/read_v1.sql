@@ -1,7 +1,7 @@
--- Purpose: statements by reference with what they name and the event that announced them, and the conflict under which
---   chain or route stand, in the order asked (REF-25).
+-- Purpose: returns snapshots by reference, in the order given, each with its evidence, route, event and any open
+--   conflict of its chain or route (REF-25).
 -- Locks: none.
--- Errors: none; an unknown reference gives a row of nulls.
+-- Errors: none; an unknown reference returns a row of nulls.
 create or replace function gateway.source_read_v1(p_refs text[])
 returns table (
     snapshot bytea, evidence bytea, route_snapshot bytea, event_id uuid, event_envelope_sha256 text,
@@ -11,9 +11,10 @@ language sql
 stable
 security definer
 set search_path = pg_catalog, pg_temp
-set plan_cache_mode = force_generic_plan  -- one plan, not a new one for each call
+set plan_cache_mode = force_generic_plan  -- avoids replanning on every call
 as $$
-    select s.document, e.document, r.document, s.current_changed_event_id, v.event_envelope_sha256, f.document, b.document
+    select s.document, e.document, r.document, s.current_changed_event_id, v.event_envelope_sha256, f.document,
+        b.document
     from unnest(p_refs) with ordinality as i (ref, position)
     left join gateway.availability_snapshot as s on s.gateway_evidence_availability_snapshot_ref = i.ref
     left join gateway.evidence as e on e.gateway_evidence_ref = s.gateway_evidence_ref

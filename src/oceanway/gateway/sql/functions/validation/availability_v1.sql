@@ -1,6 +1,7 @@
--- Purpose: what is current for chains, and the conflict under which chain or route stand, in the order asked (REF-30).
+-- Purpose: returns the current snapshot of each chain and any open conflict of its chain or route, in the order given
+--   (REF-30).
 -- Locks: none.
--- Errors: none; a chain without a statement gives a row of nulls.
+-- Errors: none; a chain without a snapshot returns a row of nulls.
 create or replace function gateway.validation_availability_v1(
     p_attempts text[], p_deployments text[], p_kinds text[], p_dimensions text[]
 )

@@ -1,5 +1,5 @@
--- Purpose: keeps receipts that something was current; one purpose and operation has one receipt for life, and whoever asks
---   again gets the first (REF-30).
+-- Purpose: stores validation receipts. A purpose and operation has only one receipt; a repeated call returns the first
+--   (REF-30).
 -- Locks: the primary keys in the order given.
 -- Errors: OW001 another receipt of the same operation.
 -- Returns: the stored documents in the order given.
@@ -12,7 +12,8 @@ as $$
 declare
     v_item record;
 begin
-    insert into gateway.validation_receipt (current_validation_receipt_ref, purpose, validation_operation_id, digest, document)
+    insert into gateway.validation_receipt
+        (current_validation_receipt_ref, purpose, validation_operation_id, digest, document)
     select r.value ->> 'currentValidationReceiptRef', r.value ->> 'purpose', r.value ->> 'validationOperationId',
         r.value ->> 'currentValidationReceiptDigest', i.document
     from unnest(p_documents) as i (document)

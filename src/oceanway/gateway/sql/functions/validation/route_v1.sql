@@ -1,6 +1,6 @@
--- Purpose: the bindings of attempts, and the conflict under which each stands, in the order asked (REF-30).
+-- Purpose: returns the binding of each attempt and its open conflict, if any, in the order given (REF-30).
 -- Locks: none.
--- Errors: none; an attempt that is not bound gives a row of nulls.
+-- Errors: none; an attempt that is not bound returns a row of nulls.
 create or replace function gateway.validation_route_v1(p_attempts text[], p_deployments text[])
 returns table (binding bytea, route_snapshot bytea, conflict bytea)
 language sql

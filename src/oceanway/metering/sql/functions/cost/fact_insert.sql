@@ -1,6 +1,7 @@
 -- Purpose: writes the cost of one piece of evidence, or finds the same fact from an earlier generation.
--- Locks: none beyond the row.
--- Errors: OW001 other content for this evidence, with the stage as detail; OW003 another fact than the processing names.
+-- Locks: only the written row.
+-- Errors: OW001 this evidence has a different cost fact, with the stage as detail; OW003 the processing record refers
+--   to a different fact.
 create or replace function metering.cost_fact_insert(p_processing jsonb, p_fact bytea)
 returns void
 language plpgsql

@@ -1,8 +1,8 @@
--- Purpose: commits how a cost work ended: with the cost fact and both receipts where evidence is available, with the
---   processing fact alone otherwise; finish and lane in the same transaction (TX-19, TX-20, MTR-31 to MTR-34).
+-- Purpose: commits the result of a cost work item: the processing fact, the finish record and the lane's state, plus
+--   the cost fact and both receipts if evidence is available (TX-19, TX-20, MTR-31 to MTR-34).
 -- Locks: the lane row.
--- Errors: OW001 other content under an identity; OW002 the lease is lost; OW003 documents that do not belong together;
---   OW009 a receipt or the fact is missing; 23514 an outcome that the availability does not have.
+-- Errors: OW001 an identity exists with different content; OW002 the lease is lost; OW003 inconsistent documents; OW009
+--   a receipt or the fact is missing; 23514 the outcome is not valid for this availability state.
 create or replace function metering.cost_process_v1(
     p_fencing_token bigint, p_processing bytea, p_fact bytea, p_receipts bytea[], p_finish bytea, p_state bytea
 )

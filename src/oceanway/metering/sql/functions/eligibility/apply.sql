@@ -1,8 +1,9 @@
--- Purpose: writes what an eligibility work came to: decision, meter events, the snapshots of the dimensions that changed,
---   finish and lane; the caller appends their events (TX-18 with TX-16, RCP-25, APP-24).
+-- Purpose: writes the result of an eligibility work item: the decision, meter events, snapshots of the changed
+--   dimensions, the finish record and the lane's state. The caller appends the events (TX-18 with TX-16, RCP-25,
+--   APP-24).
 -- Locks: the lane row, then the settlement pointers by dimension.
--- Errors: OW001 other content under an identity, the detail names the stage; OW002 the lease or a pointer is lost; OW003
---   documents that do not belong together; OW009 the finish does not list exactly the current snapshots.
+-- Errors: OW001 an identity exists with different content, the detail names the stage; OW002 the lease or a pointer is
+--   lost; OW003 inconsistent documents; OW009 the finish record does not list exactly the current snapshots.
 create or replace function metering.eligibility_apply(
     p_fencing_token bigint, p_decision bytea, p_receipts bytea[], p_meter_events bytea[], p_snapshots bytea[],
     p_envelopes bytea[], p_finish bytea, p_state bytea
@@ -21,7 +22,8 @@ begin
         raise exception using errcode = 'OW003', message = 'the finish record must have the outcome applied';
     end if;
     perform metering.validation_insert(p_receipts);
-    perform metering.eligibility_decide(v_lane.active_work_ref, v_lane.execution_attempt_id, p_decision, p_meter_events);
+    perform metering.eligibility_decide(v_lane.active_work_ref, v_lane.execution_attempt_id, p_decision,
+        p_meter_events);
     perform metering.settlement_advance(v_lane.execution_attempt_id, p_snapshots, p_envelopes);
     if (v_finish #>> '{outcome,settlementInputSnapshotCount}')::bigint
             <> (select count(*) from metering.settlement_pointer as p
@@ -29,7 +31,7 @@ begin
         or exists (
             select from jsonb_to_recordset(v_listed) as i ("chargeDimensionKey" text, ref text, digest text,
                 "stateVersion" bigint)
-            left join lateral (  -- one look-up for each: a join would read the whole tables
+            left join lateral (  -- forces index lookups; a join would scan both tables
                 select t.*, p.execution_attempt_id as current_of
                 from metering.settlement_input_snapshot as t
                 left join metering.settlement_pointer as p on p.settlement_dimension_id = t.settlement_dimension_id

@@ -1,6 +1,7 @@
--- Purpose: writes the decision of a work and its meter events.
--- Locks: none beyond the rows; the caller holds the lane.
--- Errors: OW001 other content under the same identity, with the stage as detail; OW003 a meter event of another decision.
+-- Purpose: writes the decision of a work item and its meter events.
+-- Locks: only the written rows; the caller holds the lane.
+-- Errors: OW001 an identity exists with different content, with the stage as detail; OW003 a meter event of another
+--   decision.
 create or replace function metering.eligibility_decide(
     p_work_ref text, p_attempt text, p_decision bytea, p_meter_events bytea[]
 )

@@ -1,8 +1,10 @@
--- Purpose: commits what eligibility works came to, all or none: one with an empty decision waits for its counterpart, the
---   others are applied, and all their events are appended together (TX-16, TX-18). Of receipts, meter events, snapshots and
---   envelopes each work has so many as the arrays of counts say, one after the other; each snapshot has one envelope.
--- Locks: the lanes in the order given, each followed by the settlement pointers of its attempt; the delivery set, shared.
--- Errors: those of eligibility_apply and work_wait; OW003 arrays of different lengths; what `seapost.outbox_append_prepared_v1` raises.
+-- Purpose: atomically commits the results of eligibility work items and appends their events (TX-16, TX-18). An item
+--   with an empty decision waits for its counterpart; the others are applied. Receipts, meter events, snapshots and
+--   envelopes are flattened, and the count arrays have the number per work item. Each snapshot has one envelope.
+-- Locks: the lanes in the order given, each followed by the settlement pointers of its attempt; the delivery set,
+--   shared.
+-- Errors: those of eligibility_apply and work_wait; OW003 arrays of different lengths; those of
+--   `seapost.outbox_append_prepared_v1`.
 create or replace function metering.eligibility_end_v1(
     p_fencing_tokens bigint[], p_finishes bytea[], p_states bytea[], p_decisions bytea[],
     p_receipts bytea[], p_receipt_counts bigint[], p_meter_events bytea[], p_meter_event_counts bigint[],
@@ -15,7 +17,7 @@ set search_path = pg_catalog, pg_temp
 as $$
 declare
     v_works constant integer := cardinality(p_finishes);
-    v_receipts integer := 0;  -- those of the works so far
+    v_receipts integer := 0;  -- offsets into the flattened arrays
     v_meter_events integer := 0;
     v_snapshots integer := 0;
 begin
@@ -39,7 +41,8 @@ begin
         v_snapshots := v_snapshots + p_snapshot_counts[i];
     end loop;
     if (v_receipts, v_meter_events, v_snapshots, v_snapshots)
-        <> (cardinality(p_receipts), cardinality(p_meter_events), cardinality(p_snapshots), cardinality(p_envelopes)) then
+        <> (cardinality(p_receipts), cardinality(p_meter_events), cardinality(p_snapshots),
+            cardinality(p_envelopes)) then
         raise exception using errcode = 'OW003', message = 'the counts must sum to the number of documents';
     end if;
     if v_snapshots > 0 then

@@ -1,5 +1,5 @@
--- Purpose: the moves of a lane that annexes A.3 and A.4 do not have: back in revision or generation, a new generation that
---   is not pending, a fencing token that does not rise, and out of a finished state without a new generation.
+-- Purpose: rejects lane transitions that annexes A.3 and A.4 do not allow: a lower revision, generation or fencing
+--   token, a new generation that is not pending, and leaving a finished state without a new generation.
 -- Locks: none.
 -- Errors: 23001.
 create or replace function metering.guard_lane()

@@ -1,4 +1,4 @@
--- Purpose: the current snapshot of a dimension moves by exactly one state version (REF-32).
+-- Purpose: allows the pointer of a dimension to advance only by one state version (REF-32).
 -- Locks: none.
 -- Errors: 23001.
 create or replace function metering.guard_pointer()

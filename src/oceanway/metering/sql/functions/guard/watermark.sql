@@ -1,4 +1,4 @@
--- Purpose: a watermark only rises, and stays that of its source (MTR-02, AMB-36).
+-- Purpose: allows a watermark only to advance, and never to change its source (MTR-02, AMB-36).
 -- Locks: none.
 -- Errors: 23001.
 create or replace function metering.guard_watermark()

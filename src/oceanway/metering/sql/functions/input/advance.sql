@@ -1,8 +1,9 @@
--- Purpose: what an event that advances its watermark writes besides its receipt: watermark, the next generation of the lane
---   with its work, and the superseded finish of a work that was started (TX-17, MTR-02, MTR-11).
+-- Purpose: applies an event that advances its watermark, without writing its receipt: the watermark, the lane's next
+--   generation and work item, and the `superseded` finish record of a started work item (TX-17, MTR-02, MTR-11).
 -- Locks: as `input_lock`, which the caller has called in this transaction.
--- Errors: OW001 another work or finish under the same identity; OW002 the lane has moved; OW003 documents that do not belong
---   together; OW009 the finish of a started work is missing; 23001 the watermark does not rise (AMB-36).
+-- Errors: OW001 another work item or finish record under the same identity; OW002 the lane revision is stale; OW003
+--   inconsistent documents; OW009 the finish record of a started work item is missing; 23001 the watermark does not
+--   rise (AMB-36).
 create or replace function metering.input_advance(
     p_envelope bytea, p_work bytea, p_state bytea, p_superseded bytea, p_expected_revision bigint
 )
@@ -25,7 +26,8 @@ begin
         or (v_work ->> 'workGeneration')::bigint <> p_expected_revision + 1 then
         raise exception using errcode = 'OW003', message = 'the work item must belong to the lane of the event';
     end if;
-    insert into metering.watermark (execution_attempt_id, source_kind, gateway_deployment_id, dimension_key, state_version,
+    insert into metering.watermark
+        (execution_attempt_id, source_kind, gateway_deployment_id, dimension_key, state_version,
         source_ref, source_schema_version, source_digest_algorithm_version, source_digest, source_event_id, envelope)
     values (v_source.execution_attempt_id, v_source.source_kind, v_source.gateway_deployment_id, v_source.dimension_key,
         v_source.state_version, v_source.source_ref, v_source.source_schema_version,
@@ -34,7 +36,8 @@ begin
     set state_version = excluded.state_version, source_ref = excluded.source_ref,
         source_schema_version = excluded.source_schema_version,
         source_digest_algorithm_version = excluded.source_digest_algorithm_version,
-        source_digest = excluded.source_digest, source_event_id = excluded.source_event_id, envelope = excluded.envelope;
+        source_digest = excluded.source_digest, source_event_id = excluded.source_event_id,
+        envelope = excluded.envelope;
     perform metering.work_insert(p_work, v_work);
     select l.* into v_lane from metering.lane as l
     where (l.execution_attempt_id, l.lane_kind, l.gateway_deployment_id, l.source_evidence_dimension_key)

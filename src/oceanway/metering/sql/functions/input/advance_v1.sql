@@ -1,5 +1,5 @@
--- Purpose: writes what the events of a transaction advance, besides their receipts; see `input_advance` (TX-17). An empty
---   superseded finish stands for none.
+-- Purpose: applies a batch of events, without writing their receipts; see `input_advance` (TX-17). An empty element of
+--   `p_superseded` means none.
 -- Locks: as `input_lock_v1`, which the caller has called in this transaction.
 -- Errors: those of `input_advance`; OW003 arrays of different lengths.
 create or replace function metering.input_advance_v1(

@@ -1,8 +1,8 @@
--- Purpose: takes the fence of an event's attempt, made at the first event, and returns what is known of the event's lane:
---   its watermarks, its row, and the active work. The caller decides and writes with `input_advance` (TX-17).
--- Locks: the fence row, then the lane row; both until the end of the caller's transaction. The fence is locked so that
---   rows may refer to it meanwhile.
--- Errors: OW001 another manifest than the attempt's first event named; OW003 an event without a source.
+-- Purpose: locks the fence of an event's attempt, creating it for the first event, and returns the lane's watermarks,
+--   row and active work item. The caller then writes with `input_advance` (TX-17).
+-- Locks: the fence row, then the lane row, until the end of the transaction. The fence's lock mode lets other
+--   transactions insert rows that reference it.
+-- Errors: OW001 the manifest differs from that of the attempt's first event; OW003 an event without a source.
 create or replace function metering.input_lock(p_envelope bytea, p_manifest bytea)
 returns table (watermarks jsonb, lane jsonb, active_work bytea)
 language plpgsql
@@ -35,7 +35,8 @@ begin
         where f.execution_attempt_id = v_source.execution_attempt_id for no key update;
     end if;
     if (v_fence.attempt_execution_manifest_ref, v_fence.attempt_execution_manifest_digest) is distinct from (
-        v_envelope #>> '{payload,attemptExecutionManifestRef}', v_envelope #>> '{payload,attemptExecutionManifestDigest}')
+        v_envelope #>> '{payload,attemptExecutionManifestRef}',
+        v_envelope #>> '{payload,attemptExecutionManifestDigest}')
         or v_fence.manifest <> p_manifest then
         raise exception using errcode = 'OW001', message = 'the attempt already has a different manifest';
     end if;

@@ -1,8 +1,8 @@
--- Purpose: takes the fences and lanes of the events of a transaction, and returns what is known of each lane: its watermarks,
---   its row, and the active work. The caller decides and writes with `input_advance_v1` (TX-17).
+-- Purpose: locks the fences and lanes of a batch of events, and returns each lane's watermarks, row and active work
+--   item. The caller then writes with `input_advance_v1` (TX-17).
 -- Locks: those of `input_lock` for each event in the order given, which is that of attempts and lanes.
 -- Errors: those of `input_lock`; OW003 arrays of different lengths.
--- Returns: one row for each event, in the order given. Events of one lane all get the lane as it is now.
+-- Returns: one row per event, in the order given. Events of the same lane get the same state.
 create or replace function metering.input_lock_v1(p_envelopes bytea[], p_manifests bytea[])
 returns table (watermarks jsonb, lane jsonb, active_work bytea)
 language plpgsql

@@ -1,5 +1,5 @@
--- Purpose: which source an accepted event is about, at which version, and which lane it belongs to: usage to the eligibility
---   lane, cost to its own one (RCP-15 to RCP-17).
+-- Purpose: returns the source, version and lane of an event. Usage belongs to the eligibility lane, and each cost
+--   source has its own lane (RCP-15 to RCP-17).
 -- Locks: none.
 -- Errors: none; an event of another type has no source.
 create or replace function metering.input_source(p_envelope jsonb)

@@ -1,4 +1,4 @@
--- Purpose: how long a work waits after its nth fruitless attempt (AMB-45).
+-- Purpose: returns the retry delay of a work item after its nth failed attempt (AMB-45).
 -- Locks: none.
 -- Errors: none.
 create or replace function metering.lane_backoff(p_retry_count integer, p_base interval, p_longest interval)

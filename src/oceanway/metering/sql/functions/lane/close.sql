@@ -1,6 +1,6 @@
--- Purpose: finishes the work of a held lane and moves the lane to what came of it (A.3, A.4).
+-- Purpose: finishes the work item of a leased lane and stores the lane's resulting state (A.3, A.4).
 -- Locks: the lane row.
--- Errors: OW002 the lease is lost; OW003 a finish of another lease, or a state that keeps the work active.
+-- Errors: OW002 the lease is lost; OW003 a finish record of another lease, or a state that keeps the work item active.
 create or replace function metering.lane_close(p_fencing_token bigint, p_finish bytea, p_state bytea)
 returns void
 language plpgsql

@@ -1,6 +1,7 @@
--- Purpose: takes the lane of a work for the holder of its lease; a stale token writes nothing (MTR-14, RCP-30).
+-- Purpose: locks the lane of a work item and checks the lease, so that a stale fencing token writes nothing (MTR-14,
+--   RCP-30).
 -- Locks: the lane row.
--- Errors: OW002 the work is not the active one, or the lease another's.
+-- Errors: OW002 the work item is not active, or the caller does not hold its lease.
 create or replace function metering.lane_hold(p_work_ref text, p_fencing_token bigint)
 returns metering.lane
 language plpgsql

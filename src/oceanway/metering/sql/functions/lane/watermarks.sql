@@ -1,4 +1,4 @@
--- Purpose: the watermarks that make the trigger of a lane, in the order of sets (REF-28).
+-- Purpose: returns the watermarks that form a lane's trigger, in canonical order (REF-28).
 -- Locks: none.
 -- Errors: none.
 create or replace function metering.lane_watermarks(

@@ -1,8 +1,8 @@
--- Purpose: appends snapshots, moves their pointers by one and binds each to its only event, which the caller appends in the
---   same transaction (TX-16, APP-24 to APP-26, AMB-41).
+-- Purpose: appends snapshots, moves their pointers by one and binds each to its only event, which the caller appends in
+--   the same transaction (TX-16, APP-24 to APP-26, AMB-41).
 -- Locks: the pointer rows in the order given, which is that of the dimensions.
--- Errors: OW001 a version of a dimension that is there with other content, with the stage as detail; OW002 the pointer is
---   elsewhere; OW003 an event that does not announce its snapshot.
+-- Errors: OW001 this version of the dimension exists with different content, with the stage as detail; OW002 the
+--   predecessor is not the current snapshot; OW003 an event does not match its snapshot.
 create or replace function metering.settlement_advance(p_attempt text, p_snapshots bytea[], p_envelopes bytea[])
 returns void
 language plpgsql

@@ -1,4 +1,4 @@
--- Purpose: that an envelope is the event of this snapshot: type, aggregate, revision, complete quint and predecessor
+-- Purpose: checks that an envelope matches this snapshot: type, aggregate, revision, complete quint and predecessor
 --   (APP-25).
 -- Locks: none.
 -- Errors: OW003.

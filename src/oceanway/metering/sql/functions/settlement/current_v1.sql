@@ -1,13 +1,13 @@
--- Purpose: the current snapshot of dimensions, each with the conflict under which it stands, in the order asked.
+-- Purpose: returns the current snapshot of each dimension and its open conflict, if any, in the order given.
 -- Locks: none.
--- Errors: none; an unknown dimension gives a row of nulls.
+-- Errors: none; an unknown dimension returns a row of nulls.
 create or replace function metering.settlement_current_v1(p_dimensions text[])
 returns table (document bytea, conflict bytea)
 language sql
 stable
 security definer
 set search_path = pg_catalog, pg_temp
-set plan_cache_mode = force_generic_plan  -- one plan, not a new one for each call
+set plan_cache_mode = force_generic_plan  -- avoids replanning on every call
 as $$
     select s.document, c.document
     from unnest(p_dimensions) with ordinality as r (dimension, position)

@@ -1,5 +1,5 @@
--- Purpose: records that two claims about a settlement input exclude each other; until the repair the dimension is answered
---   as conflicting (REF-49, AMB-30).
+-- Purpose: records a conflict between two claims about a settlement input. Reads of the dimension return `conflicting`
+--   until it is repaired (REF-49, AMB-30).
 -- Locks: the pointer row.
 -- Errors: OW001 another conflict of the dimension is open; OW004 the dimension has no settlement input.
 create or replace function metering.settlement_declare_conflict_v1(p_dimension text, p_document bytea)
@@ -24,6 +24,7 @@ begin
         select from metering.settlement_input_conflict as c
         where c.settlement_dimension_id = p_dimension and c.repaired_at is null
           and c.digest = v_fact ->> 'settlementInputConflictFactDigest') then
-        raise exception using errcode = 'OW001', message = 'another conflict of the dimension is open, or it was repaired';
+        raise exception using errcode = 'OW001',
+            message = 'another conflict of the dimension is open, or it was repaired';
     end if;
 end $$;

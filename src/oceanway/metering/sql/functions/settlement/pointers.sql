@@ -1,4 +1,5 @@
--- Purpose: the current snapshots of an attempt, with what a later one is compared with: quantity and decision.
+-- Purpose: returns the current snapshots of an attempt with their quantity and decision, for comparison with later
+--   ones.
 -- Locks: none.
 -- Errors: none.
 create or replace function metering.settlement_pointers(p_attempt text)

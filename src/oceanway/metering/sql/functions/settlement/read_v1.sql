@@ -1,6 +1,6 @@
--- Purpose: snapshots by reference, each with the conflict under which its dimension stands, in the order asked.
+-- Purpose: returns snapshots by reference, each with its dimension's open conflict, if any, in the order given.
 -- Locks: none.
--- Errors: none; an unknown reference gives a row of nulls.
+-- Errors: none; an unknown reference returns a row of nulls.
 create or replace function metering.settlement_read_v1(p_refs text[])
 returns table (document bytea, conflict bytea)
 language sql

@@ -1,11 +1,11 @@
--- Purpose: keeps validation receipts; one purpose and operation has one receipt for life (REF-30).
--- Locks: none beyond the rows.
+-- Purpose: stores validation receipts. A purpose and operation has only one receipt (REF-30).
+-- Locks: only the written rows.
 -- Errors: OW001 another receipt of the same operation; the detail names the purpose.
 create or replace function metering.validation_insert(p_documents bytea[])
 returns void
 language plpgsql
 set search_path = pg_catalog, pg_temp
-set plan_cache_mode = force_generic_plan  -- one plan, not a new one for each call
+set plan_cache_mode = force_generic_plan  -- avoids replanning on every call
 as $$
 declare
     v_document bytea;

@@ -1,7 +1,6 @@
--- Purpose: issues receipts that settlement inputs are current, each only while it is; returns the first document of each
---   operation, or null where the input is not current any more, stands under a conflict, or the operation has already
---   confirmed another input (REF-48).
--- Locks: none beyond the rows.
+-- Purpose: issues receipts for settlement inputs that are still current. Returns the first receipt of each operation,
+--   or null if the input is stale, has an open conflict, or the operation already confirmed another input (REF-48).
+-- Locks: only the written rows.
 -- Errors: none.
 create or replace function metering.validation_issue_v1(p_dimensions text[], p_documents bytea[])
 returns setof bytea

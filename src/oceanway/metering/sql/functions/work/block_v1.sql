@@ -1,8 +1,8 @@
--- Purpose: records why an attempt at a work could not go on; the work stays active, its lease is released, and it is tried
---   again by backoff (TX-21, MTR-19, MTR-20, MTR-36). Nothing else is written (MTR-37).
+-- Purpose: records why a work item is blocked. It stays active, its lease is released, and it is retried with backoff
+--   (TX-21, MTR-19, MTR-20, MTR-36). Nothing else is written (MTR-37).
 -- Locks: the lane row.
--- Errors: OW001 other evidence under the same identity; OW002 the lease is lost; OW003 a state that is not blocked on it;
---   23514 a cause that the lane does not have.
+-- Errors: OW001 the evidence exists with different content; OW002 the lease is lost; OW003 the lane state does not
+--   match the blocked record; 23514 the cause is not valid for this lane.
 create or replace function metering.work_block_v1(
     p_fencing_token bigint, p_evidence bytea, p_blocked bytea, p_state bytea, p_base interval, p_longest interval
 )

@@ -1,6 +1,6 @@
--- Purpose: leases the active works that are due, oldest first, each with a started row and a new token; the lanes never show
---   any work but that of their latest generation (AMB-45, AMB-46). Returns with each what its worker needs of this database.
--- Locks: lane rows, those that nobody holds.
+-- Purpose: leases due work items, oldest first, each with a start record and a new fencing token. Only a lane's latest
+--   generation is claimed (AMB-45, AMB-46). Returns each with all the local data that its worker needs.
+-- Locks: the claimed lanes; locked ones are skipped.
 -- Errors: none.
 create or replace function metering.work_claim_v1(p_lane_kind text, p_owner text, p_limit integer, p_lease interval)
 returns table (
@@ -10,9 +10,9 @@ returns table (
 language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
-set plan_cache_mode = force_generic_plan  -- one plan, not a new one for each call
+set plan_cache_mode = force_generic_plan  -- avoids replanning on every call
 set enable_seqscan = off
-set enable_hashjoin = off  -- a backlog of any length is joined by its keys, a batch at a time
+set enable_hashjoin = off  -- index lookups keep the cost independent of the backlog
 set enable_mergejoin = off
 as $$
 #variable_conflict use_column
@@ -41,7 +41,7 @@ begin
         select l.active_work_ref, l.attempt_number, l.fencing_token, p_owner from leased as l
         returning metering_input_work_ref)
     select array_agg(s.metering_input_work_ref) into v_claimed from started as s;
-    return query  -- a statement of its own: the watermarks as they are under the locks
+    return query  -- a separate statement, to read the watermarks after the locks are taken
     select w.document, f.manifest,
         array(select m.envelope from metering.watermark as m
               where m.execution_attempt_id = l.execution_attempt_id

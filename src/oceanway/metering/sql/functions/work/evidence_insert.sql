@@ -1,6 +1,6 @@
--- Purpose: keeps the evidence that a blocking cause names, in the table of its lane; the same conflict found again has the
---   same evidence (MTR-16, MTR-17).
--- Locks: none beyond the row.
+-- Purpose: stores the evidence of a blocking cause in the table for its lane kind. A repeated conflict has the same
+--   evidence (MTR-16, MTR-17).
+-- Locks: only the written row.
 -- Errors: OW001 other evidence under this identity; OW003 a cause without its evidence, or evidence without its cause.
 create or replace function metering.work_evidence_insert(p_evidence bytea, p_cause jsonb)
 returns void

@@ -1,6 +1,7 @@
--- Purpose: writes the only finish of a work, or compares with the one there; returns the first (MTR-13).
--- Locks: none beyond the row.
--- Errors: OW001 the work has finished otherwise; 23503 an attempt or token that was never started.
+-- Purpose: writes the single finish record of a work item, or compares it with the stored one. Returns the stored one
+--   (MTR-13).
+-- Locks: only the written row.
+-- Errors: OW001 the work item has a different finish record; 23503 the attempt or token has no start record.
 create or replace function metering.work_finish_insert(p_document bytea)
 returns bytea
 language plpgsql

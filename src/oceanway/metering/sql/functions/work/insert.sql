@@ -1,16 +1,18 @@
--- Purpose: creates a work or finds the same one (MTR-02, AMB-46).
--- Locks: none beyond the row.
--- Errors: OW001 other content under this lane and generation.
+-- Purpose: creates a work item or finds the same one (MTR-02, AMB-46).
+-- Locks: only the written row.
+-- Errors: OW001 this lane and generation have a different work item.
 create or replace function metering.work_insert(p_document bytea, p_work jsonb)
 returns void
 language plpgsql
 set search_path = pg_catalog, pg_temp
-set plan_cache_mode = force_generic_plan  -- one plan, not a new one for each call
+set plan_cache_mode = force_generic_plan  -- avoids replanning on every call
 as $$
 begin
-    insert into metering.work (metering_input_work_ref, metering_input_work_operation_id, execution_attempt_id, lane_kind,
+    insert into metering.work
+        (metering_input_work_ref, metering_input_work_operation_id, execution_attempt_id, lane_kind,
         gateway_deployment_id, source_evidence_dimension_key, work_generation, trigger_digest, digest, document)
-    values (p_work ->> 'meteringInputWorkRef', p_work ->> 'meteringInputWorkOperationId', p_work ->> 'executionAttemptId',
+    values (p_work ->> 'meteringInputWorkRef', p_work ->> 'meteringInputWorkOperationId',
+        p_work ->> 'executionAttemptId',
         p_work #>> '{lane,kind}', coalesce(p_work #>> '{lane,gatewayDeploymentId}', ''),
         coalesce(p_work #>> '{lane,sourceEvidenceDimensionKey}', ''), (p_work ->> 'workGeneration')::bigint,
         p_work ->> 'laneTriggerDigest', p_work ->> 'meteringInputWorkDigest', p_document)

@@ -1,6 +1,6 @@
--- Purpose: gives leases back after a temporary failure: nothing else is written, the works wait (MTR-39).
+-- Purpose: releases leases after a transient failure, for a retry with backoff. Writes nothing else (MTR-39).
 -- Locks: the lane rows.
--- Errors: none; a lease that is lost is left alone.
+-- Errors: none; lost leases are skipped.
 create or replace function metering.work_release_v1(
     p_work_refs text[], p_fencing_tokens bigint[], p_base interval, p_longest interval
 )

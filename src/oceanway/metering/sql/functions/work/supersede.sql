@@ -1,7 +1,7 @@
--- Purpose: ends the started work of a lane for the benefit of the next generation (MTR-11); the body is the same whoever
---   writes it: it names the latest started attempt and the generation that follows (REF-27).
--- Locks: none beyond the row; the caller holds the lane.
--- Errors: OW001 finished otherwise; OW003 a finish of another attempt; OW009 no finish.
+-- Purpose: finishes a lane's started work item as superseded by the next generation (MTR-11). The worker and the
+--   consumer write the same document, which names the latest started attempt and the next generation (REF-27).
+-- Locks: only the written row; the caller holds the lane.
+-- Errors: OW001 a different finish record exists; OW003 the finish record is for another attempt; OW009 it is missing.
 create or replace function metering.work_supersede(p_lane metering.lane, p_finish bytea)
 returns bytea
 language plpgsql

@@ -1,7 +1,7 @@
--- Purpose: lets the late worker of a superseded work append the finish that the inbox transaction writes on behalf, or get
---   the first one (MTR-12, MTR-13). Null where the work is still the lane's, or a later attempt of it was started.
+-- Purpose: lets the worker of a superseded work item write the same finish record as the consumer does, or read the
+--   stored one (MTR-12, MTR-13). Returns null if the work item is still active or a later attempt was started.
 -- Locks: the lane row.
--- Errors: OW001 the finish there is another one.
+-- Errors: OW001 a different finish record exists.
 create or replace function metering.work_superseded_v1(p_finish bytea)
 returns bytea
 language plpgsql
@@ -31,7 +31,7 @@ begin
     end if;
     if exists (select from metering.work_finish as f
         where f.metering_input_work_ref = v_work.metering_input_work_ref and f.outcome <> 'superseded') then
-        return null;  -- it had ended before the next generation came
+        return null;  -- it finished before the next generation was scheduled
     end if;
     return metering.work_finish_insert(p_finish);
 end $$;

@@ -1,6 +1,7 @@
--- Purpose: finishes an eligibility work whose counterpart is missing; the next event makes the next generation (TX-18).
+-- Purpose: finishes an eligibility work item whose counterpart is missing. The next event schedules a new generation
+--   (TX-18).
 -- Locks: the lane row.
--- Errors: OW002 the lease is lost; OW003 documents that do not belong together.
+-- Errors: OW002 the lease is lost; OW003 inconsistent documents.
 create or replace function metering.work_wait(p_fencing_token bigint, p_finish bytea, p_state bytea)
 returns void
 language plpgsql

@@ -1,7 +1,8 @@
--- Purpose: enters one event of a finalization case and returns what is known of its fence: the identities, requests and
---   resolutions of every generation. The caller decides on them and writes with `case_write_v1` in this transaction.
+-- Purpose: begins applying an event of a finalization case, and returns the identities, requests and resolutions of all
+--   generations of its fence. The caller then writes with `case_request_v1` or `case_resolution_v1` in this
+--   transaction.
 -- Locks: advisory on the projection version.
--- Errors: OW001 another identity than an earlier event of this run; the event's case identity was never reserved so.
+-- Errors: OW001 the identity differs from an earlier event of this run, or the case identity was not reserved.
 create or replace function operations.case_known_v1(p_version text, p_envelope bytea)
 returns table (
     generation bigint, identity_document bytea, case_ref text, request_event_id uuid, resolution_event_id uuid,
@@ -27,8 +28,8 @@ begin
             message = 'the case identity of this event does not match a reserved identity';
     end if;
     return query
-    select r.reconciliation_generation, r.document, coalesce(q.case_ref, s.case_ref), q.event_id, s.event_id, s.fact_ref,
-        s.fact_digest
+    select r.reconciliation_generation, r.document, coalesce(q.case_ref, s.case_ref), q.event_id, s.event_id,
+        s.fact_ref, s.fact_digest
     from operations.case_identity_reservation as r
     left join operations.finalization_case_request as q
         on q.projection_version = p_version and q.fence_id = v_fence and q.generation = r.reconciliation_generation

@@ -1,7 +1,7 @@
--- Purpose: makes the cases of a fence what the decision says, oldest generation first, so that one ends before the next
---   opens; a successor that becomes a case is consumed by the resolution of its predecessor (CASE-11, CASE-13).
+-- Purpose: writes the cases of a fence from `p_cases`, oldest generation first, so that each ends before the next
+--   opens. A successor that becomes a case is marked as consumed by its predecessor's resolution (CASE-11, CASE-13).
 -- Locks: none of its own.
--- Errors: 23505 a second open case; 23001 a case that would be opened again.
+-- Errors: 23505 a second open case; 23001 a case would be reopened.
 create or replace function operations.case_materialise(p_version text, p_fence text, p_cases jsonb)
 returns void
 language plpgsql

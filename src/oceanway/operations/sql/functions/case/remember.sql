@@ -1,6 +1,7 @@
--- Purpose: keeps an owner's answer with the question and the quad that it carried, so that a rebuild asks nobody (AMB-39).
+-- Purpose: stores a service's response to a read with its arguments and quad, so that a rebuild needs no remote reads
+--   (AMB-39).
 -- Locks: none.
--- Errors: OW001 the owner answered the same question otherwise before.
+-- Errors: OW001 the service returned a different response to the same read before.
 create or replace function operations.case_remember(p_read jsonb, p_arguments bytea, p_answer bytea)
 returns void
 language plpgsql

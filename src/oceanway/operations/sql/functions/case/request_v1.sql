@@ -1,6 +1,6 @@
--- Purpose: a case request of one generation: the request, the owner's answer it was verified with, a pending successor
---   for a later generation, and the cases that follow from what is known now (TX-32 to TX-34, CASE-07 to CASE-14).
--- Locks: none of its own; `case_known_v1` has entered the event in this transaction.
+-- Purpose: applies a case request: stores the request, the response that verified it, a pending successor for a later
+--   generation, and the resulting cases (TX-32 to TX-34, CASE-07 to CASE-14).
+-- Locks: none of its own; `case_known_v1` has called `event_enter` in this transaction.
 -- Errors: OW001 another request of this generation; 23505 a second open case.
 create or replace function operations.case_request_v1(
     p_version text, p_envelope bytea, p_successor bytea, p_receipt_ref text, p_cases jsonb, p_read jsonb,

@@ -1,4 +1,4 @@
--- Purpose: registers the one grant of a chain before its token leaves (SEC-15); the same grant again changes nothing.
+-- Purpose: registers the single grant of an approval chain before its token is returned (SEC-15). Idempotent.
 -- Locks: the primary key.
 -- Errors: OW001 the chain has another grant, or the identifier belongs to another one.
 create or replace function operations.decision_issue_grant_v1(

@@ -8,5 +8,6 @@ stable
 security definer
 set search_path = pg_catalog, pg_temp
 as $$
-    select d.step, d.step_name, d.document from operations.decision_step as d where d.chain_id = p_chain_id order by d.step
+    select d.step, d.step_name, d.document from operations.decision_step as d where d.chain_id = p_chain_id
+        order by d.step
 $$;

@@ -1,8 +1,8 @@
--- Purpose: stores one step of a chain of decisions, or returns the first one; a step names the digest of the one before
---   and refuses another (CASE-25, REF-41).
+-- Purpose: stores one step of an approval chain, or returns the stored one. Each step must carry the digest of its
+--   predecessor (CASE-25, REF-41).
 -- Locks: an advisory lock on the chain.
--- Errors: OW001 this step exists with other content; OW002 the step before is missing or another than named; OW003 a
---   step out of its place.
+-- Errors: OW001 the step exists with different content; OW002 the predecessor is missing or has a different digest;
+--   OW003 an invalid step number or predecessor argument.
 -- Returns: the stored document.
 create or replace function operations.decision_record_v1(
     p_chain_id text, p_step smallint, p_step_name text, p_object_ref text, p_object_digest text,
@@ -28,7 +28,7 @@ begin
             raise exception using errcode = 'OW001',
                 message = format('step %s already exists with different content', p_step_name);
         end if;
-        perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
+        perform pg_logical_emit_message(true, 'oceanway', '');  -- a no-op retry also waits for synchronous standbys
         return v_known.document;
     end if;
     if p_step > 1 then

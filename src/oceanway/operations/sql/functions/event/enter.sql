@@ -1,8 +1,8 @@
--- Purpose: opens the application of one event of a run, which must agree with all before it whose run this is (OPS-14,
---   CASE-28). Edges cross aggregates, so one transaction at a time changes a projection version: locks of single runs
---   would be taken in the order of events, and two batches could wait for each other.
--- Locks: an advisory lock on the version, to the end of the transaction; the room has locked all aggregates before.
--- Errors: OW001 another tenant, account or reservation than an earlier event of this run said.
+-- Purpose: begins applying an event, and checks that its run's identity matches all earlier events (OPS-14, CASE-28).
+--   Causation edges cross aggregates, so changes to a projection version are serialized: per-run locks would be taken
+--   in event order, and two batches could deadlock.
+-- Locks: an advisory lock on the version, until the end of the transaction. Seapost has already locked the aggregates.
+-- Errors: OW001 the tenant, account or reservation differs from an earlier event of this run.
 create or replace function operations.event_enter(p_version text, p_payload jsonb)
 returns text
 language plpgsql

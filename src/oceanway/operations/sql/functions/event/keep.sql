@@ -1,6 +1,6 @@
--- Purpose: what every applied event leaves beside its own effect: its line in the timeline, its exact identifiers, and
---   the canonical bytes of another producer's event as received evidence (OPS-05, AMB-39).
--- Locks: none of its own; the caller has entered the event.
+-- Purpose: writes what is stored for every applied event: its timeline entry, its identifiers and, for events of other
+--   producers, the canonical envelope (OPS-05, AMB-39).
+-- Locks: none of its own; the caller has called `event_enter`.
 -- Errors: OW001 other bytes were accepted under this event identifier.
 create or replace function operations.event_keep(
     p_version text, p_event jsonb, p_envelope bytea, p_detail jsonb, p_kinds text[], p_values text[]

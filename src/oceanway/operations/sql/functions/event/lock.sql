@@ -1,4 +1,4 @@
--- Purpose: one transaction at a time changes a projection version; see `event_enter`.
+-- Purpose: serializes changes to a projection version; see `event_enter`.
 -- Locks: an advisory lock on the version, to the end of the transaction.
 -- Errors: none.
 create or replace function operations.event_lock(p_version text)

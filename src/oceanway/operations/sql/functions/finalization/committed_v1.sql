@@ -1,5 +1,5 @@
--- Purpose: a finalization of a run: its amounts, the dimensions it settled, and the edge to first transitions that came
---   before it (CASE-31, AMB-50).
+-- Purpose: applies the finalization of a run: its amounts and settled dimensions. Checks that first transitions that
+--   arrived earlier name it as their cause (CASE-31, AMB-50).
 -- Locks: advisory on the projection version.
 -- Errors: OW001 another identity, a second finalization, or a first transition that names another cause.
 create or replace function operations.finalization_committed_v1(p_version text, p_envelope bytea)
@@ -36,12 +36,15 @@ begin
         select p_version, g.item ->> 'settlementDimensionId', v_operation_id, g.item ->> 'runStepId',
             g.item ->> 'executionAttemptId', g.item ->> 'chargeDimensionKey', (g.item ->> 'amount')::numeric
         from jsonb_array_elements(v_payload -> 'dimensions') as g (item)
-        on conflict (projection_version, settlement_dimension_id) do update set finalized_amount = excluded.finalized_amount
+        on conflict (projection_version, settlement_dimension_id)
+            do update set finalized_amount = excluded.finalized_amount
         returning d.settlement_dimension_id, d.execution_attempt_id)
-    select coalesce(array_agg(s.settlement_dimension_id), '{}'), coalesce(array_agg(distinct s.execution_attempt_id), '{}')
+    select coalesce(array_agg(s.settlement_dimension_id), '{}'),
+        coalesce(array_agg(distinct s.execution_attempt_id), '{}')
     into v_dimensions, v_attempts from settled as s;
     perform operations.event_keep(p_version, v_event, p_envelope,
-        jsonb_build_object('settledAmount', v_payload ->> 'settledAmount', 'releasedAmount', v_payload ->> 'releasedAmount',
+        jsonb_build_object('settledAmount', v_payload ->> 'settledAmount',
+            'releasedAmount', v_payload ->> 'releasedAmount',
             'currency', v_payload ->> 'currency', 'dimensions', cardinality(v_dimensions)),
         array['fence'] || array_fill('dimension'::text, array[cardinality(v_dimensions)])
             || array_fill('attempt'::text, array[cardinality(v_attempts)]),

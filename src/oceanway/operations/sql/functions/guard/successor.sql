@@ -1,4 +1,4 @@
--- Purpose: a pending successor is consumed once and never changed otherwise (REF-40, CASE-10).
+-- Purpose: allows one update of a successor: from pending to consumed (REF-40, CASE-10).
 -- Locks: none.
 -- Errors: 23001.
 create or replace function operations.guard_successor()

@@ -1,7 +1,8 @@
--- Purpose: reserves the identity of one case generation of a fence, or returns the first one (TX-25, CASE-01, CASE-12).
---   The document is FinalizationReconciliationCaseIdentityReservation@1; who asks, and for which work, is nowhere in it.
+-- Purpose: reserves the identity of one case generation of a fence, or returns the stored one (TX-25, CASE-01,
+--   CASE-12). The document is a FinalizationReconciliationCaseIdentityReservation@1, which names neither the caller nor
+--   its work item.
 -- Locks: an advisory lock on the reservation's finalization; the primary key.
--- Errors: OW003 a generation and its predecessor do not fit each other.
+-- Errors: OW003 a generation and its predecessor do not match.
 -- Returns: result `reserved`, `existing` or `conflicting`, and the stored document unless conflicting.
 create or replace function operations.identity_reserve_v1(p_document bytea)
 returns table (result text, document bytea)
@@ -19,9 +20,10 @@ declare
     v_subject constant jsonb := operations.identity_subject(v_new);
     v_known operations.case_identity_reservation;
 begin
-    perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
+    perform pg_logical_emit_message(true, 'oceanway', '');  -- a no-op retry also waits for synchronous standbys
     if (v_generation = 1) <> (v_before ->> 'state' = 'none')
-        or (v_generation > 1 and (v_before ->> 'reconciliationGeneration')::bigint is distinct from v_generation - 1) then
+        or (v_generation > 1 and (v_before ->> 'reconciliationGeneration')::bigint
+            is distinct from v_generation - 1) then
         raise exception using errcode = 'OW003',
             message = 'the predecessor must be the previous generation, or absent for the first';
     end if;

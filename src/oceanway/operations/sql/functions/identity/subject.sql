@@ -1,4 +1,4 @@
--- Purpose: whose and which finalization an identity or an event is about, complete, to be compared as one value (CASE-02).
+-- Purpose: returns the tenant and finalization of an identity or event as one comparable value (CASE-02).
 -- Locks: none.
 -- Errors: none.
 create or replace function operations.identity_subject(p_document jsonb)

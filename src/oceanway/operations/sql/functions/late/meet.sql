@@ -1,6 +1,6 @@
--- Purpose: brings together a state of a dimension and the late case it opens or closes, whichever came second (CASE-27).
--- Locks: none of its own; the caller has entered the event.
--- Errors: OW001 the two say different things.
+-- Purpose: links a dimension revision to the late case that it opens or closes, once both have arrived (CASE-27).
+-- Locks: none of its own; the caller has called `event_enter`.
+-- Errors: OW001 the two disagree.
 create or replace function operations.late_meet(p_version text, p_dimension text, p_revision bigint)
 returns void
 language plpgsql

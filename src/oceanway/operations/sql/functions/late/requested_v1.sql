@@ -1,6 +1,6 @@
--- Purpose: a late case was requested because an exposure was opened (CASE-26, CASE-27).
+-- Purpose: applies the request for a late case, which follows an opened exposure (CASE-26, CASE-27).
 -- Locks: advisory on the projection version.
--- Errors: OW001 another identity, a second request, or the opening transition says otherwise.
+-- Errors: OW001 a different identity, a second request, or a mismatch with the opening transition.
 create or replace function operations.late_requested_v1(p_version text, p_envelope bytea, p_case jsonb)
 returns void
 language plpgsql
@@ -15,7 +15,8 @@ begin
     insert into operations.late_case as c (projection_version, case_ref, operation_id, settlement_dimension_id, state,
         request_event_id, request_causation_id, opened_revision, exposure_amount)
     values (p_version, p_case ->> 'caseRef', v_operation_id, p_case ->> 'dimensionId', 'open', v_event_id,
-        (v_event #>> '{correlation,causationId}')::uuid, (p_case ->> 'revision')::bigint, (p_case ->> 'exposureAmount')::numeric)
+        (v_event #>> '{correlation,causationId}')::uuid, (p_case ->> 'revision')::bigint,
+        (p_case ->> 'exposureAmount')::numeric)
     on conflict (projection_version, case_ref) do update
     set request_event_id = excluded.request_event_id, request_causation_id = excluded.request_causation_id,
         opened_revision = excluded.opened_revision,

@@ -1,7 +1,7 @@
--- Purpose: a late case was resolved; the owner's chain of exposures behind it has been read and verified by the caller, so
---   that the resolution may wait for its request or its cause as `pending_resolution` (TX-35, CASE-29).
+-- Purpose: applies the resolution of a late case. The caller has read and verified billing's exposure chain, so the
+--   resolution may wait for its request or cause as `pending_resolution` (TX-35, CASE-29).
 -- Locks: advisory on the projection version.
--- Errors: OW001 another identity, a second resolution, or the state of the dimension says otherwise.
+-- Errors: OW001 a different identity, a second resolution, or a mismatch with the dimension's state.
 create or replace function operations.late_resolved_v1(
     p_version text, p_envelope bytea, p_case jsonb, p_read jsonb, p_read_arguments bytea, p_read_answer bytea
 )
@@ -20,7 +20,8 @@ begin
         resolution_event_id, resolution_causation_id, resolved_revision, resolution_kind, resolution_fact_ref,
         resolution_fact_digest)
     values (p_version, p_case ->> 'caseRef', v_operation_id, p_case ->> 'dimensionId', 'pending_resolution', v_event_id,
-        (v_event #>> '{correlation,causationId}')::uuid, v_revision, p_case ->> 'kind', p_case ->> 'factRef', p_case ->> 'factDigest')
+        (v_event #>> '{correlation,causationId}')::uuid, v_revision, p_case ->> 'kind', p_case ->> 'factRef',
+        p_case ->> 'factDigest')
     on conflict (projection_version, case_ref) do update
     set resolution_event_id = excluded.resolution_event_id, resolution_causation_id = excluded.resolution_causation_id,
         resolved_revision = excluded.resolved_revision,

@@ -1,4 +1,4 @@
--- Purpose: the state of a late case as a function of what is known of it, so that no order of arrival matters (CASE-27).
+-- Purpose: derives the state of a late case from the events received, independently of their order (CASE-27).
 -- Locks: none.
 -- Errors: none.
 create or replace function operations.late_state(p_request uuid, p_resolution uuid, p_effect uuid)

@@ -1,5 +1,5 @@
--- Purpose: accepted envelopes after a given one, in order of their event identifier: the source of a rebuild for events of
---   other producers (AMB-39).
+-- Purpose: accepted envelopes after a given one, in order of their event identifier: the source of a rebuild for events
+--   of other producers (AMB-39).
 -- Locks: none.
 -- Errors: none.
 create or replace function operations.query_accepted_v1(p_after uuid, p_limit integer)

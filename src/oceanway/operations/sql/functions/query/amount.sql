@@ -1,4 +1,4 @@
--- Purpose: an amount or quantity in its only spelling, a string without superfluous zeros.
+-- Purpose: formats an amount or quantity canonically, without trailing zeros.
 -- Locks: none.
 -- Errors: none.
 create or replace function operations.query_amount(p_amount numeric)

@@ -1,5 +1,5 @@
--- Purpose: one finalization case by its exact reference, with the documents behind it: identity, request envelope and,
---   where it exists, the owner's decision that was verified. For the chain of decisions.
+-- Purpose: returns one finalization case by reference, with its identity, request envelope and resolution event, for
+--   the approval chain.
 -- Locks: none.
 -- Errors: none.
 create or replace function operations.query_case_v1(p_version text, p_case_ref text)

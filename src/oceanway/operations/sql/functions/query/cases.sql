@@ -1,4 +1,4 @@
--- Purpose: the cases of one operation: of its finalization with waiting successors, and of late settlements.
+-- Purpose: returns the finalization cases, pending successors and late settlement cases of one operation.
 -- Locks: none.
 -- Errors: none.
 create or replace function operations.query_cases(p_version text, p_operation_id text)
@@ -15,7 +15,8 @@ as $$
             order by q.fence_id, q.generation), '[]')
             from operations.finalization_case_request as q
             left join operations.finalization_case as k
-                on k.projection_version = q.projection_version and k.fence_id = q.fence_id and k.generation = q.generation
+                on k.projection_version = q.projection_version and k.fence_id = q.fence_id
+                    and k.generation = q.generation
             where q.operation_id = p_operation_id and q.projection_version = p_version),
         'lateSettlement', (select coalesce(jsonb_agg(jsonb_build_object('caseRef', c.case_ref, 'state', c.state,
                 'settlementDimensionId', c.settlement_dimension_id, 'openedRevision', c.opened_revision,

@@ -1,5 +1,5 @@
--- Purpose: the operations that one exact identifier belongs to; no prefix, no pattern, no list of everything (REF-58).
---   Only operations whose run event is there are found.
+-- Purpose: finds the operations that have an exact identifier. Prefixes, patterns and listing are not supported
+--   (REF-58). Only operations whose run event was applied are found.
 -- Locks: none.
 -- Errors: OW003 an unknown kind of identifier, or a limit out of range.
 create or replace function operations.query_find_v1(p_version text, p_kind text, p_value text, p_limit integer)

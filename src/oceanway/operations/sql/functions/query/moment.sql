@@ -1,4 +1,4 @@
--- Purpose: a moment as documents spell it: RFC 3339, UTC, microseconds.
+-- Purpose: formats a timestamp as in documents: RFC 3339, UTC, microseconds.
 -- Locks: none.
 -- Errors: none.
 create or replace function operations.query_moment(p_moment timestamptz)

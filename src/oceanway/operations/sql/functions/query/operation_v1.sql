@@ -1,5 +1,5 @@
--- Purpose: everything the projection shows of one operation, unredacted: what its sources said, what is still missing
---   (OPS-13), its cases and its timeline.
+-- Purpose: returns one operation, unredacted: the data received, the missing sources (OPS-13), its cases and its
+--   timeline.
 -- Locks: none.
 -- Errors: none.
 -- Returns: null for an operation without a summary.
@@ -20,7 +20,8 @@ as $$
             'runAdmissionManifestDigest', s.run_admission_manifest_digest,
             'admittedAt', operations.query_moment(s.admitted_at)),
         'reservation', case when s.wallet_event_id is not null then jsonb_build_object(
-            'billingReservationId', i.billing_reservation_id, 'reservedAmount', operations.query_amount(s.reserved_amount),
+            'billingReservationId', i.billing_reservation_id,
+            'reservedAmount', operations.query_amount(s.reserved_amount),
             'currency', s.currency, 'reservationStateVersion', s.reservation_state_version) end,
         'sourceDelay', case when s.wallet_event_id is null then jsonb_build_array('wallet.reserved@2.0') else '[]' end,
         'finalization', (select jsonb_build_object('billingFinalizationFenceId', f.billing_finalization_fence_id,

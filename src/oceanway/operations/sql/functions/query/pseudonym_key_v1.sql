@@ -1,4 +1,4 @@
--- Purpose: the key under which names of tenants are replaced for audiences that may not see them.
+-- Purpose: returns the key that pseudonymizes tenant names for audiences that may not see them.
 -- Locks: none.
 -- Errors: none.
 create or replace function operations.query_pseudonym_key_v1()

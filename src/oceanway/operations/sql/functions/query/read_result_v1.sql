@@ -1,4 +1,4 @@
--- Purpose: the stored answers to complete questions, in order; null where the owner was never asked (AMB-39).
+-- Purpose: returns the stored responses to reads, in the order given; null for a read that was never made (AMB-39).
 -- Locks: none.
 -- Errors: none.
 create or replace function operations.query_read_result_v1(p_operation text, p_purpose text, p_arguments bytea[])

@@ -1,5 +1,5 @@
--- Purpose: what this database's own outbox knows about the deliveries of an operation's events; other producers' runtime
---   belongs to them and is not shown (OPS-15 to OPS-18).
+-- Purpose: returns the delivery status of an operation's events in this database's outbox. Deliveries of other
+--   producers are not shown (OPS-15 to OPS-18).
 -- Locks: none.
 -- Errors: none.
 create or replace function operations.query_runtime(p_version text, p_operation_id text)

@@ -1,4 +1,4 @@
--- Purpose: under what an exact identifier is found: a digest, so that the index itself names nobody (OPS-05).
+-- Purpose: returns the index key of an identifier. It is a digest, so the index holds no identifiers in clear (OPS-05).
 -- Locks: none.
 -- Errors: none.
 create or replace function operations.query_value_digest(p_kind text, p_value text)

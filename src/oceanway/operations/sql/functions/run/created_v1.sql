@@ -1,7 +1,7 @@
--- Purpose: a run event makes the operation summary, and links the reservation if its wallet event came before
---   (OPS-13, OPS-14).
+-- Purpose: applies a run event: creates the operation summary, and links the reservation if its wallet event arrived
+--   first (OPS-13, OPS-14).
 -- Locks: advisory on the projection version.
--- Errors: OW001 the waiting wallet event, or any earlier event of this run, says something else.
+-- Errors: OW001 the event conflicts with the pending wallet event or an earlier event of this run.
 create or replace function operations.run_created_v1(p_version text, p_envelope bytea)
 returns void
 language plpgsql

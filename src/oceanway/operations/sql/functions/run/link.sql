@@ -1,5 +1,5 @@
--- Purpose: gives a run its reservation after the checks of causation and equality (OPS-14, REF-15).
--- Locks: none of its own; the caller has entered the event.
+-- Purpose: links a reservation to its run after checking causation and identity (OPS-14, REF-15).
+-- Locks: none of its own; the caller has called `event_enter`.
 -- Errors: OW001 another cause, tenant, account, reservation or run; a reservation is linked already.
 create or replace function operations.run_link(p_version text, p_operation_id text, p_event jsonb, p_envelope bytea)
 returns void

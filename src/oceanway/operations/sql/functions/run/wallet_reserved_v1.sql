@@ -1,6 +1,7 @@
--- Purpose: a wallet event completes the summary of its run, or waits for the run event and makes nothing else (OPS-14).
+-- Purpose: applies a wallet event: completes the summary of its run, or only stores the event until the run event
+--   arrives (OPS-14).
 -- Locks: advisory on the projection version.
--- Errors: OW001 the run event, or any earlier event of this run, says something else; another reservation waits for it.
+-- Errors: OW001 the event conflicts with an earlier event of this run, or another reservation is pending for the run.
 create or replace function operations.run_wallet_reserved_v1(p_version text, p_envelope bytea)
 returns void
 language plpgsql
@@ -26,7 +27,8 @@ begin
     if found then
         raise exception using errcode = 'OW001', message = 'the identity does not match an earlier event of this run';
     end if;
-    insert into operations.pending_unlinked_reservations (projection_version, billing_reservation_id, run_id, event_id, envelope)
+    insert into operations.pending_unlinked_reservations
+        (projection_version, billing_reservation_id, run_id, event_id, envelope)
     values (p_version, v_payload ->> 'billingReservationId', v_operation_id, (v_event ->> 'eventId')::uuid, p_envelope)
     on conflict do nothing;
     if not found then

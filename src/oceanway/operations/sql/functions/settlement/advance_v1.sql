@@ -1,8 +1,9 @@
--- Purpose: one step of a settlement dimension, a transition or a late result: it follows exactly the event that made the
---   state before (CASE-31), and closes or confirms the late case it belongs to (TX-32). `p_change` is what the verified
---   payload says; the room has made sure that the revision before has been applied.
+-- Purpose: applies a transition or late command result to a settlement dimension. Its cause must be the event of the
+--   previous revision (CASE-31). Closes or confirms its late case (TX-32). `p_change` holds the verified payload's
+--   values; Seapost has ensured that the previous revision was applied.
 -- Locks: advisory on the projection version.
--- Errors: OW001 another identity, another revision or cause than the direct predecessor, or a late case that says otherwise.
+-- Errors: OW001 a different identity, a revision or cause other than the direct predecessor, or a mismatch with the
+--   late case.
 create or replace function operations.settlement_advance_v1(p_version text, p_envelope bytea, p_change jsonb)
 returns void
 language plpgsql

@@ -1,4 +1,4 @@
--- Purpose: the version of the projection that is read now: what a question without a version is about (SET-30).
+-- Purpose: returns the active projection version, which queries use by default (SET-30).
 -- Locks: none.
 -- Errors: none.
 create or replace function operations.view_current_v1()

@@ -1,9 +1,9 @@
--- Purpose: whether one version of the view makes sense: what a proof of completeness asks in its own snapshot (ORD-05). Every
---   event with a receipt of the version stands in its timeline, or is a wallet that waits for its run, and nothing else does;
---   every dimension is the sum of its steps; every late case is in the state that follows from what is known of it.
+-- Purpose: checks the consistency of one projection version, in the snapshot of a completeness proof (ORD-05). The
+--   events with a receipt must be exactly those in the timeline plus the pending wallet events; each dimension must
+--   equal the sum of its revisions; each late case must have the state that its events imply.
 -- Locks: none.
 -- Errors: none.
--- Returns: whether all of that holds, and a digest of the rows that were looked at.
+-- Returns: whether all checks passed, and a digest of the rows examined.
 create or replace function operations.view_sense_v1(p_version text)
 returns table (passed boolean, digest text)
 language sql
@@ -43,8 +43,10 @@ as $$
     ), looked_at as (
         select hashtextextended(concat_ws('|', t.event_id, t.sha256), 1) as hash from told as t
         union all
-        select hashtextextended(concat_ws('|', d.settlement_dimension_id, d.operation_id, trim_scale(d.finalized_amount),
-            trim_scale(d.adjusted_amount), trim_scale(d.waived_amount), trim_scale(d.exposure_amount), d.exposure_state), 2)
+        select hashtextextended(concat_ws('|', d.settlement_dimension_id, d.operation_id,
+            trim_scale(d.finalized_amount),
+            trim_scale(d.adjusted_amount), trim_scale(d.waived_amount), trim_scale(d.exposure_amount),
+            d.exposure_state), 2)
         from operations.settlement_dimension as d where d.projection_version = p_version
         union all
         select hashtextextended(concat_ws('|', c.case_ref, c.state), 3) from operations.late_case as c
@@ -54,5 +56,6 @@ as $$
         where c.projection_version = p_version
     )
     select (select sum(w.number) = 0 from wrong as w),
-        (select encode(sha256(convert_to(concat_ws('|', count(*), sum(l.hash::numeric)), 'UTF8')), 'hex') from looked_at as l)
+        (select encode(sha256(convert_to(concat_ws('|', count(*), sum(l.hash::numeric)), 'UTF8')), 'hex')
+            from looked_at as l)
 $$;
