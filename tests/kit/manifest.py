@@ -1,8 +1,8 @@
-"""Writes each `sql/manifest.json`: what a scratch database holds after the release was installed into it.
+"""Writes each `sql/manifest.json` from the catalogs of a freshly installed scratch database.
 
     python -m tests.kit.manifest
 
-The server is a throw-away one out of the wheel; another version writes the same file, which a test proves.
+It uses a temporary embedded server. A test checks that other PostgreSQL versions produce the same file.
 """
 
 from __future__ import annotations
@@ -40,11 +40,11 @@ _EXAMPLES: Final[tuple[tuple[LiteralString, tuple[object, ...]], ...]] = (
     ("select seapost.delivery_set_register_v1(%s, 'example', 'example')", (definition("1", ROUTES),)),
     ("select seapost.backpressure_set_v1(%s, 1, 'refuse', 0, 'example')", (BILLING,)),
 )
-"""Calls that make one example of everything that functions make at run time."""
+"""Calls that create one example of each object that functions create at run time."""
 
 
 async def snapshot_of(dsn: str, tree=None) -> Snapshot:
-    """The catalogs of one database with an example of what comes later; nothing is kept."""
+    """Read the catalogs of one database with the example objects, which are then rolled back."""
     async with await AsyncConnection.connect(dsn) as connection:
         for statement, arguments in () if tree else _EXAMPLES:
             await connection.execute(statement, arguments)
@@ -55,7 +55,7 @@ async def snapshot_of(dsn: str, tree=None) -> Snapshot:
 
 
 def manifest_text(server: DatabaseServer) -> str:
-    """The manifest as `server` sees what this checkout installs."""
+    """The manifest of this checkout, installed on `server`."""
     with _scratch(server, GuardLevel.LEAN) as lean, _scratch(server, GuardLevel.STRICT) as strict:
         snapshots = {
             GuardLevel.LEAN: asyncio.run(snapshot_of(lean)),

@@ -1,4 +1,4 @@
-"""The repository as a tree of text files: what the tests of the house look at."""
+"""Lists the repository's files and SQL objects for the contract tests."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class SqlObject:
 
     @property
     def expected_name(self) -> str:
-        """The name that folder and file spell: `functions/delivery/claim_v1.sql` is `seapost.delivery_claim_v1`."""
+        """The name that the path implies: `functions/delivery/claim_v1.sql` is `seapost.delivery_claim_v1`."""
         parts = self.path.relative_to(self.root / f"{self.kind}s").with_suffix("").parts
         return f"{self.root.parent.name}." + "_".join(parts)
 
@@ -44,7 +44,7 @@ class SqlObject:
         return [match["name"] for match in pattern.finditer(self.text)]
 
     def __str__(self) -> str:
-        """The path under `sql/`, which is how a test names its case; that of another schema begins with its name."""
+        """The test ID: the path under `sql/`, prefixed with the schema unless that is `seapost`."""
         name = self.path.relative_to(self.root).as_posix()
         return name if self.root == SQL else f"{self.root.parent.name}/{name}"
 

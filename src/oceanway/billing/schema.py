@@ -15,6 +15,6 @@ OWNER: Final = "oceanway_billing_owner"
 
 
 def billing_tree(root: Traversable | None = None) -> SqlTree:
-    """Return the packaged SQL of billing, or the one below `root`: a test's shorter or damaged history."""
+    """Return the packaged SQL of billing, or the tree at `root`, which tests use for altered histories."""
     packaged = files("oceanway").joinpath("billing/sql") if root is None else root
     return SqlTree(packaged, SCHEMA, OWNER, stepwise=True)

@@ -1,4 +1,4 @@
-"""Who blocks whom: the sessions a migration waits for, named while it waits (F63)."""
+"""Identifies the sessions that block a migration (F63)."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ order by a.pid"""
 
 @dataclass(frozen=True, slots=True)
 class Blocker:
-    """A session that holds what another one waits for. Its query is not shown: it may hold payload."""
+    """A session that holds a lock that another waits for. Its query is omitted, as it may contain payloads."""
 
     process_id: int
     application: str
@@ -48,7 +48,7 @@ class Blocker:
 
 
 def blockers_of(connection: Connection, process_id: int) -> tuple[Blocker, ...]:
-    """The sessions that `process_id` waits for at this moment."""
+    """The sessions that currently block `process_id`."""
     return tuple(Blocker(*row) for row in connection.execute(_BLOCKERS, (process_id,)))
 
 
@@ -63,10 +63,10 @@ def describe(blockers: tuple[Blocker, ...]) -> str:
 
 
 class BlockerWatch:
-    """Remembers, from a second connection, whom a session last waited for.
+    """Records, from a second connection, the sessions that last blocked a session.
 
-    When a lock timeout ends the wait, the server has already forgotten who was in the way; so a thread
-    asks while the wait lasts. The watch only serves the message: without a second connection it is blank.
+    After a lock timeout the server no longer reports the blockers, so a thread polls during the wait. The result
+    is used only in the error message, and is empty if no second connection is available.
     """
 
     def __init__(self, dsn: str, process_id: int, *, every_seconds: float = 0.1) -> None:

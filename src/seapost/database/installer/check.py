@@ -1,4 +1,4 @@
-"""Start-up check: does this database hold the schema that this release was written for?"""
+"""Startup check that the database schema matches this release."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def check_schema(connection: Connection, *, tree: SqlTree | SchemaBundle | None 
         raise SchemaMissing
     versions = connection.execute(_versions(bundle.tree)).fetchall()
     functions = connection.execute(_FUNCTIONS, (schema,)).fetchall()
-    _judge(bundle, versions, (str(one[0]) for one in functions))
+    _validate(bundle, versions, (str(one[0]) for one in functions))
 
 
 async def check_schema_async(connection: AsyncConnection, *, tree: SqlTree | SchemaBundle | None = None) -> None:
@@ -71,11 +71,11 @@ async def check_schema_async(connection: AsyncConnection, *, tree: SqlTree | Sch
         raise SchemaMissing
     versions = await (await connection.execute(_versions(bundle.tree))).fetchall()
     functions = await (await connection.execute(_FUNCTIONS, (schema,))).fetchall()
-    _judge(bundle, versions, (str(one[0]) for one in functions))
+    _validate(bundle, versions, (str(one[0]) for one in functions))
 
 
 async def read_history_async(connection: AsyncConnection, tree: SqlTree) -> SchemaState:
-    """The migrations that were applied, as any of our roles may read them."""
+    """Read the applied migrations through the view that every Seapost role can read."""
     return _history(await (await connection.execute(_versions(tree))).fetchall())
 
 
@@ -87,7 +87,7 @@ def _history(rows: Iterable[tuple[int, str, str, str, str, bool]]) -> SchemaStat
     return SchemaState(missing_roles=frozenset(), migrations=migrations)
 
 
-def _judge(
+def _validate(
     bundle: SchemaBundle, rows: Iterable[tuple[int, str, str, str, str, bool]], functions: Iterable[str]
 ) -> None:
     state = _history(rows)

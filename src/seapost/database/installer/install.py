@@ -1,9 +1,9 @@
-"""`migrate`: bring one database to this release, in one transaction where that is possible.
+"""`migrate`: upgrades one database to this release, in one transaction where possible.
 
-A direct session takes the installer's lock before it reads anything. Then: roles; the installer's own
-tables; migrations; functions, views and privileges whose file changed; guards. Whatever goes wrong inside
-the transaction leaves the old state; a file marked `-- transaction: off` runs between a dirty marker and
-its end. Whoever holds a lock we need for longer than the lock timeout is named, and nothing is left half done.
+A direct session takes the installer's lock before it reads anything. It then applies, in order: roles; the
+installer's tables; migrations; changed functions, views and privileges; guards. An error rolls the transaction
+back. A file marked `-- transaction: off` runs outside it, under a dirty marker. A lock timeout raises an error that
+identifies the blocking sessions.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from typing import Final, TypeVar
 import psycopg
 from psycopg import Connection, sql
 
-from seapost.database.installer import state as remembered
+from seapost.database.installer import state as records
 from seapost.database.installer.blockers import BlockerWatch, describe
 from seapost.database.installer.lock import installer_lock
 from seapost.database.installer.migrations import Migration
@@ -117,7 +117,7 @@ def _read_state(connection: Connection, bundle: SchemaBundle) -> SchemaState:
         return read_as_owner(connection, tree, bundle.roles.names)
     except psycopg.errors.InsufficientPrivilege as error:
         raise UnsupportedDatabase(
-            f"The owner of the schema {tree.schema} is {remembered.installed_owner(connection, tree)}. "
+            f"The owner of the schema {tree.schema} is {records.installed_owner(connection, tree)}. "
             "Migrate as a member of that role, or as a superuser."
         ) from error
 
@@ -131,7 +131,7 @@ def _choice(kind: type[ChoiceT], value: str, name: str) -> ChoiceT:
 
 @contextmanager
 def connect_directly(dsn: str) -> Generator[Connection]:
-    """A direct session without time limits; only waiting for locks is limited, later."""
+    """Open a direct session without timeouts. The lock timeout is set later."""
     with connect(part_dsn(dsn, "migrate"), SessionOptions(check_process=refuse_pooler), autocommit=True) as connection:
         connection.prepare_threshold = None
         connection.execute("set client_min_messages = warning")
@@ -139,7 +139,7 @@ def connect_directly(dsn: str) -> Generator[Connection]:
 
 
 class _Installation:
-    """One run: carries out a plan on a session that holds the installer's lock."""
+    """Applies a plan on a session that holds the installer's lock."""
 
     def __init__(self, dsn: str, connection: Connection, plan: Plan, lock_timeout_seconds: float) -> None:
         self._dsn = dsn
@@ -150,7 +150,7 @@ class _Installation:
         self._lock_timeout_seconds = lock_timeout_seconds
 
     def run(self, state: SchemaState) -> None:
-        """Apply the plan; every transaction either commits whole or leaves the state before it."""
+        """Apply the plan in as few transactions as the migrations allow."""
         if not self._plan.is_single_role and (self._plan.roles or state.missing_roles):
             ensure_roles(self._connection, self._bundle.roles, state.missing_roles)
         segments = _segments(self._plan.before, apart=self._tree.stepwise)
@@ -183,7 +183,7 @@ class _Installation:
 
     @contextmanager
     def _named_blockers(self) -> Generator[None]:
-        """Turn a lost wait for a lock into MigrationBlocked with the names of those in the way."""
+        """Convert a lock timeout into MigrationBlocked, which identifies the blocking sessions."""
         every_seconds = min(0.1, self._lock_timeout_seconds / 5)
         with BlockerWatch(self._dsn, self._connection.info.backend_pid, every_seconds=every_seconds) as watch:
             try:
@@ -199,25 +199,25 @@ class _Installation:
         return f"{max(1, round(self._lock_timeout_seconds * 1000))}ms"
 
     def _prepare(self) -> None:
-        """The installer's own tables, dirty markers settled by the operator, functions that migrations call."""
+        """Create the installer's tables and the functions that migrations call; clear resolved dirty markers."""
         if self._plan.bootstrap:
-            text = remembered.bootstrap_text(self._tree, single_role=self._plan.is_single_role)
+            text = records.bootstrap_text(self._tree, single_role=self._plan.is_single_role)
             execute_text(self._connection, text, "bootstrap.sql")
-            remembered.record_bootstrap(self._connection, self._tree)
+            records.record_bootstrap(self._connection, self._tree)
         # Grants come in the last transaction. If this run stops before it, the next must still apply them.
-        remembered.forget_objects(self._connection, self._tree, (one.key for one in self._plan.objects.privileges))
+        records.forget_objects(self._connection, self._tree, (one.key for one in self._plan.objects.privileges))
         if self._plan.roles or self._plan.is_single_role:
-            remembered.record_roles(self._connection, self._tree, self._bundle.roles.checksum)
+            records.record_roles(self._connection, self._tree, self._bundle.roles.checksum)
         for migration in self._plan.marked_done:
-            remembered.record_migration(self._connection, self._tree, migration, finished=True)
+            records.record_migration(self._connection, self._tree, migration, finished=True)
         for one in self._plan.first_functions:
             execute_text(self._connection, one.text, one.label)
-        remembered.record_objects(self._connection, self._tree, self._plan.first_functions)
+        records.record_objects(self._connection, self._tree, self._plan.first_functions)
 
     def _migrate(self, migrations: Sequence[Migration]) -> None:
         for migration in migrations:
             execute_text(self._connection, migration.text, migration.label)
-            remembered.record_migration(self._connection, self._tree, migration, finished=True)
+            records.record_migration(self._connection, self._tree, migration, finished=True)
 
     def _run_after(self, migration: Migration) -> None:
         if not migration.transactional:
@@ -229,16 +229,16 @@ class _Installation:
                 self._migrate((migration,))
 
     def _run_step(self, migration: Migration) -> None:
-        """The dirty marker in a transaction of its own; then the file and the end of the marker, together or not."""
+        """Commit the dirty marker, then run the file and clear the marker in a second transaction."""
         with self._transaction():
-            remembered.record_migration(self._connection, self._tree, migration, finished=False)
+            records.record_migration(self._connection, self._tree, migration, finished=False)
         with self._transaction():
             self._migrate((migration,))
 
     def _run_outside(self, migration: Migration) -> None:
-        """Statement by statement between the dirty marker and its end, each with the lock timeout."""
+        """Run each statement separately, with the lock timeout, under a dirty marker."""
         with self._transaction():
-            remembered.record_migration(self._connection, self._tree, migration, finished=False)
+            records.record_migration(self._connection, self._tree, migration, finished=False)
         owner = sql.Identifier(self._plan.owner)
         self._connection.execute("select set_config('lock_timeout', %s, false)", (self._lock_timeout(),))
         self._connection.execute(sql.SQL("set role {}").format(owner))
@@ -257,10 +257,10 @@ class _Installation:
                 self._connection.execute("reset role")
                 self._connection.execute("set lock_timeout = 0")
         with self._transaction():
-            remembered.record_migration(self._connection, self._tree, migration, finished=True)
+            records.record_migration(self._connection, self._tree, migration, finished=True)
 
     def _replace_objects(self) -> None:
-        """Replace what the files changed; compared anew, because migrations may have dropped objects."""
+        """Reapply changed files. Compares again, because migrations may have dropped objects."""
         state = read_state(self._connection, self._tree, ())
         todo = changes(
             self._bundle.objects,
@@ -275,9 +275,9 @@ class _Installation:
         privileges = todo.privileges or self._plan.objects.privileges
         for one in privileges:
             execute_text(self._connection, one.text, one.label)
-        remembered.record_objects(self._connection, self._tree, (*todo, *privileges))
+        records.record_objects(self._connection, self._tree, (*todo, *privileges))
         gone = set(state.recorded) - self._bundle.object_keys - state.existing
-        remembered.forget_objects(self._connection, self._tree, gone)
+        records.forget_objects(self._connection, self._tree, gone)
         if self._plan.guards is not None:
             self._set_guards(self._plan.guards)
 
@@ -295,7 +295,7 @@ class _Installation:
             execute_text(self._connection, one.text, one.label)
 
     def _validate(self, functions: Sequence[SqlObject]) -> None:
-        """Check the bodies that were created unchecked, now that everything they may name is there."""
+        """Validate the function bodies, now that all objects they reference exist."""
         self._connection.execute("set local check_function_bodies = on")
         for one in functions:
             try:
@@ -307,7 +307,7 @@ class _Installation:
         self._refuse_missing([one for one in functions if one.key.kind is ObjectKind.FUNCTION])
 
     def _refuse_missing(self, functions: Sequence[SqlObject]) -> None:
-        """A file that does not make what its name says is a mistake of the release."""
+        """Raise if a file did not create the function that its path names."""
         rows = self._connection.execute(
             "select p.proname from pg_catalog.pg_proc as p join pg_catalog.pg_namespace as n"
             " on n.oid = p.pronamespace where n.nspname = %s",
@@ -324,10 +324,10 @@ class _Installation:
 
 
 def _segments(migrations: Sequence[Migration], *, apart: bool) -> list[tuple[Migration, ...]]:
-    """Neighbours that share a transaction and those that run outside one, in order.
+    """Group consecutive migrations into transactional and non-transactional segments, in order.
 
-    The first and the last share a transaction, though perhaps with nothing in it: the first prepares, the
-    last replaces the objects. With `apart`, both have nothing in them: each migration is a step of its own.
+    The first and last segments are transactional, even if empty: the first prepares, and the last replaces the
+    objects. With `apart`, both are empty and each migration has its own segment.
     """
     if apart and migrations:
         return [(), *((migration,) for migration in migrations), ()]

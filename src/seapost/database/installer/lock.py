@@ -1,8 +1,8 @@
-"""One installer at a time: a session lock taken before anything is read (F62).
+"""Serializes installers with a session-level advisory lock, taken before anything is read (F62).
 
-The lock is an advisory lock of 64 bits with a namespace of its own (F84). It is polled for, not waited for:
-a statement that waits holds a snapshot, and a concurrent index of the installer in front would wait for that.
-The server releases it when its holder dies.
+The 64-bit key has its own namespace (F84). The lock is polled, because a waiting statement holds a snapshot,
+which would block the running installer's `create index concurrently`. The server releases the lock when its
+session ends.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ def installer_key(schema: str) -> int:
 
 @contextmanager
 def installer_lock(connection: Connection, schema: str, *, wait_seconds: float) -> Generator[bool]:
-    """Hold the installer's lock; yields whether another installer was waited for.
+    """Hold the installer's lock; yields whether it had to wait for another installer.
 
     Raises:
         MigrationBlocked: the lock was not free within `wait_seconds`; the message names its holder.
@@ -66,4 +66,4 @@ def _unlock(connection: Connection, key: int) -> None:
     try:
         connection.execute("select pg_catalog.pg_advisory_unlock(%s)", (key,))
     except psycopg.OperationalError:
-        return  # the session is gone, and the lock with it
+        return  # the session has ended, which released the lock

@@ -1,10 +1,10 @@
-"""Migrations: numbered files that are written once, `migrations/NNNN_name.{pre,post}.sql`.
+"""Migrations: immutable numbered files, `migrations/NNNN_name.{pre,post}.sql`.
 
-`pre` prepares the database for this release while the last one still runs; `post` removes what the last
-one needed, and runs on request. Header lines steer how a file runs:
+`pre` prepares the database for this release while the previous one still runs. `post` removes what only the
+previous release needed, and runs on request. Header lines control how a file runs:
 
-    -- transaction: off     statement by statement, outside a transaction (a concurrent index)
-    -- repeat: safe         after a crash half-way the file may simply run again
+    -- transaction: off     statement by statement, outside a transaction (for a concurrent index)
+    -- repeat: safe         the file can run again after an interruption
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ class Phase(StrEnum):
 
 @dataclass(frozen=True, slots=True, order=True)
 class MigrationKey:
-    """What names a migration; its order is the order of history."""
+    """Identifies a migration. Keys sort in the order of application."""
 
     number: int
     rank: int  # pre before post
@@ -45,9 +45,9 @@ class Migration:
     """One migration file.
 
     Attributes:
-        checksum: sha256 (hex) of the text with line ends of the repository.
+        checksum: SHA-256 (hex) of the text with LF line endings.
         transactional: False runs it outside a transaction, under a dirty marker.
-        repeatable: it may run again after it stopped half-way; only means something when not transactional.
+        repeatable: it can run again after an interruption; applies only when not transactional.
     """
 
     number: int
@@ -60,27 +60,27 @@ class Migration:
 
     @property
     def key(self) -> MigrationKey:
-        """What the database remembers the migration by."""
+        """The key under which the migration is recorded."""
         return MigrationKey(self.number, 0 if self.phase is Phase.PRE else 1)
 
     @property
     def label(self) -> str:
-        """File name without the ending: `0003_moving.pre`."""
+        """File name without the extension: `0003_moving.pre`."""
         return f"{self.number:04d}_{self.name}.{self.phase}"
 
 
 def read_sql(file: Traversable) -> str:
-    """Text of an SQL file; line ends are those of the repository, whatever the checkout did to them."""
+    """Read an SQL file, normalizing line endings to LF."""
     return file.read_bytes().decode("utf-8").replace("\r\n", "\n")
 
 
 def checksum_of(text: str) -> str:
-    """Checksum under which the installer remembers an SQL file."""
+    """The checksum recorded for an SQL file."""
     return hashlib.sha256(text.encode()).hexdigest()
 
 
 def discover_migrations(root: Traversable) -> tuple[Migration, ...]:
-    """Read the migrations below `root` in the order of history.
+    """Read the migrations below `root` in the order of application.
 
     Raises:
         ValueError: a file name breaks the pattern, or two files share number and phase.

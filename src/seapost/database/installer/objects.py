@@ -1,8 +1,8 @@
-"""Functions, views and privileges: current truth, one per file, replaced when the file changed.
+"""Replaceable objects: functions, views and privileges, one per file, reapplied when the file changes.
 
-Folder and file are the name: `functions/delivery/claim_v1.sql` is `delivery_claim_v1`. Functions are
-created unchecked and validated together at the end, so their order among each other is free; views are
-created in the order in which they name each other, after the functions they may call.
+The path gives the name: `functions/delivery/claim_v1.sql` is `delivery_claim_v1`. Function bodies are
+validated together at the end, so functions can be created in any order. Views are created after the
+functions, in dependency order.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _FILE_NAME: Final = re.compile(r"([a-z][a-z0-9_]*)\.sql")
 
 
 class ObjectKind(StrEnum):
-    """The three shelves of replaceable files."""
+    """The three kinds of replaceable files."""
 
     FUNCTION = "function"
     VIEW = "view"
@@ -32,7 +32,7 @@ class ObjectKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ObjectKey:
-    """What names a replaceable object inside its schema."""
+    """Identifies a replaceable object within its schema."""
 
     kind: ObjectKind
     name: str
@@ -64,8 +64,8 @@ class ObjectChanges:
 
     Attributes:
         dropped_views: names, dependents before what they depend on.
-        created_views: changed and missing views and everything that was dropped with them, in order.
-        privileges: all files when anything at all changes (a new view has no grants yet), else none.
+        created_views: changed and missing views and their dependents, in dependency order.
+        privileges: all privilege files if anything changes (a new view has no grants yet), else none.
     """
 
     functions: tuple[SqlObject, ...] = ()
@@ -88,7 +88,7 @@ def discover_objects(root: Traversable, schema: str) -> tuple[SqlObject, ...]:
     """Read the replaceable files below `root` in the order in which they are applied.
 
     Raises:
-        ValueError: a file name breaks the pattern, two files make one name, or views name each other in a circle.
+        ValueError: a file name is invalid, two files define the same name, or views have a circular dependency.
     """
     functions: list[SqlObject] = []
     for area in _folders(root.joinpath("functions")):
@@ -116,7 +116,7 @@ def changes(
     existing: AbstractSet[ObjectKey],
     schema: str,
 ) -> ObjectChanges:
-    """Compare the files with a database: `recorded` are checksums of what was applied, `existing` what is there."""
+    """Compare the files with a database, given the `recorded` checksums and the `existing` objects."""
 
     def is_current(one: SqlObject) -> bool:
         is_there = one.key.kind is ObjectKind.PRIVILEGE or one.key in existing
@@ -136,7 +136,7 @@ def changes(
 
 
 def in_dependency_order(views: Iterable[SqlObject], schema: str) -> tuple[SqlObject, ...]:
-    """Order views so that each follows the views it names; alphabetical where that leaves a choice."""
+    """Sort views so that each follows those it references; ties are alphabetical."""
     remaining = {one.key.name: one for one in sorted(views, key=lambda one: one.key.name)}
     ordered: list[SqlObject] = []
     while remaining:
@@ -150,7 +150,7 @@ def in_dependency_order(views: Iterable[SqlObject], schema: str) -> tuple[SqlObj
 
 
 def _with_dependents(changed: set[str], views: Sequence[SqlObject], schema: str) -> set[str]:
-    """The changed views and every view that names one of them; `views` are in dependency order."""
+    """The changed views and their dependents; `views` are in dependency order."""
     rebuilt = set(changed)
     for one in views:
         if _names(one, rebuilt, schema):

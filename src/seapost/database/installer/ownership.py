@@ -1,4 +1,4 @@
-"""Decides which role owns a schema, and finds the statements that give it back its objects after a restore."""
+"""Chooses the role that owns a schema, and builds the statements that restore its ownership after a restore."""
 
 from __future__ import annotations
 

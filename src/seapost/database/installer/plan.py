@@ -1,4 +1,4 @@
-"""The plan: what stands between a database and this release, printable before anything happens."""
+"""The migration plan: the steps that upgrade a database to this release, printable before they run."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class OnDirty(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class PlanStep:
-    """One line of the plan: what it is, its SQL, and its statements with their locks."""
+    """One step of the plan: its title, its SQL, and its statements with their locks."""
 
     title: str
     text: str
@@ -169,8 +169,8 @@ def make_plan(
 
     Raises:
         SchemaNewer: a newer release migrated the database.
-        MigrationChanged: history in the database is not the history of this release.
-        MigrationDirty: a migration stopped half-way and may not simply run again.
+        MigrationChanged: the database's migration history differs from this release's.
+        MigrationDirty: a migration was interrupted and is not safe to repeat.
     """
     refuse_newer(bundle, state)
     refuse_changed(bundle, state)
@@ -205,7 +205,7 @@ def make_plan(
 
 
 def refuse_newer(bundle: SchemaBundle, state: SchemaState) -> None:
-    """Raise SchemaNewer when the database knows a migration beyond this release."""
+    """Raise SchemaNewer if the database has a migration newer than this release."""
     newer = [one for key, one in sorted(state.migrations.items()) if key.number > bundle.number]
     if newer:
         raise SchemaNewer(
@@ -215,7 +215,7 @@ def refuse_newer(bundle: SchemaBundle, state: SchemaState) -> None:
 
 
 def refuse_changed(bundle: SchemaBundle, state: SchemaState) -> None:
-    """Raise MigrationChanged when what was applied is not what this release ships."""
+    """Raise MigrationChanged if an applied migration differs from this release's file."""
     shipped = {one.key: one for one in bundle.migrations}
     for key, applied in sorted(state.migrations.items()):
         ours = shipped.get(key)
@@ -233,7 +233,7 @@ def refuse_changed(bundle: SchemaBundle, state: SchemaState) -> None:
 
 
 def refuse_gap(shipment: SchemaBundle, state: SchemaState) -> None:
-    """Raise MigrationChanged when a stepwise history, shipped or applied, is not one unbroken row of steps (MIG-21)."""
+    """Raise MigrationChanged if a stepwise history, packaged or applied, has a gap (MIG-21)."""
     if not shipment.tree.stepwise:
         return
     numbers = [one.number for one in shipment.migrations if one.phase is Phase.PRE]
@@ -247,7 +247,7 @@ def refuse_gap(shipment: SchemaBundle, state: SchemaState) -> None:
 
 
 def _dirty(bundle: SchemaBundle, state: SchemaState, on_dirty: OnDirty) -> tuple[Migration, ...]:
-    """The migrations that stopped half-way and go on now."""
+    """The interrupted migrations that this run continues."""
     shipped = {one.key: one for one in bundle.migrations}
     found: list[Migration] = []
     for key, applied in sorted(state.migrations.items()):

@@ -1,4 +1,4 @@
-"""An operator's decision about a migration of a stepwise tree that stopped half-way."""
+"""Records an operator's resolution of an interrupted migration of a stepwise tree."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ REASON_LENGTH_MAX: Final = 1000
 
 
 class Resolution(StrEnum):
-    """What is true of the database, as the operator found it."""
+    """The state of the database, as verified by the operator."""
 
     APPLIED = "applied"
     REVERTED = "reverted"
@@ -32,15 +32,15 @@ def resolve(
     reason: str,
     wait_seconds: float = WAIT_SECONDS,
 ) -> None:
-    """Settle the dirty marker of one migration, and keep who decided so, when and why.
+    """Clear the dirty marker of one migration, and record the actor, time and reason.
 
-    `applied`: all of its work is there, so it counts as finished. `reverted`: nothing of it is left, so the next run
-    begins it again. The installer repairs nothing by itself.
+    `applied`: all of its changes are present, so it counts as finished. `reverted`: none remain, so the next run
+    starts it again. The installer repairs nothing by itself.
 
     Raises:
-        InvalidSetting: the migration is not half-way here, the reason is missing or longer than 1000 characters, or
-            the tree is not stepwise.
-        MigrationBlocked: another installer did not end in time.
+        InvalidSetting: the migration is not dirty, the reason is missing or longer than 1000 characters, or the
+            tree is not stepwise.
+        MigrationBlocked: another installer did not finish in time.
     """
     if not tree.stepwise:
         raise InvalidSetting("Only migrations of a tree with stepwise=True can be resolved.")

@@ -1,4 +1,4 @@
-"""What the server and the user must be able to do before anything is installed, and the cluster's roles."""
+"""Checks the server and the installing user, and creates the cluster-wide roles."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from pg_catalog.pg_roles as r where r.rolname = current_user"""
 
 
 def check_server(connection: Connection) -> None:
-    """Raise UnsupportedDatabase unless the server is PostgreSQL 15 or newer, UTF8, and takes writes."""
+    """Raise UnsupportedDatabase unless the server is PostgreSQL 15 or newer, UTF8, and writable."""
     row = connection.execute(_SERVER).fetchone()
     if row is None:
         raise UnsupportedDatabase("The server did not report its version.")
@@ -42,16 +42,16 @@ def check_server(connection: Connection) -> None:
 
 
 def ensure_roles(connection: Connection, roles: Roles, missing: frozenset[str]) -> None:
-    """Run the roles file where we may; go on without it where we may not but every role exists.
+    """Run the roles file if the user can. Otherwise continue only if every role already exists.
 
-    Roles belong to the whole server while our lock belongs to one database, so two installers can make the
-    same role at the same moment; whoever loses that race runs the file again.
+    Roles are cluster-wide but the installer's lock is per database, so two installers can create the same role
+    concurrently. The one that fails runs the file again.
     """
     if roles.text and _user(connection).may_create_roles:
         try:
             _run_roles(connection, roles)
         except psycopg.errors.InsufficientPrivilege:
-            pass  # a restricted administrator; what exists decides
+            pass  # a restricted administrator; continue if the roles exist
         else:
             return
     if missing:
@@ -131,7 +131,7 @@ def _schema_owner(connection: Connection, tree: SqlTree) -> str | None:
 
 
 class _User:
-    """The installing user and what it may do."""
+    """The installing user and its privileges."""
 
     def __init__(self, row: tuple[str, bool, bool, bool, str]) -> None:
         self.name, self.is_superuser, self.may_create_roles, self.may_create_schema, self.database = row
@@ -145,7 +145,7 @@ def _user(connection: Connection) -> _User:
 
 
 def _become(connection: Connection, role: str, user: _User) -> None:
-    """Set the owner role; who made that role may first have to make himself a member (PostgreSQL 16)."""
+    """Set the owner role. Since PostgreSQL 16, the role's creator may first have to grant itself membership."""
     owner = sql.Identifier(role)
     try:
         with connection.transaction():

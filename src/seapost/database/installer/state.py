@@ -1,7 +1,7 @@
-"""What the installer remembers in a database, read and written: `schema_migration` and `schema_object`.
+"""Reads and writes the installer's tables, `schema_migration` and `schema_object`.
 
-These two tables exist before any database function does, so this file is the one place outside the SQL
-folder that writes rows. All other tables are written by database functions only.
+They exist before any database function does, so this is the only Python module that writes rows directly. All
+other tables are written by database functions.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ _FORGET_OBJECTS: Final = "delete from {} where kind = %(kind)s and name = any(%(
 
 @dataclass(frozen=True, slots=True)
 class AppliedMigration:
-    """One row of `schema_migration`; `dirty` began outside a transaction and did not end."""
+    """One row of `schema_migration`; `dirty` means that it started and did not finish."""
 
     key: MigrationKey
     name: str
@@ -75,17 +75,17 @@ class AppliedMigration:
 
     @property
     def label(self) -> str:
-        """File name without the ending, as it was when it ran."""
+        """File name without the extension, as recorded when it ran."""
         return f"{self.key.number:04d}_{self.name}.{self.key.phase}"
 
 
 @dataclass(frozen=True, slots=True)
 class SchemaState:
-    """What one database holds of one schema.
+    """The installed state of one schema in one database.
 
     Attributes:
         bootstrap: checksum of the installer's own tables, None when they are missing.
-        existing: functions and views that are there, whoever made them.
+        existing: the functions and views in the schema, including those the installer did not create.
         recorded: checksum under which each replaceable object was last applied.
         guard_level: as recorded in the database, None where the schema has no guard levels.
         missing_roles: roles of the roles file that this server does not have.
@@ -101,12 +101,12 @@ class SchemaState:
 
     @property
     def is_fresh(self) -> bool:
-        """Whether no migration ever began here."""
+        """Whether no migration was ever started."""
         return not self.migrations
 
     @property
     def number(self) -> int:
-        """Number of the newest migration that began here; 0 when none did."""
+        """Number of the newest started migration; 0 if none."""
         return max((key.number for key in self.migrations), default=0)
 
 
@@ -128,7 +128,7 @@ def bootstrap_checksum(tree: SqlTree) -> str:
 
 @cache
 def release_name() -> str:
-    """Version of the installed package, as recorded beside what it applied."""
+    """Version of the installed package, recorded with everything it applies."""
     try:
         return metadata.version("seapost")
     except metadata.PackageNotFoundError:
@@ -136,7 +136,7 @@ def release_name() -> str:
 
 
 def read_state(connection: Connection, tree: SqlTree, roles: Iterable[str]) -> SchemaState:
-    """Read everything the installer decides by, in the caller's transaction."""
+    """Read the state that planning needs, in the caller's transaction."""
     wanted = frozenset(roles)
     found = connection.execute("select rolname from pg_catalog.pg_roles where rolname = any(%s)", (list(wanted),))
     missing = wanted - {str(row[0]) for row in found}
@@ -164,7 +164,7 @@ def read_state(connection: Connection, tree: SqlTree, roles: Iterable[str]) -> S
 
 
 def read_as_owner(connection: Connection, tree: SqlTree, roles: Iterable[str]) -> SchemaState:
-    """Read the state as the owner of the installer's tables if we may, because no other role can read them."""
+    """Read the state as the owner of the installer's tables if possible, because no other role can read them."""
     with connection.transaction():
         owner = installed_owner(connection, tree)
         with (
@@ -214,7 +214,7 @@ def _has_table(connection: Connection, tree: SqlTree, table: str) -> bool:
 
 
 def record_migration(connection: Connection, tree: SqlTree, migration: Migration, *, finished: bool) -> None:
-    """Remember that `migration` ended, or (not finished) that it begins outside a transaction."""
+    """Record that `migration` finished or, without `finished`, write its dirty marker."""
     connection.execute(
         _on(_RECORD_MIGRATION, tree, "schema_migration"),
         {
@@ -229,9 +229,9 @@ def record_migration(connection: Connection, tree: SqlTree, migration: Migration
 
 
 def record_resolution(connection: Connection, tree: SqlTree, key: MigrationKey, *, state: str, reason: str) -> bool:
-    """Remember what an operator decided about a dirty migration, and settle its marker; False when it is not dirty.
+    """Record an operator's resolution of a dirty migration; return False if it is not dirty.
 
-    `applied` ends the marker, `reverted` removes it.
+    `applied` marks the migration finished, `reverted` deletes its row.
     """
     values = {"number": key.number, "phase": str(key.phase), "state": state, "reason": reason}
     resolution, marker = (sql.Identifier(tree.schema, table) for table in ("schema_resolution", "schema_migration"))
@@ -243,22 +243,22 @@ def record_resolution(connection: Connection, tree: SqlTree, key: MigrationKey, 
 
 
 def record_objects(connection: Connection, tree: SqlTree, objects: Iterable[SqlObject]) -> None:
-    """Remember the checksum under which each object was applied."""
+    """Record the checksum of each applied object."""
     _record(connection, tree, {(str(one.key.kind), one.key.name): one.checksum for one in objects})
 
 
 def record_bootstrap(connection: Connection, tree: SqlTree) -> None:
-    """Remember the version of the installer's own tables."""
+    """Record the version of the installer's tables."""
     _record(connection, tree, {(BOOTSTRAP, BOOTSTRAP): bootstrap_checksum(tree)})
 
 
 def record_roles(connection: Connection, tree: SqlTree, checksum: str) -> None:
-    """Remember that the roles file ran, from this database, with this checksum."""
+    """Record that the roles file with this checksum ran in this database."""
     _record(connection, tree, {(ROLES, ROLES): checksum})
 
 
 def forget_objects(connection: Connection, tree: SqlTree, keys: Iterable[ObjectKey]) -> None:
-    """Forget objects that are neither shipped nor in the database any more."""
+    """Delete the records of objects that are neither packaged nor in the database."""
     by_kind: dict[ObjectKind, list[str]] = {}
     for key in keys:
         by_kind.setdefault(key.kind, []).append(key.name)
@@ -267,7 +267,7 @@ def forget_objects(connection: Connection, tree: SqlTree, keys: Iterable[ObjectK
 
 
 def _record(connection: Connection, tree: SqlTree, checksums: Mapping[tuple[str, str], str]) -> None:
-    """Remember checksums by kind and name."""
+    """Record checksums by kind and name."""
     values = {
         "kinds": [kind for kind, _ in checksums],
         "names": [name for _, name in checksums],
@@ -284,7 +284,7 @@ def _on(query: LiteralString, tree: SqlTree, table: str) -> sql.Composed:
 def execute_text(connection: Connection, text: str, label: str) -> None:
     """Run the text of an SQL file; an error carries the file and line as a note.
 
-    The one place that passes text which is no literal of the program: files of the package are code too.
+    This is the only place that executes non-literal SQL; packaged files are trusted like code.
     """
     try:
         connection.execute(cast("LiteralString", text))

@@ -1,7 +1,7 @@
-"""SQL text taken apart into statements, and the table lock that each is known to take.
+"""Splits SQL text into statements, and reports the table lock that each is known to take.
 
-A small reader, not a parser: it knows comments, quotes and dollar quotes, which is all that finding the
-semicolons needs. Bodies in `begin atomic … end` are not supported; write `$$ … $$`.
+This is a scanner, not a parser: it recognizes comments, quotes and dollar quotes, which is enough to find the
+semicolons. Bodies in `begin atomic … end` are not supported; write `$$ … $$`.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _TOKEN: Final = re.compile(
     re.VERBOSE | re.DOTALL,
 )
 
-# The first match decides, so the exceptions stand before the rules.
+# The first match wins, so specific patterns come before general ones.
 _LOCKS: Final[tuple[tuple[re.Pattern[str], str], ...]] = tuple(
     (re.compile(pattern, re.IGNORECASE | re.DOTALL), lock)
     for pattern, lock in (
@@ -123,7 +123,7 @@ def _without_leading_comments(text: str) -> str:
 def analyse(text: str, created: set[str]) -> tuple[Statement, ...]:
     """Split `text` and name the lock of each statement.
 
-    `created` collects the tables that this plan creates: nobody else can wait for a lock on those.
+    `created` collects the tables that this plan creates; no other session can wait for a lock on those.
     """
     return tuple(Statement(statement, _lock(statement, created)) for statement in split(text))
 

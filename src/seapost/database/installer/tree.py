@@ -1,4 +1,4 @@
-"""A tree of SQL files and what it ships: the packaged one of the kernel, or one of an application."""
+"""Reads a tree of SQL files: Seapost's own, or an application's."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class Roles:
 
 @dataclass(frozen=True, slots=True)
 class SchemaBundle:
-    """Everything a tree holds, read once."""
+    """The contents of a tree, read once."""
 
     tree: SqlTree
     roles: Roles
@@ -65,7 +65,7 @@ class SchemaBundle:
 
     @property
     def object_keys(self) -> frozenset[ObjectKey]:
-        """What the replaceable objects are remembered by."""
+        """The keys of the replaceable objects."""
         return frozenset(one.key for one in self.objects)
 
 
@@ -75,7 +75,7 @@ def packaged_tree() -> SqlTree:
 
 
 def read_tree(tree: SqlTree) -> SchemaBundle:
-    """Read every file of `tree`; a missing folder is an empty one."""
+    """Read every file of `tree`; a missing folder counts as empty."""
     return SchemaBundle(
         tree=tree,
         roles=_read_roles(tree),
