@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import psycopg
 import pytest
 
 from seapost.database.installer import GuardLevel, OnDirty, check_schema, check_schema_async, migrate
+from seapost.database.installer.tree import read_tree
 from seapost.model.errors import InvalidSetting, MigrationChanged, MigrationDirty, SchemaMissing, SchemaNewer
 from tests.kit.database import TestDatabase, assert_places
 from tests.kit.sql_files import SqlFiles
@@ -269,3 +272,31 @@ def test_history_cannot_be_rewritten(empty_database: TestDatabase, sql_files: Sq
             with pytest.raises(psycopg.DatabaseError) as caught:
                 connection.execute(statement)
             assert caught.value.sqlstate == "SP020"
+
+
+def test_a_shared_file_is_installed_under_the_schema_and_follows_changes(empty_database, sql_files, tmp_path_factory):
+    """The tree installs only the shared files that it lists, and reapplies one that changed."""
+    shared = SqlFiles(tmp_path_factory.mktemp("shared"))
+    shared.write("views/unlisted.sql", "create view THIS_SCHEMA.unlisted as select 1 as n;\n")
+    tree = replace(sql_files.tree, shared_root=shared.root, shared_files=("views/answer.sql",))
+    for number in (1, 2):
+        shared.write("views/answer.sql", f"create view THIS_SCHEMA.answer as select 'THIS_SCHEMA {number}' as n;\n")
+        migrate(empty_database.dsn, tree=tree)
+        with psycopg.connect(empty_database.dsn) as connection:
+            row = connection.execute("select n, to_regclass('fake.unlisted') from fake.answer").fetchone()
+        assert row == (f"fake {number}", None)
+    assert migrate(empty_database.dsn, tree=tree).plan.is_empty
+
+
+@pytest.mark.parametrize(
+    ("path", "message"),
+    [
+        ("migrations/0001_first.pre.sql", "must be the roles file"),
+        ("roles/roles.sql", "two files define the roles"),
+        ("views/schema_versions.sql", "two files define the view schema_versions"),
+    ],
+)
+def test_a_shared_file_cannot_be_a_migration_or_hide_a_file_of_the_tree(sql_files, path, message):
+    """The error comes before any connection is opened."""
+    with pytest.raises(ValueError, match=message):
+        read_tree(replace(sql_files.tree, shared_root=sql_files.root, shared_files=(path,)))

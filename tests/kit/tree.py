@@ -12,7 +12,9 @@ from tests.kit.requirements import ROOT
 
 SQL = ROOT / "src" / "seapost" / "sql"
 ORBIT_SQL = ROOT / "src" / "orbit" / "sql"
-SQL_ROOTS = (SQL, ORBIT_SQL, *sorted(ROOT.glob("src/oceanway/*/sql")))
+OCEANWAY_SQL = ROOT / "src" / "oceanway" / "sql"
+"""The files that several of OceanWay's schemas install."""
+SQL_ROOTS = (SQL, ORBIT_SQL, OCEANWAY_SQL, *sorted(ROOT.glob("src/oceanway/*/sql")))
 _SKIPPED = {".git", ".venv", "build", "dist", "node_modules", "__pycache__"}
 _FUNCTION = re.compile(r"^create or replace function (?P<name>[a-z_.0-9]+)\s*\(", re.MULTILINE)
 _VIEW = re.compile(r"^create (?:or replace )?view (?P<name>[a-z_.0-9]+)", re.MULTILINE)
@@ -28,8 +30,8 @@ class SqlObject:
 
     @property
     def text(self) -> str:
-        """The whole file."""
-        return self.path.read_text(encoding="utf-8")
+        """The whole file. In a shared file, the package's name replaces the schema placeholder."""
+        return self.path.read_text(encoding="utf-8").replace("THIS_SCHEMA", self.root.parent.name)
 
     @property
     def expected_name(self) -> str:

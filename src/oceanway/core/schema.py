@@ -12,9 +12,15 @@ if TYPE_CHECKING:
 
 SCHEMA: Final = "core"
 OWNER: Final = "oceanway_core_owner"
+_SHARED: Final = (
+    "functions/event/bind.sql",
+    "functions/guard/reject_change.sql",
+    "roles/roles.sql",
+    "views/schema_versions.sql",
+)
 
 
 def core_tree(root: Traversable | None = None) -> SqlTree:
     """Return the packaged SQL of core, or the tree at `root`, which tests use for altered histories."""
     packaged = files("oceanway").joinpath("core/sql") if root is None else root
-    return SqlTree(packaged, SCHEMA, OWNER, stepwise=True)
+    return SqlTree(packaged, SCHEMA, OWNER, stepwise=True, shared_root=files("oceanway") / "sql", shared_files=_SHARED)

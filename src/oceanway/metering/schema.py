@@ -12,9 +12,15 @@ if TYPE_CHECKING:
 
 SCHEMA: Final = "metering"
 OWNER: Final = "oceanway_metering_owner"
+_SHARED: Final = (
+    "functions/guard/conflict.sql",
+    "functions/guard/reject_change.sql",
+    "roles/roles.sql",
+    "views/schema_versions.sql",
+)
 
 
 def metering_tree(root: Traversable | None = None) -> SqlTree:
     """Return the packaged SQL of metering, or the tree at `root`, which tests use for altered histories."""
     packaged = files("oceanway").joinpath("metering/sql") if root is None else root
-    return SqlTree(packaged, SCHEMA, OWNER, stepwise=True)
+    return SqlTree(packaged, SCHEMA, OWNER, stepwise=True, shared_root=files("oceanway") / "sql", shared_files=_SHARED)

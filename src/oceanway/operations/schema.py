@@ -12,9 +12,14 @@ if TYPE_CHECKING:
 
 SCHEMA: Final = "operations"
 OWNER: Final = "oceanway_operations_owner"
+_SHARED: Final = (
+    "functions/guard/reject_change.sql",
+    "roles/roles.sql",
+    "views/schema_versions.sql",
+)
 
 
 def operations_tree(root: Traversable | None = None) -> SqlTree:
     """Return the packaged SQL of operations, or the tree at `root`, which tests use for altered histories."""
     packaged = files("oceanway").joinpath("operations/sql") if root is None else root
-    return SqlTree(packaged, SCHEMA, OWNER, stepwise=True)
+    return SqlTree(packaged, SCHEMA, OWNER, stepwise=True, shared_root=files("oceanway") / "sql", shared_files=_SHARED)

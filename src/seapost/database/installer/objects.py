@@ -84,29 +84,23 @@ class ObjectChanges:
         yield from self.privileges
 
 
-def discover_objects(root: Traversable, schema: str) -> tuple[SqlObject, ...]:
-    """Read the replaceable files below `root` in the order in which they are applied.
+def discover_objects(root: Traversable, schema: str, shared: Mapping[str, str] | None = None) -> tuple[SqlObject, ...]:
+    """Read the replaceable files below `root`, add the `shared` texts by path, and sort all in order of application.
 
     Raises:
         ValueError: a file name is invalid, two files define the same name, or views have a circular dependency.
     """
-    functions: list[SqlObject] = []
-    for area in _folders(root.joinpath("functions")):
-        for file in _files(area):
-            stem = _stem(file)
-            functions.append(_read(file, ObjectKind.FUNCTION, f"{area.name}_{stem}", area.name))
-    views = [_read(file, ObjectKind.VIEW, _stem(file), "views") for file in _files(root.joinpath("views"))]
-    privileges = [
-        _read(file, ObjectKind.PRIVILEGE, _stem(file), "privileges") for file in _files(root.joinpath("privileges"))
-    ]
+    folders = [*(f"functions/{area.name}" for area in _folders(root.joinpath("functions"))), "views", "privileges"]
+    texts = [(f"{folder}/{file.name}", read_sql(file)) for folder in folders for file in _files(root.joinpath(folder))]
+    objects = [_object(path, text) for path, text in sorted([*texts, *(shared or {}).items()])]
+    functions, views, privileges = ([one for one in objects if one.key.kind is kind] for kind in ObjectKind)
     functions.sort(key=lambda one: (_area_rank(one.area), one.area, one.key.name))
-    found = (*functions, *in_dependency_order(views, schema), *privileges)
     seen: set[ObjectKey] = set()
-    for one in found:
+    for one in objects:
         if one.key in seen:
             raise ValueError(f"two files define the {one.label}")
         seen.add(one.key)
-    return found
+    return (*functions, *in_dependency_order(views, schema), *privileges)
 
 
 def changes(
@@ -180,13 +174,10 @@ def _files(folder: Traversable) -> list[Traversable]:
     return sorted((one for one in folder.iterdir() if one.name.endswith(".sql")), key=lambda one: one.name)
 
 
-def _stem(file: Traversable) -> str:
-    match = _FILE_NAME.fullmatch(file.name)
+def _object(path: str, text: str) -> SqlObject:
+    *folders, file_name = path.split("/")
+    match = _FILE_NAME.fullmatch(file_name)
     if match is None:
-        raise ValueError(f"{file.name} must be named like an SQL object: lower-case letters, digits and underscores")
-    return match.group(1)
-
-
-def _read(file: Traversable, kind: ObjectKind, name: str, area: str) -> SqlObject:
-    text = read_sql(file)
-    return SqlObject(key=ObjectKey(kind, name), area=area, text=text, checksum=checksum_of(text))
+        raise ValueError(f"{file_name} must be named like an SQL object: lower-case letters, digits and underscores")
+    key = ObjectKey(ObjectKind(folders[0].removesuffix("s")), "_".join([*folders[1:], match.group(1)]))
+    return SqlObject(key=key, area=folders[-1], text=text, checksum=checksum_of(text))

@@ -12,6 +12,8 @@ from seapost.database.installer.migrations import Migration, checksum_of, discov
 from seapost.database.installer.objects import ObjectKey, SqlObject, discover_objects
 
 _IDENTIFIER: Final = re.compile(r"[a-z][a-z0-9_]{0,40}")
+_ROLES: Final = "roles/roles.sql"
+_SHAREABLE: Final = re.compile(r"roles/roles\.sql|(?:functions/\w+|views|privileges)/\w+\.sql")
 _COMMENT: Final = re.compile(r"--[^\n]*")
 
 
@@ -26,6 +28,9 @@ class SqlTree:
         stepwise: mark each migration dirty, then run it in its own transaction, which clears the mark. An interrupted
             migration must be resolved with `resolve`. By default all migrations share one transaction.
         allows_single_role: the schema also works without its roles and privileges files, used by its owner alone.
+        shared_root: a second directory with the same layout, for files that several trees install.
+        shared_files: the paths below `shared_root` that this tree installs, such as `views/schema_versions.sql`.
+            `THIS_SCHEMA` in their text is replaced with `schema`. Migrations cannot be shared.
     """
 
     root: Traversable
@@ -33,11 +38,18 @@ class SqlTree:
     owner: str = "seapost_owner"
     stepwise: bool = False
     allows_single_role: bool = False
+    shared_root: Traversable | None = None
+    shared_files: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         for name in (self.schema, self.owner):
             if _IDENTIFIER.fullmatch(name) is None:
                 raise ValueError(f"{name!r} is not a plain SQL identifier")
+        if self.shared_files and self.shared_root is None:
+            raise ValueError("shared_files requires shared_root")
+        for path in self.shared_files:
+            if _SHAREABLE.fullmatch(path) is None:
+                raise ValueError(f"shared_files: {path!r} must be the roles file, a function, a view or privileges")
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,17 +88,25 @@ def packaged_tree() -> SqlTree:
 
 def read_tree(tree: SqlTree) -> SchemaBundle:
     """Read every file of `tree`; a missing folder counts as empty."""
+    shared = _read_shared(tree)
     return SchemaBundle(
         tree=tree,
-        roles=_read_roles(tree),
+        roles=_read_roles(tree, shared.pop(_ROLES, None)),
         migrations=discover_migrations(tree.root),
-        objects=discover_objects(tree.root, tree.schema),
+        objects=discover_objects(tree.root, tree.schema, shared),
     )
 
 
-def _read_roles(tree: SqlTree) -> Roles:
-    file = tree.root.joinpath("roles").joinpath("roles.sql")
-    text = read_sql(file) if file.is_file() else ""
+def _read_shared(tree: SqlTree) -> dict[str, str]:
+    root = tree.shared_root or tree.root
+    return {path: read_sql(root.joinpath(path)).replace("THIS_SCHEMA", tree.schema) for path in tree.shared_files}
+
+
+def _read_roles(tree: SqlTree, shared: str | None) -> Roles:
+    file = tree.root.joinpath(_ROLES)
+    if shared is not None and file.is_file():
+        raise ValueError("two files define the roles")
+    text = read_sql(file) if file.is_file() else shared or ""
     prefix = tree.owner.removesuffix("_owner")
     names = re.findall(rf"(?<![\w.]){re.escape(prefix)}_[a-z][a-z0-9_]*(?!\w|\s*\()", _COMMENT.sub("", text))
     return Roles(text=text, checksum=checksum_of(text), names=frozenset({*names, tree.owner}))

@@ -1,9 +1,9 @@
--- Purpose: says which event a fact has; the caller appends the envelope in this transaction (AMB-41, NEG-50). The payload
---   must repeat the fields of the fact that are given, so that an event cannot announce another fact.
+-- Purpose: links a fact to its event, which the caller appends in this transaction (AMB-41, NEG-50). The payload must
+--   repeat the given fields of the fact, so that an event cannot refer to another fact.
 -- Locks: the primary key of the pair.
--- Errors: OW001 the fact has an event of this type; OW003 the envelope is of another type, or about something else.
--- Returns: the event's id.
-create or replace function execution.event_bind(
+-- Errors: OW001 the fact has an event of this type; OW003 the envelope has another type or refers to another fact.
+-- Returns: the event ID.
+create or replace function THIS_SCHEMA.event_bind(
     p_envelope bytea, p_event_type text, p_source_fact_key text, p_fact jsonb, p_fields text[]
 )
 returns uuid
@@ -22,7 +22,7 @@ begin
         where v_event -> 'payload' -> f.field is distinct from p_fact -> f.field) then
         raise exception using errcode = 'OW003', message = 'the event must refer to its fact';
     end if;
-    insert into execution.event_source (event_type, source_fact_key, event_id, event_envelope_sha256)
+    insert into THIS_SCHEMA.event_source (event_type, source_fact_key, event_id, event_envelope_sha256)
     values (p_event_type, p_source_fact_key, v_event_id, encode(sha256(p_envelope), 'hex'))
     on conflict do nothing;
     if not found then

@@ -1,0 +1,11 @@
+-- Purpose: rejects UPDATE, DELETE and TRUNCATE on immutable tables (CASE-10, AMB-39).
+-- Locks: none.
+-- Errors: 23001.
+create or replace function THIS_SCHEMA.guard_reject_change()
+returns trigger
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+    raise exception using errcode = '23001', message = format('THIS_SCHEMA: rows of %s are immutable', tg_table_name);
+end $$;
