@@ -51,6 +51,7 @@ INTERNAL: Final = frozenset(
         "PortOption",
         "PrefixOption",
         "audit_findings",
+        "maintaining",
         "require_extra",
         "serving_in_background",
     }
