@@ -1,7 +1,8 @@
 """A pytest plugin that divides the tests into the suites of `make test`, `make test-slow` and `make check`.
 
 Every test case is in exactly one suite. `tests/suites.toml` names the tests that are not in `fast`. Outside the `unit`
-directories, `fast` also keeps only one case of each parametrized test, and the others are in `slow`.
+directories, `fast` also keeps only one case of each parametrized test, and the others are in `slow`. So are
+Hypothesis tests, which draw new examples on every run.
 """
 
 import random
@@ -10,6 +11,7 @@ from collections import defaultdict
 from pathlib import Path
 
 import pytest
+from hypothesis import is_hypothesis_test
 
 TESTS = Path(__file__).parents[1]
 SUITE_OF = {
@@ -35,13 +37,13 @@ def one_case(cases, seed):
     return {random.Random(seed + name).choice(group) for name, group in groups.items()}
 
 
-def divide(cases):
-    """Map each test ID to its suite."""
+def divide(cases, randomized=()):
+    """Map each test ID to its suite; `randomized` are the IDs of Hypothesis tests."""
     representatives = one_case(cases, "fast")
     suites = {}
     for case in cases:
         name = case.partition("[")[0].removeprefix("tests/")
-        is_extra = case not in representatives and "unit" not in name.split("/")
+        is_extra = case in randomized or (case not in representatives and "unit" not in name.split("/"))
         suite = listed_suite(name)
         suites[case] = "slow" if suite == "fast" and is_extra else suite
     return suites
@@ -76,7 +78,8 @@ def pytest_ignore_collect(collection_path, config):
 def pytest_collection_modifyitems(config, items):
     """Choose before `-k` does, and make the same choice in every worker."""
     if suite := _wanted_suite(config):
-        suites = divide([item.nodeid for item in items])
+        randomized = {item.nodeid for item in items if is_hypothesis_test(item.obj)}
+        suites = divide([item.nodeid for item in items], randomized)
         _keep(config, items, {case for case, found in suites.items() if found == suite})
     if seed := config.getoption("--one-case"):
         _keep(config, items, one_case([item.nodeid for item in items], seed))

@@ -21,3 +21,4 @@ def test_a_matrix_keeps_one_case_and_the_others_are_slow():
     assert suites("orbit/unit/test_new") == ["fast"] * 3
     assert suites("fault/test_new") == ["slow"] * 3
     assert suites("contract/test_tidy") == ["lint"] * 3
+    assert list(divide(["tests/unit/test_new.py::test_it"], {"tests/unit/test_new.py::test_it"}).values()) == ["slow"]

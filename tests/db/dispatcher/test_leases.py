@@ -137,7 +137,7 @@ async def test_what_only_the_database_finds_invalid_is_postponed_alone(
         deceived = replace(first, member=replace(first.member, consumer_name="search_consumer"))
         settler = Settler(context, QUICK, LoopHeartbeat("lane", context.clock))
         settled = await settler.run_once(batch, [(claim, acknowledged(claim)) for claim in (deceived, *others)])
-        assert settled == Settled(acknowledged=2, invalid=1, postponed=1)
+        assert settled == Settled(acknowledged=2, invalid=1, retried=1)
     assert lean_kernel.status(first.fence.event_id) == "pending"
     assert (
         lean_kernel.value("select error_code from seapost.delivery_attempt_finish where outcome = 2") == "ack_invalid"
@@ -158,7 +158,7 @@ async def test_a_worker_that_slept_through_its_lease_calls_nobody(database: Test
         assert transport.calls == []
         assert delivered.succeeded is None
         settled = await Settler(context, QUICK, LoopHeartbeat("lane", clock)).run_once(batch, delivered.outcomes)
-        assert settled == Settled(postponed=1)
+        assert settled == Settled(retried=1)
     assert lean_kernel.row("select failure_count, lost_count from seapost.delivery_ready") == (0, 0)
     assert lean_kernel.status(event_id) == "pending"
 
