@@ -69,6 +69,21 @@ async def test_a_new_dispatcher_notices_each_of_two_restores(site):
     assert site.applied() == ["a1", "a2"]
 
 
+@pytest.mark.parametrize("is_retired", [False, True])
+async def test_a_reconciliation_with_nothing_to_queue_covers_the_restore(site, is_retired):
+    """The lost event was replayed before any dispatcher noticed the loss. None reports it afterwards."""
+    await site.deliver("a1")
+    (lost,) = await site.lose(site.consumer, "a2")
+    for command in ("replay", "retire")[: 1 + is_retired]:
+        assert (await site.run(f"destination {command} billing --event {lost} --case INC-1 --yes")).code == 0
+    assert (await site.reconcile("--dry-run")).code == ExitCode.CHECK_FAILED
+    done = await site.reconcile()
+    assert (done.code, done.document["job"]["processed"]) == (ExitCode.DONE, 0)
+    assert (await site.reconcile("--dry-run")).code == ExitCode.DONE
+    await site.deliver("a3")
+    assert site.applied() == (["a1", "a3"] if is_retired else ["a1", "a2", "a3"])
+
+
 async def test_an_unordered_destination_is_reported_but_not_held(site, monkeypatch):
     """The check comes before the acknowledgement that would replace the lost receipt."""
     monkeypatch.setattr(receipt_check, "WAIT_SECONDS_MAX", 20)

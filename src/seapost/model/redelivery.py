@@ -88,7 +88,7 @@ class RedeliveryPreview:
         from_archives: how many of the events must be read from archives.
         conflicts: the first 100 events for which the consumer has a receipt with another digest.
         problems: what the job leaves out or cannot repair, by reason. It does all that was asked only if this is empty.
-        receipts_lost: whether the destination is waiting for a reconciliation.
+        receipts_lost: a dispatcher has detected a restored consumer, or will. Run the job even if `total` is 0.
         last_unknown_event_id: the highest of the `unknown_receipt` events. Running the job raises the next revisions.
         latest_receipt: the consumer's newest receipt, which dispatchers check after the job.
     """

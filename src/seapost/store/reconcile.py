@@ -21,6 +21,8 @@ class State(NamedTuple):
     is_lost: bool
     last_unknown_event_id: UUID | None
     horizon: UUID | None
+    checked_event_ids: list[UUID]
+    checked_member_ids: list[int]
 
 
 class StoredReceipt(NamedTuple):

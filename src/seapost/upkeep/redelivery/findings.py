@@ -102,6 +102,19 @@ class Comparison:
                 return
         self._findings.add("beyond_horizon", horizon)
 
+    async def lacks_checked_receipt(self, routes: Sequence[RouteRecord]) -> bool:
+        """Whether the next receipt check will report a loss.
+
+        The search for missing receipts can overlook that loss, because it skips an event that was replayed or retired
+        since its acknowledgement.
+        """
+        by_member = {one.member_id: one for one in routes}
+        for event_id, member_id in zip(self._state.checked_event_ids, self._state.checked_member_ids, strict=True):
+            found = await store.compare(self._consumer, by_member[member_id], {event_id: b""})
+            if found.get(event_id) in {"missing", "expired"}:
+                return True
+        return False
+
     async def read_receipts(self, destination: str, routes: Sequence[RouteRecord], *, is_shared: bool) -> None:
         """Report new receipts for events that the outbox does not have, and find the latest of the others."""
         routes = [one for one in routes if one.receipt_type not in DISPATCHER_RECEIPTS]

@@ -70,11 +70,13 @@ async def preview_redelivery(
     if comparison is not None:
         routes = await store.routes(connection, destination)
         await comparison.check_horizon(selection, routes)
+        is_lost = state.is_lost
         if scan.scope.selection.keys() == {"destination"}:
             await comparison.read_receipts(destination, routes, is_shared=shared_consumer)
+            is_lost = is_lost or await comparison.lacks_checked_receipt(routes)
         preview = replace(
             preview,
-            receipts_lost=state.is_lost,
+            receipts_lost=is_lost,
             last_unknown_event_id=comparison.last_unknown_event_id,
             latest_receipt=comparison.latest_receipt,
         )
