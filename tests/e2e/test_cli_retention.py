@@ -43,12 +43,17 @@ def test_from_the_decision_to_the_removal(database: TestDatabase, lean_kernel: K
 
     with database.connect("keeper", autocommit=True) as other:
         assert Retention(other, actor="other").lead()
-        assert run("apply").document["steppedAside"]
+        for skipped in (run("apply"), run("partitions")):
+            assert (skipped.code, skipped.document["steppedAside"]) == (ExitCode.PARTIAL, True)
     done = run("apply")
     assert done.code == ExitCode.PARTIAL, "what stayed is in the way of the next partition"
     [removed] = [one for one in done.document["removals"] if one["source"] == "event"]
     assert removed | {"run": None} == removal | {"archives": removed["archives"]}
     assert kernel.count("event") == 1
     _ = old_events.archive(kernel, old[5:])
+    clock.advance(old_events.OLD.total_seconds())
+    limited = run("apply", "--partitions", "1")
+    assert (limited.code, len(limited.document["removals"])) == (ExitCode.PARTIAL, 1)
+    assert "run it again" in limited.document["refused"][0]
     assert run("apply").code == ExitCode.DONE
     assert kernel.count("event") == 0

@@ -1,7 +1,4 @@
-"""`seapost retention`: let old facts leave the hot tables, partition by partition, and say what has to stay.
-
-`plan` only looks. `apply` can be run by a timer and again after any failure; a second one steps aside.
-"""
+"""`seapost retention`: purges expired partitions, and reports the events that must be kept."""
 
 from __future__ import annotations
 
@@ -43,6 +40,7 @@ app = typer.Typer(
 )
 
 PART: Final = "retention"
+_SKIPPED: Final = "skipped: another retention run is in progress"
 
 ReasonOption = Annotated[str, typer.Option("--reason", metavar="TEXT", help="Reason, recorded in the audit log.")]
 WaitOption = Annotated[
@@ -111,6 +109,8 @@ def apply(
     """Create upcoming partitions, then drop expired ones that have an approved archive.
 
     Reads the archives back first. Safe to run again after any failure. Recorded in the audit log.
+
+    Exits with 8 if an expired partition is left, or another run is in progress.
     """
     if dry_run:
         return plan_(limit, consumer, dsn, config, as_json)
@@ -125,10 +125,8 @@ def apply(
             told=output.note,
         )
         if not work.lead():
-            output.emit(
-                {"removals": [], "refused": [], "steppedAside": True}, "skipped: another retention run is in progress"
-            )
-            return ExitCode.DONE
+            output.emit({"removals": [], "refused": [], "steppedAside": True}, _SKIPPED)
+            return ExitCode.PARTIAL
         work.extend()
         for source in SOURCES:
             try:
@@ -137,6 +135,8 @@ def apply(
             except (EventsStay, ArchiveUnreadable) as error:
                 refused.append(str(error))
         found = store.status(connection)
+    if len(done) == partitions and any(one.due_border for one in found):
+        refused.append(f"stopped at --partitions {partitions} with expired partitions left; run it again")
     output.emit(
         {
             "removals": [_removal(one, limit) for one in done],
@@ -165,11 +165,12 @@ def partitions(
         work = Retention(
             connection, actor=actor_name(None), settings=RetentionSettings(patience_seconds=patience), told=output.note
         )
-        if work.lead():
+        if is_leader := work.lead():
             work.extend()
         found = store.status(connection)
-    output.emit({"sources": [_source(one) for one in found]}, _status_table(found))
-    return ExitCode.DONE
+    document = {"sources": [_source(one) for one in found], "steppedAside": not is_leader}
+    output.emit(document, _status_table(found), *(() if is_leader else (_SKIPPED,)))
+    return ExitCode.DONE if is_leader else ExitCode.PARTIAL
 
 
 @app.command("set")
