@@ -216,11 +216,62 @@ def test_the_backlog_includes_an_append_that_commits_during_the_apply(database, 
 
 
 def test_a_consumer_under_a_second_destination_is_reported(database, shop, planned):
-    """Its receipts name the first one, also after that was removed. Other new destinations are not renames."""
+    """Its receipts name the first one. Other new destinations are not renames."""
     second = Destination("invoicing", consumer="billing")
     assert planned(app(shop.name, BILLING, "search")) == set()
     assert planned(app(shop.name, BILLING, second)) == {("destination", "billing", "invoicing")}
-    database.route(app(shop.name, BILLING, "search"))
-    database.route(app(shop.name, "search"))
-    [warning] = runtime.apply_routes(app(shop.name, "search", second), database.dsn).warnings
+    [warning] = runtime.apply_routes(app(shop.name, BILLING, second), database.dsn).warnings
     assert "can never acknowledge at invoicing" in warning
+
+
+@pytest.mark.parametrize("consumer", ["billing", "invoicing"])
+def test_a_rename_that_removes_the_old_name_first_loses_nothing(database, cli, planned, consumer):
+    """The second apply is refused. Its advice delivers the event that was appended in between, once and in order."""
+    both, only_search = app("shop", BILLING, "search"), app("shop", "search")
+    renamed = app("shop", Destination("invoicing", consumer=consumer, ordered=True), "search")
+    for step, application in enumerate((both, only_search), start=1):
+        database.route(application)
+        append(database, application, step)
+    assert planned(renamed) == {("destination", "billing", "invoicing")}
+    with pytest.raises(ContractError, match="routed to neither") as refusal:
+        runtime.apply_routes(renamed, database.dsn)
+    assert planned(both) == set()
+    database.route(both)
+    [replay] = re.findall("`(seapost destination replay .*?)`", str(refusal.value))
+    assert cli(f"{replay} --since 2020-01-01 --case OPS-1 --yes")[0] == 0
+    assert deliver(database, seapost.Inbox("billing")) == [1, 2]
+    database.route(renamed)
+    append(database, renamed, 3)
+    assert deliver(database, seapost.Inbox(consumer, destination="invoicing")) == [1, 2, 3]
+
+
+def test_a_consumer_is_not_renamed_over_a_backlog_in_two_steps(database, planned):
+    """Removing the destination first does not hide its deliveries to the old name."""
+    database.route(shop := app("shop", "billing", "search"))
+    append(database, shop, 1)
+    database.route(app("shop", "search"))
+    renamed = app("shop", Destination("billing", consumer="invoicing"), "search")
+    assert planned(renamed) == {("consumer", "billing", "invoicing")}
+    with pytest.raises(ContractError, match='consumer="billing"'):
+        database.route(renamed)
+
+
+@pytest.mark.parametrize(("consumer", "risk"), [("billing", "ack_invalid"), ("invoicing", "applied twice")])
+def test_a_rename_that_adds_the_new_name_first_is_reported(database, shop, planned, consumer, risk):
+    """The removal of the old name is not refused, because that would only prolong the overlap."""
+    new = Destination("invoicing", consumer=consumer, ordered=True)
+    database.route(app("shop", BILLING, new))
+    assert planned(shop) == set()
+    assert planned(app("shop", new)) == {("destination", "billing", "invoicing")}
+    [warning] = runtime.apply_routes(app("shop", new), database.dsn).warnings
+    assert risk in warning
+    assert planned(app("shop", new, "search")) == set()
+
+
+@pytest.mark.parametrize("consumer", ["billing", "invoicing"])
+def test_a_plan_says_when_a_rename_leaves_the_history_behind(shop, cli, consumer):
+    """Only a consumer that keeps its name has the receipts that make replay and reconcile safe."""
+    renamed = app(shop.name, Destination("invoicing", consumer=consumer))
+    code, text = cli("seapost routes plan shop:a --check --json", a=renamed)
+    [rename] = json.loads(text)["renames"]
+    assert (code, 'Keep consumer="billing"' in rename["advice"]) == (7, consumer != "billing")

@@ -6,9 +6,10 @@ like a new application or destination, so it is always reported, but refused onl
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final, Literal
+from itertools import pairwise, product
+from typing import Final, Literal, NamedTuple
 
 from seapost.contracts.delivery_set import DeliverySetMember
 from seapost.contracts.events import Event
@@ -82,55 +83,140 @@ def _producer(event: type[Event], old: str, application: Application) -> Rename:
     return Rename("producer", old, application.producer_of(event), advice)
 
 
+class _Route(NamedTuple):
+    """A route that creates deliveries. `kind` is the event type without its version."""
+
+    kind: str
+    destination: str
+    consumer: str
+    has_inbox: bool
+
+
 def of_routes(
-    before: Iterable[DeliverySetMember], after: Iterable[DeliverySetMember], retired: Iterable[DeliverySetMember]
+    before: Iterable[DeliverySetMember],
+    after: Iterable[DeliverySetMember],
+    retired: Iterable[Iterable[DeliverySetMember]],
 ) -> set[Rename]:
-    """Renamed destinations and consumers. `retired` has the routes of earlier versions, and is read only if needed."""
+    """Destinations and consumers that are renamed by this change, or by it and an earlier one.
+
+    `retired` has the earlier delivery sets in the order of their activation, and is read only if routes change.
+    """
     old, new = _routes(before), _routes(after)
-    added, removed = new.keys() - old.keys(), old.keys() - new.keys()
-    if not added:
+    if old == new:
         return set()
-    earlier = _routes(retired) | old
+    history = [*map(_routes, retired), old]
     found = set[Rename]()
-    for route in added:
-        kind, destination, consumer = route
-        for other, has_receipts in earlier.items():
-            other_kind, other_destination, other_consumer = other
-            if other_kind != kind or other == route:
-                continue
-            has_inbox = has_receipts and new[route]
-            if other_destination == destination:
-                if has_inbox and other in removed:
-                    found.add(_consumer(destination, other_consumer, consumer))
-            elif other in removed and (_lacks(old, destination) or _lacks(new, other_destination)):
-                found.add(_replacement(other_destination, destination))
-            elif has_inbox and other_consumer == consumer:
-                found.add(_shared_consumer(other_destination, destination, consumer))
+    for kind in {one.kind for one in old ^ new}:
+        versions = [{one for one in routes if one.kind == kind} for routes in (*history, new)]
+        found.update(_of_added(versions[-2], versions[-1], old, new))
+        found.update(_of_added_later(versions, old), _of_removed(versions, new))
     return found
 
 
-def _routes(members: Iterable[DeliverySetMember]) -> dict[tuple[str, str, str], bool]:
-    """Type name, destination and consumer of the routes that create deliveries, and whether an inbox answers them."""
+def _of_added(active: set[_Route], planned: set[_Route], old: set[_Route], new: set[_Route]) -> Iterator[Rename]:
+    """Added routes with an active predecessor. The first two sets have one event type, the others have all."""
+    for route, other in product(planned - active, active):
+        if other.destination == route.destination:
+            if other not in planned and other.has_inbox and route.has_inbox:
+                yield _consumer(route.destination, other.consumer, route.consumer)
+        elif other not in planned and (_lacks(old, route.destination) or _lacks(new, other.destination)):
+            yield _replacement(other, route)
+        elif _is_same_inbox(other, route):
+            yield _shared_consumer(other.destination, route.destination, route.consumer)
+
+
+def _of_added_later(versions: list[set[_Route]], old: set[_Route]) -> Iterator[Rename]:
+    """Added routes whose predecessor was removed earlier. It has their consumer, or no route was added since."""
+    *history, active, planned = versions
+    unreplaced = set[_Route]()
+    for earlier, later in pairwise([*history, active]):
+        unreplaced = set[_Route]() if later - earlier else unreplaced | (earlier - later)
+    for route in planned - active - unreplaced:
+        if any(_is_same_inbox(other, route) for other in active):
+            continue
+        for other in set[_Route]().union(*history) - active - {route}:
+            is_candidate = other in unreplaced and active <= planned
+            if other.destination == route.destination:
+                if is_candidate and other.has_inbox and route.has_inbox:
+                    yield _consumer(route.destination, other.consumer, route.consumer)
+            elif _is_same_inbox(other, route) or (is_candidate and _lacks(old, route.destination)):
+                yield _after_gap(other.destination, route.destination)
+
+
+def _of_removed(versions: list[set[_Route]], new: set[_Route]) -> Iterator[Rename]:
+    """Removed destinations whose successor was added by the previous change of this event type."""
+    changes = [(earlier, later) for earlier, later in pairwise(versions) if earlier != later]
+    if len(changes) > 1:
+        (earlier, active), (_, planned) = changes[-2:]
+        if earlier < active and planned < active:
+            for other, route in product(earlier - planned, planned - earlier):
+                if _lacks(new, other.destination):
+                    yield _after_overlap(other, route)
+
+
+def _routes(members: Iterable[DeliverySetMember]) -> set[_Route]:
     return {
-        (type_name(one.event_type), one.destination, one.consumer_name): (
-            one.expected_receipt_type not in DISPATCHER_RECEIPTS
+        _Route(
+            type_name(one.event_type),
+            one.destination,
+            one.consumer_name,
+            one.expected_receipt_type not in DISPATCHER_RECEIPTS,
         )
         for one in members
         if one.mandatory
     }
 
 
-def _lacks(routes: Iterable[tuple[str, str, str]], destination: str) -> bool:
-    return all(name != destination for _, name, _ in routes)
+def _lacks(routes: Iterable[_Route], destination: str) -> bool:
+    return all(one.destination != destination for one in routes)
 
 
-def _replacement(old: str, new: str) -> Rename:
+def _is_same_inbox(one: _Route, other: _Route) -> bool:
+    return one.has_inbox and other.has_inbox and one.consumer == other.consumer
+
+
+def _replacement(before: _Route, after: _Route) -> Rename:
+    old, new = before.destination, after.destination
     advice = (
         f"the backlog and settings of {old} do not move, so new events could overtake it. If this is a rename, apply "
         f"with --register-only, run `seapost destination pause {new}`, apply, and resume {new} when {old} has no "
-        f"unfinished deliveries. Do not replay to {new} what {old} has received"
+        f"unfinished deliveries"
+    )
+    return Rename("destination", old, new, advice + _history_advice(before, after))
+
+
+def _after_gap(old: str, new: str) -> Rename:
+    advice = (
+        f"events appended since {old} was removed were routed to neither, and new events could overtake its backlog. "
+        f"If this is a rename, route to {old} again, run `seapost destination replay {old} --undelivered` with --since "
+        f"a time before its removal, and then replace it with {new} in a single apply"
     )
     return Rename("destination", old, new, advice)
+
+
+def _after_overlap(before: _Route, after: _Route) -> Rename:
+    old, new = before.destination, after.destination
+    effect = (
+        "one of the two deliveries of each fails with ack_invalid until you retire it"
+        if _is_same_inbox(before, after)
+        else "check whether they were applied twice"
+    )
+    advice = f"events appended since {new} was added were routed to both. If this is a rename, {effect}"
+    return Rename("destination", old, new, advice + _history_advice(before, after))
+
+
+def _history_advice(before: _Route, after: _Route) -> str:
+    """Only the consumer's name links a destination to the deliveries of its former name."""
+    old, new = before.destination, after.destination
+    if _is_same_inbox(before, after):
+        return ""
+    if not (before.has_inbox and after.has_inbox):
+        return f". Do not replay to {new} what {old} has received"
+    return (
+        f". Consumer {after.consumer} has none of the receipts of {before.consumer}, so a replay to {new} repeats what "
+        f'{old} has received, and a reconcile does not restore it. Keep consumer="{before.consumer}", or back the '
+        f"consumer up once {old} has drained and never replay older events to {new}"
+    )
 
 
 def _shared_consumer(old: str, new: str, consumer: str) -> Rename:
@@ -144,7 +230,8 @@ def _shared_consumer(old: str, new: str, consumer: str) -> Rename:
 def _consumer(destination: str, old: str, new: str) -> Rename:
     advice = (
         f"an inbox quarantines deliveries to {destination} that were routed to the other name, and {new} has none of "
-        f'the receipts of {old}. Keep consumer="{old}", or replace {destination} with a new destination for {new}'
+        f'the receipts of {old}, so a replay repeats their effects. Keep consumer="{old}", or replace {destination} '
+        f"with a new destination for {new}"
     )
     return Rename("consumer", old, new, advice)
 
@@ -164,17 +251,24 @@ async def require_same_revisions(
 
 
 async def require_safe_backlog(
-    connection: store.Connection, renames: Iterable[Rename], removed: Iterable[DeliverySetMember]
+    connection: store.Connection,
+    renames: Iterable[Rename],
+    *,
+    added: Sequence[DeliverySetMember],
+    removed: Sequence[DeliverySetMember],
+    active: Sequence[DeliverySetMember],
 ) -> None:
     """Refuse to strand or overtake a backlog. Call it after activation, when no append can add to the old routes."""
-    routes = {(one.destination, one.consumer_name) for one in removed}
+    joined, left, routed = _routes(added), _routes(removed), _routes(active)
     for rename in renames:
         is_unsafe = False
-        if rename.kind == "destination" and any(name == rename.old for name, _ in routes):
-            old, new = [await store.queue_state(connection, name) for name in (rename.old, rename.new)]
-            is_unsafe = old.has_backlog and old.is_ordered and not new.is_paused
+        if rename.kind == "destination" and not _lacks(joined, rename.new):
+            if not _lacks(left, rename.old) or _lacks(routed, rename.old):
+                old, new = [await store.queue_state(connection, name) for name in (rename.old, rename.new)]
+                is_unsafe = old.has_backlog and old.is_ordered and not new.is_paused
         elif rename.kind == "consumer":
-            states = [await store.queue_state(connection, name) for name, consumer in routes if consumer == rename.old]
+            names = {one.destination for one in joined if one.consumer == rename.new}
+            states = [await store.queue_state(connection, name) for name in names]
             is_unsafe = any(one.has_backlog for one in states)
         if is_unsafe:
             raise ContractError(f"Refused a {rename}. {_OVERRIDE}", rule=f"{rename.kind}_renamed")

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import TYPE_CHECKING
 
 from psycopg.pq import TransactionStatus
@@ -147,8 +148,8 @@ async def _plan(
     new_members = set(definition.members)
     old_events = {event.key() for event in current.applicable_events} if current else set[tuple[str, str]]()
     new_events = {event.key() for event in definition.applicable_events}
-    retired = (member for one in registered if one.status == "retired" for member in _read(one).members)
-    renamed = renames.of_routes(old_members, new_members, retired)
+    retired = sorted((one for one in registered if one.status == "retired"), key=attrgetter("activated_at"))
+    renamed = renames.of_routes(old_members, new_members, (_read(one).members for one in retired))
     found = RoutePlan(
         definition=definition,
         active_version=active.delivery_set_version if active else None,
@@ -214,7 +215,9 @@ async def deploy(
                 lanes = application.fair_lanes
                 await apply(connection, found.definition, source_release=source_release, actor=actor, fair_lanes=lanes)
             if not accept_breaking:
-                await renames.require_safe_backlog(connection, found.renames, found.removed)
+                await renames.require_safe_backlog(
+                    connection, found.renames, added=found.added, removed=found.removed, active=found.definition.members
+                )
             for name, ordered in found.ordered.items():
                 _ = await settings_store.set_ordered(connection, destination=name, ordered=ordered, actor=actor)
     return found
