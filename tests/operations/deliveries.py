@@ -1,12 +1,20 @@
-"""Actions on deliveries: pause, retry, redeliver, replay and retire."""
+"""Actions on deliveries: pause, retry, redeliver, replay, retire, restart and freeze."""
 
 from __future__ import annotations
 
+import time
 from datetime import timedelta
 
 from hypothesis import strategies as st
 
-from tests.operations.model import JOB, PICKS, ROLES, Model, action
+from tests.kit.server_defaults import frozen
+from tests.operations.model import JOB, PICKS, ROLES, SALES, TRAFFIC, Model, action
+from tests.operations.processes import SECONDS_MAX
+
+_SETTLED = (
+    ("consumer", "select count(*) from public.applied"),
+    ("producer", "select count(*) from seapost.outbox_quarantine"),
+)
 
 
 class Deliveries(Model):
@@ -46,6 +54,33 @@ class Deliveries(Model):
             f"destination retire {self.destination(role)} --event {self.oracle.events[step].event_id} {JOB}"
         )
         self.oracle.retire([(role, step)])
+
+    @action(1, backlog=st.lists(SALES, min_size=2, max_size=6))
+    def restart_while_busy(self, backlog):
+        """Stop the dispatcher at its first claim. A graceful stop leaves no lease to expire."""
+        self.trade(["stop", *backlog])
+        self._start()
+        deadline, leases = time.monotonic() + SECONDS_MAX, "select event_id from seapost.delivery_lease"
+        while self._busy() and not self.site.rows("producer", leases):
+            assert time.monotonic() < deadline, f"never claims: {self._busy()}"
+        self.processes.stop_dispatcher()
+        assert not (left := self.site.rows("producer", leases)), f"leases left: {left}"
+        self.check()
+        self.trade(["deliver"])
+
+    @action(1, meanwhile=TRAFFIC)
+    def freeze_consumer(self, meanwhile):
+        """Deliver to a read-only consumer database. The deliveries wait, and none is applied or quarantined."""
+        self.trade(["stop"])
+        self.processes.stop_consumers()
+        before = [self.site.rows(*query) for query in _SETTLED]
+        with frozen(self.site.databases["consumer"].dsn):
+            self.trade([*meanwhile, "deliver", "stop"])
+            self.processes.stop_consumers()
+            assert [self.site.rows(*query) for query in _SETTLED] == before, "settled during a freeze"
+        for name, one in self.status().items():
+            if one["pending"]:
+                self.site.succeed(f"destination retry-now {name}")
 
     def send_history(self, role: str, scope: str, pick: int = 0) -> None:
         """Exit code 0 promises every event in scope. Only the horizon or an unreadable archive excuses one."""

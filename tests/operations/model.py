@@ -41,12 +41,12 @@ KEYS = st.sampled_from("aabc")
 ROLES = st.sampled_from(["search", "search", "billing", "ledger"])
 PICKS = st.integers(0, 30)
 _BUGS = [f"{role}:{bug}" for role in shop.ORDERED for bug in ("reject", "crash")]
-_SALES = st.builds(
+SALES = st.builds(
     Sale, KEYS, st.sampled_from(["commit"] * 28 + ["rollback"] * 2 + _BUGS), st.sampled_from([0] * 20 + [1, 60, 200])
 )
 TRAFFIC = st.builds(
     lambda sales, end: [*sales, *end],
-    st.lists(_SALES, max_size=3),
+    st.lists(SALES, max_size=3),
     st.sampled_from([(), ("deliver",), ("deliver",), ("deliver",), ("deliver",), ("stop",)]),
 )
 """Appends. Then `deliver` starts the dispatcher and leaves it running, and `stop` stops it."""
@@ -237,7 +237,11 @@ class Model(RuleBasedStateMachine):
     def _settle(self) -> None:
         if not self.processes.is_dispatching:
             return
-        served, deadline = [inbox.destination for inbox in self.inboxes()], time.monotonic() + SECONDS_MAX
-        while busy := self.site.rows("producer", _BUSY, served):
+        deadline = time.monotonic() + SECONDS_MAX
+        while busy := self._busy():
             assert time.monotonic() < deadline, f"never settles: {busy}"
             time.sleep(0.01)
+
+    def _busy(self) -> list[tuple]:
+        served = [self.destination(role) for role in self.release.routed]
+        return self.site.rows("producer", _BUSY, served + ([self.draining[2]] if self.draining else []))

@@ -18,7 +18,7 @@ PURGE_DAYS = KEEP_DAYS + PARTITION_DAYS + 1
 _EVENT_TABLES = """
 select c.oid::regclass::text from pg_class as c join pg_attribute as a on a.attrelid = c.oid and a.attname = 'event_id'
 where c.relnamespace = 'seapost'::regnamespace and c.relkind in ('r', 'p') and not c.relispartition
-  and c.relname not in ('consumer_horizon', 'inbox_horizon', 'outbox_horizon', 'latest_receipt', 'legal_hold')"""
+  and c.relname not in ('consumer_horizon', 'inbox_horizon', 'outbox_horizon', 'legal_hold')"""
 
 
 class Retention(Model):

@@ -38,6 +38,15 @@ HISTORIES = {
         ("pass_days", {"days": 70}),
         ("replay", {"role": "search", "scope": "all", "then": [A]}),
     ],
+    "lost events are replayed before the reconcile": [
+        ("restore_consumer", {"lost": [A, "stop"], "at_once": False}),
+        ("replay", {"role": "search", "scope": "all"}),
+        ("reconcile", {"then": [A, DELIVER]}),
+    ],
+    "the dispatcher is restarted and the consumer frozen": [
+        ("restart_while_busy", {"backlog": [A, A, A]}),
+        ("freeze_consumer", {"meanwhile": [A, A]}),
+    ],
 }
 
 

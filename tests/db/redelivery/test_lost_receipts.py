@@ -2,7 +2,8 @@
 
 import json
 from dataclasses import replace
-from uuid import uuid4
+from datetime import timedelta
+from uuid import UUID, uuid4
 
 import pytest
 
@@ -197,6 +198,31 @@ async def test_nothing_is_queued_or_checked_beyond_the_consumers_horizon(databas
     assert preview.problems == {"expired": Problem(1, [old])}
     await jobs.start(preview)
     assert claimed(kernel) == [recent]
+
+
+@pytest.mark.req("RET-12")
+async def test_latest_receipts_expire_before_the_consumers_copies(database, lean_kernel):
+    """A first attempt expires by its acknowledgement, and a repeat by its event. No dispatcher has to run."""
+    kernel, jobs, clock = lean_kernel, await Jobs.open(database), Clock(lean_kernel.connection)
+    horizon_days = old_events.OLD.days - 1
+
+    def expire():
+        kernel.run("select seapost.retention_expire_history_v1(%s, %s, 'tester')", horizon_days, UUID(int=0))
+        return kernel.rows("select event_id, is_repeat from seapost.latest_receipt")
+
+    old = builders.event_id_of(*old_events.delivered(kernel, clock, 1))
+    kernel.append(*(delayed := old_events.envelopes(clock.now, 1)))
+    clock.advance(timedelta(days=horizon_days - 2).total_seconds())
+    assert expire() == [(old, False)]
+    kernel.acknowledge(kernel.claim_one())
+    await jobs.run("replay", destination=BILLING, event_ids=[old])
+    kernel.acknowledge(kernel.claim_one())
+    assert len(expire()) == 3
+    clock.advance(timedelta(days=1, hours=1).total_seconds())
+    assert expire() == [(builders.event_id_of(*delayed), False)]
+    kernel.route("2", {PLACED: ("search",)})
+    clock.advance(timedelta(days=horizon_days).total_seconds())
+    assert expire() == []
 
 
 async def test_whatever_a_job_leaves_out_is_listed_and_fails_the_command(database, lean_kernel):
