@@ -11,12 +11,15 @@ create table seapost.consumer_horizon (  -- the outbox's record of a consumer's 
     event_id uuid not null
 );
 
-create table seapost.late_delivery (  -- acknowledgements more than a day after the event ID's time; they outlive the purge
+-- Acknowledgements more than a day after the time in the event ID. They are kept after the purge.
+create table seapost.late_delivery (
     event_id uuid not null,
     delivered_at timestamptz not null,
     member_id int not null,
     primary key (event_id, member_id)
 );
 
-create trigger keep before delete or truncate on seapost.consumer_horizon for each statement execute function seapost.refuse_change();
-create trigger keep before truncate on seapost.late_delivery for each statement execute function seapost.refuse_change();
+create trigger keep before delete or truncate on seapost.consumer_horizon
+    for each statement execute function seapost.refuse_change();
+create trigger keep before truncate on seapost.late_delivery
+    for each statement execute function seapost.refuse_change();

@@ -1,8 +1,8 @@
--- Purpose: approves a sealed archive after a test restore, which allows its events to be purged. The evidence must come from a
--- passed drill and match the archive's manifest, count and digest (RET-07).
+-- Purpose: approves a sealed archive after a test restore, which allows its events to be purged. The evidence must come
+-- from a passed drill and match the archive's manifest, count and digest (RET-07).
 -- Locks: the row it inserts.
--- Errors: SP013 invalid argument; SP050 the evidence does not match, or the drill failed; SP051 the archive is unsealed or does
--- not exist.
+-- Errors: SP013 invalid argument; SP050 the evidence does not match, or the drill failed; SP051 the archive is unsealed
+-- or does not exist.
 create or replace function seapost.archive_approve_v1(p_source_id text, p_evidence bytea, p_approved_by text)
 returns void
 language plpgsql
@@ -16,7 +16,8 @@ begin
     perform seapost.audit_check_actor(p_approved_by);
     select a.* into v_archive from seapost.archive as a where a.source_id = p_source_id and a.sealed_at is not null;
     if not found then
-        raise exception using errcode = 'SP051', message = format('archive %s does not exist or is not sealed', left(p_source_id, 100));
+        raise exception using errcode = 'SP051',
+            message = format('archive %s does not exist or is not sealed', left(p_source_id, 100));
     end if;
     v_evidence := convert_from(p_evidence, 'UTF8')::jsonb;
     if seapost.canonical_json_v1(v_evidence) <> p_evidence then
@@ -34,7 +35,9 @@ begin
         raise exception using errcode = 'SP050', message = 'p_evidence does not match the sealed archive',
             detail = format('archive %s', v_archive.source_id);
     end if;
-    insert into seapost.recovery_baseline (archive_id, manifest_digest, runtime_version, evidence, approved_by, approved_at)
-    values (v_archive.archive_id, v_archive.manifest_digest, v_evidence ->> 'runtimeVersion', p_evidence, p_approved_by, seapost.clock_now());
+    insert into seapost.recovery_baseline (archive_id, manifest_digest, runtime_version, evidence,
+        approved_by, approved_at)
+    values (v_archive.archive_id, v_archive.manifest_digest, v_evidence ->> 'runtimeVersion', p_evidence, p_approved_by,
+        seapost.clock_now());
     perform seapost.audit_append(p_approved_by, 'archive.approve', v_archive.source_id, sha256(p_evidence));
 end $$;

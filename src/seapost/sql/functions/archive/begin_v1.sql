@@ -1,5 +1,5 @@
--- Purpose: creates an archive, or returns the unsealed one and the position at which to resume. A resumed archive keeps its
--- original cutoff and location unless it is still empty.
+-- Purpose: creates an archive, or returns the unsealed one and the position at which to resume. A resumed archive keeps
+-- its original cutoff and location unless it is still empty.
 -- Locks: the advisory lock "archive begin" of the kind, to the end of the transaction.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.archive_begin_v1(
@@ -37,7 +37,8 @@ begin
         end if;
     else
         insert into seapost.archive (source_kind, source_id, started_at, location, archived_before)
-        values (p_kind, p_source_id, seapost.clock_now(), p_location || '/' || p_source_id, p_before) returning * into v_archive;
+        values (p_kind, p_source_id, seapost.clock_now(), p_location || '/' || p_source_id, p_before) returning *
+        into v_archive;
         perform seapost.audit_append(p_actor, 'archive.begin', p_source_id, null);
     end if;
     perform seapost.durability_barrier();

@@ -12,7 +12,9 @@ begin
     return not exists (
         select from seapost.delivery as d
         where d.event_id = p_event_id
-          and not exists (select from seapost.delivery_acknowledgement as a where a.event_id = d.event_id and a.destination = d.destination offset 0)
+          and not exists (select from seapost.delivery_acknowledgement as a
+                          where a.event_id = d.event_id and a.destination = d.destination offset 0)
           and not exists (select from seapost.delivery_generation as g
-                          where g.event_id = d.event_id and g.destination = d.destination and g.outcome = 'retired' offset 0));
+                          where g.event_id = d.event_id and g.destination = d.destination
+                            and g.outcome = 'retired' offset 0));
 end $$;

@@ -1,5 +1,5 @@
--- Purpose: a moment as contracts write it: UTC with six digits of the second. One expression without settings, every name
--- qualified, so that the planner takes it into its caller.
+-- Purpose: formats a timestamp as the contracts do: UTC with microseconds. It is one schema-qualified expression
+-- without SET clauses, so that the planner inlines it.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.archive_moment(p_moment timestamptz)

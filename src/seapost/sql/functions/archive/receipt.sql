@@ -1,8 +1,11 @@
--- Purpose: the exact text of the receipt that acknowledged a delivery: written again where it is the usual one, else as the inbox
--- of this database or a restored archive keeps it. Null when only its digest came here.
+-- Purpose: returns the exact text of the receipt that acknowledged a delivery. A standard receipt is rebuilt from its
+-- event; another is read from the inbox of this database or from a restored archive. Null if this database has only its
+-- digest.
 -- Locks: none.
 -- Errors: none.
-create or replace function seapost.archive_receipt(p_member_id int, p_event_id uuid, p_event_digest bytea, p_receipt_digest bytea)
+create or replace function seapost.archive_receipt(
+    p_member_id int, p_event_id uuid, p_event_digest bytea, p_receipt_digest bytea
+)
 returns text
 language plpgsql
 stable
@@ -29,5 +32,6 @@ begin
         return v_text;
     end if;
     return (select convert_from(r.receipt_candidate, 'UTF8') from seapost.restored_receipt as r
-            where r.event_id = p_event_id and r.destination = v_member.destination and r.receipt_digest = p_receipt_digest);
+            where r.event_id = p_event_id and r.destination = v_member.destination
+              and r.receipt_digest = p_receipt_digest);
 end $$;

@@ -1,5 +1,5 @@
--- Purpose: discards the file list of an unsealed archive, after files were lost or to change its location. Its events stay
--- registered, so the new files must contain all of them.
+-- Purpose: discards the file list of an unsealed archive, after files were lost or to change its location. Its events
+-- stay registered, so the new files must contain all of them.
 -- Locks: the archive's row.
 -- Errors: SP013 invalid argument; SP051 there is no such archive, or it is sealed.
 create or replace function seapost.archive_restart_v1(p_archive_id int, p_location text, p_actor text)

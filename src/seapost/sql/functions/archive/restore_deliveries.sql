@@ -1,5 +1,5 @@
--- Purpose: the deliveries of events that were just restored, with attempts, acknowledgements, publication, and the text of those
--- receipts that cannot be written again from their event.
+-- Purpose: restores the deliveries of restored events, with their attempts, acknowledgements and publication, and the
+-- text of each receipt that cannot be rebuilt from its event.
 -- Locks: the rows inserted.
 -- Errors: none.
 create or replace function seapost.archive_restore_deliveries(p_event_ids uuid[], p_facts text[])
@@ -27,17 +27,22 @@ as $$
         insert into seapost.delivery (event_id, created_at, member_id, destination)
         select o.event_id, o."createdAt", o.member_id, o.destination from owed as o),
     starts as (
-        insert into seapost.delivery_attempt_start (event_id, attempt_id, token, started_at, attempt_number, destination, owner)
-        select t.event_id, t."attemptId", t.token, t."startedAt", t."attemptNumber", t.destination, t.owner from tries as t),
+        insert into seapost.delivery_attempt_start (event_id, attempt_id, token, started_at, attempt_number,
+            destination, owner)
+        select t.event_id, t."attemptId", t.token, t."startedAt", t."attemptNumber", t.destination, t.owner
+        from tries as t),
     finishes as (
         insert into seapost.delivery_attempt_finish (event_id, attempt_id, finished_at, outcome, error_code, error_ref)
         select t.event_id, t."attemptId", (t.finish ->> 'finishedAt')::timestamptz,
-            array_position(array['acknowledged', 'retryable', 'non_retryable', 'lease_expired_unknown'], t.finish ->> 'outcome'),
+            array_position(array['acknowledged', 'retryable', 'non_retryable', 'lease_expired_unknown'],
+                t.finish ->> 'outcome'),
             t.finish ->> 'errorCode', t.finish ->> 'errorRef'
         from tries as t where t.finish is not null),
     acknowledgements as (
-        insert into seapost.delivery_acknowledgement (event_id, attempt_id, acknowledged_at, destination, receipt_digest, receipt_ref)
-        select o.event_id, o."attemptId", o."acknowledgedAt", o.destination, decode(o."receiptDigest", 'hex'), o."receiptRef" from owed as o
+        insert into seapost.delivery_acknowledgement (event_id, attempt_id, acknowledged_at, destination,
+            receipt_digest, receipt_ref)
+        select o.event_id, o."attemptId", o."acknowledgedAt", o.destination, decode(o."receiptDigest", 'hex'),
+            o."receiptRef" from owed as o
         where o."attemptId" is not null),
     receipts as (
         insert into seapost.restored_receipt (event_id, destination, receipt_candidate)

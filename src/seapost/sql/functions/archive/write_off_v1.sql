@@ -1,6 +1,8 @@
--- Purpose: declares a sealed archive lost. Its events that are still stored count as not archived, so they are exported again
--- before any purge. Returns the number of its events that were already purged; their index rows stay. Idempotent (RET-05).
--- Locks: the advisory lock "retention hold", which serializes it with purges; the archive's row; the index rows deleted.
+-- Purpose: declares a sealed archive lost. Its events that are still stored count as not archived, so they are exported
+-- again before any purge. Returns the number of its events that were already purged; their index rows stay. Idempotent
+-- (RET-05).
+-- Locks: the advisory lock "retention hold", which serializes it with purges; the archive's row; the index rows
+-- deleted.
 -- Errors: SP012 wrong isolation level; SP013 invalid argument; SP051 the archive is unsealed or does not exist.
 create or replace function seapost.archive_write_off_v1(p_source_id text, p_reason text, p_actor text)
 returns bigint
@@ -16,12 +18,15 @@ begin
     if (length(p_reason) between 1 and 300) is not true then
         raise exception using errcode = 'SP013', message = 'p_reason must have 1 to 300 characters';
     elsif current_setting('transaction_isolation') <> 'read committed' then
-        raise exception using errcode = 'SP012', message = 'an archive must be written off in a READ COMMITTED transaction';
+        raise exception using errcode = 'SP012',
+            message = 'an archive must be written off in a READ COMMITTED transaction';
     end if;
     perform pg_advisory_xact_lock(hashtextextended('seapost.retention.hold', 0));
-    select a.* into v_archive from seapost.archive as a where a.source_id = p_source_id and a.sealed_at is not null for update;
+    select a.* into v_archive from seapost.archive as a
+    where a.source_id = p_source_id and a.sealed_at is not null for update;
     if not found then
-        raise exception using errcode = 'SP051', message = format('archive %s does not exist or is not sealed', left(p_source_id, 100));
+        raise exception using errcode = 'SP051',
+            message = format('archive %s does not exist or is not sealed', left(p_source_id, 100));
     elsif v_archive.written_off_at is not null then
         return v_archive.lost_count;
     end if;

@@ -1,8 +1,10 @@
--- Purpose: atomically activates a registered delivery set and retires the previous one. Waits for running appends and blocks
--- new ones until commit, so set a lock_timeout. Idempotent (SET-17, SET-30, SET-31).
+-- Purpose: atomically activates a registered delivery set and retires the previous one. Waits for running appends and
+-- blocks new ones until commit, so set a lock_timeout. Idempotent (SET-17, SET-30, SET-31).
 -- Locks: the advisory lock "delivery set", exclusive, to the end of the transaction; the two version rows.
 -- Errors: SP008 not registered under exactly this version and digest, SP013 invalid argument, SP021 retired already.
-create or replace function seapost.delivery_set_activate_v1(p_delivery_set_version text, p_definition_digest bytea, p_actor text)
+create or replace function seapost.delivery_set_activate_v1(
+    p_delivery_set_version text, p_definition_digest bytea, p_actor text
+)
 returns void
 language plpgsql
 security definer

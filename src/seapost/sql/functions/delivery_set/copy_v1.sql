@@ -1,5 +1,5 @@
--- Purpose: registers a producer's delivery set in a consumer's database, even if another producer uses the same version.
--- Idempotent (REF-11).
+-- Purpose: registers a producer's delivery set in a consumer's database, even if another producer uses the same
+-- version. Idempotent (REF-11).
 -- Locks: those of delivery_set_register_v1, or the delivery_set_copy row.
 -- Errors: SP005 invalid definition, SP013 invalid argument.
 create or replace function seapost.delivery_set_copy_v1(p_candidate bytea, p_source_release text, p_actor text)
@@ -12,7 +12,8 @@ begin
     perform seapost.delivery_set_register_v1(p_candidate, p_source_release, p_actor);
 exception when sqlstate 'SP004' then  -- raised only after all arguments were validated
     if exists (select from seapost.delivery_set_copy as c where c.definition_digest = sha256(p_candidate)) then
-        perform seapost.durability_barrier();  -- without an INSERT, so that an application can start during a write freeze
+        -- without an INSERT, so that an application can start during a write freeze
+        perform seapost.durability_barrier();
         return;
     end if;
     insert into seapost.delivery_set_copy (definition_digest, registered_at, source_release, candidate)

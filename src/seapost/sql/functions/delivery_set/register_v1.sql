@@ -1,7 +1,8 @@
--- Purpose: registers a delivery set, or checks that it equals the one stored under its version. All rows are derived from the
--- canonical JSON, so they always match the digest. Returns the definition's local ID (SET-17).
+-- Purpose: registers a delivery set, or checks that it equals the one stored under its version. All rows are derived
+-- from the canonical JSON, so they always match the digest. Returns the definition's local ID (SET-17).
 -- Locks: the advisory lock "delivery set register" to the end of the transaction.
--- Errors: SP004 the version exists with different content, SP005 invalid definition (SET-01..14), SP013 invalid argument.
+-- Errors: SP004 the version exists with different content, SP005 invalid definition (SET-01..14), SP013 invalid
+-- argument.
 create or replace function seapost.delivery_set_register_v1(p_candidate bytea, p_source_release text, p_actor text)
 returns int
 language plpgsql
@@ -13,8 +14,10 @@ declare
     v_stored seapost.delivery_set_version;
     v_definition_id int;
 begin
-    if p_actor is null or length(p_actor) not between 1 and 200 or p_source_release is null or length(p_source_release) > 200 then
-        raise exception using errcode = 'SP013', message = 'p_actor must have 1 to 200 characters, p_source_release at most 200';
+    if p_actor is null or length(p_actor) not between 1 and 200 or p_source_release is null
+        or length(p_source_release) > 200 then
+        raise exception using errcode = 'SP013',
+            message = 'p_actor must have 1 to 200 characters, p_source_release at most 200';
     end if;
     perform pg_advisory_xact_lock(hashtextextended('seapost.delivery_set.register', 0));
     begin
@@ -31,7 +34,8 @@ begin
     if found then
         if v_stored.candidate <> p_candidate then
             raise exception using errcode = 'SP004',
-                message = format('delivery set version %s is registered with another definition', v_stored.delivery_set_version),
+                message = format('delivery set version %s is registered with another definition',
+                    v_stored.delivery_set_version),
                 detail = format('stored digest %s, given digest %s', encode(v_stored.definition_digest, 'hex'),
                     encode(sha256(p_candidate), 'hex'));
         end if;
@@ -41,7 +45,8 @@ begin
     insert into seapost.delivery_set_version (delivery_set_version, definition_schema_version, digest_algorithm_version,
         registered_at, source_release, candidate)
     values (v_document ->> 'deliverySetVersion', v_document ->> 'deliverySetDefinitionSchemaVersion',
-        v_document ->> 'deliverySetDefinitionDigestAlgorithmVersion', seapost.clock_now(), p_source_release, p_candidate)
+        v_document ->> 'deliverySetDefinitionDigestAlgorithmVersion', seapost.clock_now(),
+        p_source_release, p_candidate)
     returning definition_id into v_definition_id;
     insert into seapost.delivery_set_event (definition_id, event_type, schema_version, mandatory_count)
     select v_definition_id, e ->> 'eventType', e ->> 'eventSchemaVersion', (
@@ -50,7 +55,8 @@ begin
           and (m ->> 'mandatory')::boolean)
     from jsonb_array_elements(v_document -> 'applicableEvents') as e;
     insert into seapost.delivery_set_member (definition_id, event_type, schema_version, destination, consumer_name,
-        mandatory, expected_receipt_type, expected_receipt_schema_version, projection_name, projection_version, siblings)
+        mandatory, expected_receipt_type, expected_receipt_schema_version, projection_name,
+        projection_version, siblings)
     select v_definition_id, m ->> 'eventType', m ->> 'eventSchemaVersion', m ->> 'destination', m ->> 'consumerName',
         (m ->> 'mandatory')::boolean, m ->> 'expectedReceiptType', m ->> 'expectedReceiptSchemaVersion',
         m #>> '{projectionTarget,projectionName}', m #>> '{projectionTarget,projectionVersion}', s.mandatory_count
@@ -58,6 +64,7 @@ begin
     join seapost.delivery_set_event as s
       on s.definition_id = v_definition_id and s.event_type = m ->> 'eventType'
      and s.schema_version = m ->> 'eventSchemaVersion';
-    perform seapost.audit_append(p_actor, 'delivery_set.register', v_document ->> 'deliverySetVersion', sha256(p_candidate));
+    perform seapost.audit_append(p_actor, 'delivery_set.register', v_document ->> 'deliverySetVersion',
+        sha256(p_candidate));
     return v_definition_id;
 end $$;

@@ -1,5 +1,5 @@
--- Purpose: returns those of these events that the outbox has, purged or not, with their keys. An event at or below the horizon
--- may have been forgotten, and is returned without a key.
+-- Purpose: returns those of these events that the outbox has, purged or not, with their keys. An event at or below the
+-- horizon may have been forgotten, and is returned without a key.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.reconcile_events_v1(p_event_ids uuid[])

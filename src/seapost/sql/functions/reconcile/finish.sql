@@ -1,5 +1,6 @@
--- Purpose: releases the destination of a reconcile job that has compared everything, and watches the newest receipt that the
--- consumer still had. Returns false while a held destination has leases: their deliveries could overtake the queued ones.
+-- Purpose: releases the destination of a reconcile job that has compared everything, and records the newest receipt
+-- that the consumer still had, for dispatchers to check. Returns false while a held destination has leases, because
+-- their deliveries could overtake the queued ones.
 -- Locks: those of delivery_recover_v1 and reconcile_release.
 -- Errors: none.
 create or replace function seapost.reconcile_finish(p_job seapost.redelivery_job)
@@ -13,15 +14,19 @@ begin
     if p_job.selection - 'destination' <> '{}' or p_job.preview -> 'problems' ? 'unreadable' then
         return true;
     end if;
-    if exists (select from seapost.destination_setting as s join seapost.delivery_lease as l on l.destination = s.destination
+    if exists (select from seapost.destination_setting as s join seapost.delivery_lease as l
+                   on l.destination = s.destination
                where s.destination = v_destination and s.ordered and s.receipts_lost_at is not null) then
         perform seapost.delivery_recover_v1(10000);  -- the dispatcher may have died
         return false;
     end if;
     perform seapost.reconcile_release(v_destination, p_job.as_of);
-    insert into seapost.latest_receipt (acknowledged_at, event_id, member_id, is_repeat, destination, event_digest, receipt_digest, receipt_ref)
-    select p_job.as_of, r."eventId", r."memberId", true, v_destination, decode(r."eventDigest", 'hex'), decode(r."digest", 'hex'), r."ref"
-    from jsonb_to_record(p_job.preview -> 'latestReceipt') as r ("eventId" uuid, "memberId" int, "eventDigest" text, "digest" text, "ref" text)
+    insert into seapost.latest_receipt (acknowledged_at, event_id, member_id, is_repeat, destination, event_digest,
+        receipt_digest, receipt_ref)
+    select p_job.as_of, r."eventId", r."memberId", true, v_destination, decode(r."eventDigest", 'hex'),
+        decode(r."digest", 'hex'), r."ref"
+    from jsonb_to_record(p_job.preview -> 'latestReceipt') as r ("eventId" uuid, "memberId" int, "eventDigest" text,
+        "digest" text, "ref" text)
     where r."eventId" is not null;
     return true;
 end $$;

@@ -14,6 +14,7 @@ as $$
         cross join lateral (
             select r.ctid as place from seapost.latest_receipt as r
             where r.destination = p_destination and r.is_repeat = k.is_repeat and r.acknowledged_at < (
-                select max(n.acknowledged_at) from seapost.latest_receipt as n where n.destination = p_destination and n.is_repeat = k.is_repeat)
+                select max(n.acknowledged_at) from seapost.latest_receipt as n
+                where n.destination = p_destination and n.is_repeat = k.is_repeat)
             limit 50000 for update skip locked) as o))
 $$;

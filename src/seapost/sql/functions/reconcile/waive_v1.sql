@@ -1,5 +1,5 @@
--- Purpose: accepts that the destination's consumer has lost receipts, and ends the hold without a reconciliation. Returns
--- whether a loss had been detected. Audited.
+-- Purpose: accepts that the destination's consumer has lost receipts, and ends the hold without a reconciliation.
+-- Returns whether a loss had been detected. Audited.
 -- Locks: those of reconcile_release.
 -- Errors: SP012 wrong isolation level, SP013 invalid actor or unknown destination.
 create or replace function seapost.reconcile_waive_v1(p_destination text, p_actor text)

@@ -1,6 +1,6 @@
--- Purpose: records the receipts of later generations. `p_accepted` has the array positions that delivery_acknowledge_v1 has
--- verified. The first receipt for a delivery that the append created also acknowledges that delivery and can publish the event.
--- No other receipt affects publication (PUB-01).
+-- Purpose: records the receipts of later generations. `p_accepted` has the array positions that delivery_acknowledge_v1
+-- has verified. The first receipt for a delivery that the append created also acknowledges that delivery and can
+-- publish the event. No other receipt affects publication (PUB-01).
 -- Locks: the generation rows; the caller holds their leases and publication locks.
 -- Errors: none.
 create or replace function seapost.redelivery_acknowledge(
@@ -32,9 +32,11 @@ begin
         delete from seapost.redelivery_envelope as x
         where x.event_id = any (array(select u.event_id from given as u)) and x.destination = p_destination),
     frozen as (
-        insert into seapost.delivery_acknowledgement (event_id, attempt_id, acknowledged_at, destination, receipt_digest, receipt_ref)
+        insert into seapost.delivery_acknowledgement (event_id, attempt_id, acknowledged_at, destination,
+            receipt_digest, receipt_ref)
         select c.event_id, c.attempt_id, p_moment, p_destination, c.receipt_digest, c.receipt_ref from closed as c
-        where exists (select from seapost.delivery as d where d.event_id = c.event_id and d.member_id = c.member_id offset 0)
+        where exists (
+            select from seapost.delivery as d where d.event_id = c.event_id and d.member_id = c.member_id offset 0)
         on conflict do nothing returning event_id)
     select array_agg(f.event_id) into v_first from frozen as f;
     perform seapost.delivery_publish(v_first);

@@ -1,18 +1,18 @@
--- Purpose: returns the deliveries of these events that match a selection. Previews and batches both use it. A job changes those
--- with `is_selected` and skips the others because of their `state`: queued (now or at `p_as_of`), acknowledged, quarantined,
--- retired, unrouted (never sent to this destination) or archived (only the archive knows). `archive_id` is set if the envelope
--- must be read from that archive. A replay also reports version_not_routed: the destination takes only other versions of the type.
--- Without a delivery of its own, a renamed destination has those of its former names. A reconciliation compares them, and a
--- replay reports them as renamed, because it could never be acknowledged.
--- A replay or redelivery that the consumer's horizon would refuse is expired (RET-10).
+-- Purpose: returns the deliveries of these events that match a selection. Previews and batches both use it. A job
+-- changes those with `is_selected` and skips the others because of their `state`: queued (now or at `p_as_of`),
+-- acknowledged, quarantined, retired, unrouted (never sent to this destination) or archived (only the archive knows).
+-- `archive_id` is set if the envelope must be read from that archive. A replay also reports version_not_routed: the
+-- destination takes only other versions of the type. Without a delivery of its own, a renamed destination has those of
+-- its former names. A reconciliation compares them, and a replay reports them as renamed, because it could never be
+-- acknowledged. A replay or redelivery that the consumer's horizon would refuse is expired (RET-10).
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.redelivery_candidates_v1(
     p_kind text, p_selection jsonb, p_as_of timestamptz, p_event_ids uuid[]
 )
 returns table (
-    event_id uuid, destination text, generation int, member_id int, event_type text, schema_version text, event_digest bytea,
-    state text, reason text, archive_id int, is_selected boolean
+    event_id uuid, destination text, generation int, member_id int, event_type text, schema_version text,
+    event_digest bytea, state text, reason text, archive_id int, is_selected boolean
 )
 language plpgsql
 stable
@@ -33,8 +33,10 @@ declare
         select split_part(m.event_type, '@', 1) from seapost.delivery_set_member as m
         where p_kind = 'replay' and m.definition_id = v_active and m.destination = v_destination and m.mandatory);
     v_former constant int[] := array(
-        select r.former_member_id from seapost.renamed_routes as r where p_kind in ('replay', 'reconcile') and r.destination = v_destination);
-    v_former_names constant text[] := array(select distinct m.destination from seapost.delivery_set_member as m where m.member_id = any (v_former));
+        select r.former_member_id from seapost.renamed_routes as r
+        where p_kind in ('replay', 'reconcile') and r.destination = v_destination);
+    v_former_names constant text[] := array(
+        select distinct m.destination from seapost.delivery_set_member as m where m.member_id = any (v_former));
     v_ids uuid[];
     v_destinations text[];
 begin
@@ -42,18 +44,21 @@ begin
         raise exception using errcode = 'SP013', message = 'p_event_ids must have at most 10000 items';
     end if;
     select array_agg(k.event_id), array_agg(k.destination) into v_ids, v_destinations
-    from (select u.event_id, v_destination as destination from unnest(p_event_ids) as u (event_id) where v_destination is not null
+    from (select u.event_id, v_destination as destination from unnest(p_event_ids) as u (event_id)
+          where v_destination is not null
           union
           select q.event_id, q.destination from seapost.delivery_quarantine as q
           where v_destination is null and q.event_id = any (p_event_ids)) as k
-    where not p_selection ? 'eventIds' or k.event_id in (select jsonb_array_elements_text(p_selection -> 'eventIds')::uuid);
+    where not p_selection ? 'eventIds'
+      or k.event_id in (select jsonb_array_elements_text(p_selection -> 'eventIds')::uuid);
     return query
     select s.event_id, s.destination, s.generation, w.member_id, e.event_type, e.schema_version, e.digest,
         case when x.is_expired then 'expired' else t.state end, s.reason,
         case when p_kind in ('replay', 'reconcile') then e.archive_id end, w.is_wanted and not x.is_expired
     from seapost.redelivery_state(v_ids, v_destinations) as s
     cross join lateral (
-        select e.event_type, e.schema_version, e.digest, null::int as archive_id from seapost.event as e where e.event_id = s.event_id
+        select e.event_type, e.schema_version, e.digest, null::int as archive_id from seapost.event as e
+        where e.event_id = s.event_id
         union all
         select k.event_type, k.schema_version, a.digest, a.archive_id
         from seapost.archived_event as a
@@ -64,39 +69,49 @@ begin
     left join lateral (  -- the active route, or else the last one that the destination had for this event type
         select m.member_id, m.definition_id from seapost.delivery_set_member as m
         where (p_kind = 'replay' and m.definition_id = v_active or p_kind = 'reconcile' and s.member_id is null)
-          and m.event_type = e.event_type and m.schema_version = e.schema_version and m.destination = s.destination and m.mandatory
+          and m.event_type = e.event_type and m.schema_version = e.schema_version and m.destination = s.destination
+          and m.mandatory
         order by m.definition_id = v_active desc, m.member_id desc limit 1) as m on true
     left join lateral (
-        select case when o.state = 'acknowledged' and (p_kind = 'reconcile' or p_selection @> '{"undelivered": true}') then o.state
+        select case when o.state = 'acknowledged' and (p_kind = 'reconcile' or p_selection @> '{"undelivered": true}')
+                        then o.state
                     when p_kind = 'replay' then 'renamed' end as state
         from seapost.redelivery_state(array_fill(s.event_id, array[cardinality(v_former_names)]), v_former_names) as o
         where v_former <> '{}' and (s.state is null or s.state = 'retired' and p_kind = 'replay')
           and o.member_id = any (v_former) and o.state <> 'retired' order by 1 limit 1) as f on true
     cross join lateral (
-        select case when p_kind = 'replay' and m.member_id is null then 'version_not_routed' when f.state is not null then f.state
-                    when s.settled_at > p_as_of and p_kind <> 'retire' then 'queued' when s.state is not null then s.state
+        select case when p_kind = 'replay' and m.member_id is null then 'version_not_routed'
+                    when f.state is not null then f.state
+                    when s.settled_at > p_as_of and p_kind <> 'retire' then 'queued'
+                    when s.state is not null then s.state
                     when e.archive_id is null then 'unrouted' else 'archived' end as state) as t
     cross join lateral (  -- a delivery that can still publish its event must satisfy the route frozen at append
-        select case when p_kind = 'replay' and not s.is_owed then m.member_id else coalesce(s.member_id, m.member_id) end as member_id,
+        select case when p_kind = 'replay' and not s.is_owed then m.member_id
+                    else coalesce(s.member_id, m.member_id) end as member_id,
             case p_kind
                 when 'replay' then t.state in ('unrouted', 'archived', 'retired')
                     or t.state = 'acknowledged' and not p_selection @> '{"undelivered": true}'
                 when 'reconcile' then t.state in ('acknowledged', 'archived')
                 else true end as is_wanted) as w
     cross join lateral (
-        select p_kind in ('replay', 'redeliver') and w.is_wanted and seapost.retention_is_expired(w.member_id, s.event_id) as is_expired
+        select p_kind in ('replay', 'redeliver') and w.is_wanted
+            and seapost.retention_is_expired(w.member_id, s.event_id) as is_expired
         offset 0) as x
     where coalesce(p_selection -> 'eventTypes' ? e.event_type, true) and case p_kind
         when 'redeliver' then t.state = 'quarantined' and s.settled_at >= v_since and s.settled_at < v_until
             and coalesce(p_selection -> 'reasons' ? s.reason, true)
         when 'retire' then t.state in ('queued', 'quarantined') and (p_selection - 'destination' = '{}'
             -- The destination may be live, so a selection covers nothing that was queued after the preview.
-            or not exists (select from seapost.event as n where n.event_id = s.event_id and n.created_at > p_as_of offset 0)
+            or not exists (
+                select from seapost.event as n where n.event_id = s.event_id and n.created_at > p_as_of offset 0)
             and not exists (select from seapost.delivery_generation as g
-                            where g.event_id = s.event_id and g.destination = s.destination and g.created_at > p_as_of offset 0)
+                            where g.event_id = s.event_id and g.destination = s.destination
+                              and g.created_at > p_as_of offset 0)
             and (not p_selection ?| '{reasons,since,until}' or t.state = 'quarantined' and s.settled_at <= p_as_of
-                and s.settled_at >= v_since and s.settled_at < v_until and coalesce(p_selection -> 'reasons' ? s.reason, true)))
-        else s.event_id >= v_low and s.event_id < v_high and (m.member_id is not null or p_kind = 'reconcile' and s.member_id is not null
-            or split_part(e.event_type, '@', 1) = any (v_names)) end
+                and s.settled_at >= v_since and s.settled_at < v_until
+                and coalesce(p_selection -> 'reasons' ? s.reason, true)))
+        else s.event_id >= v_low and s.event_id < v_high
+            and (m.member_id is not null or p_kind = 'reconcile' and s.member_id is not null
+                or split_part(e.event_type, '@', 1) = any (v_names)) end
     order by s.event_id, s.destination;
 end $$;

@@ -8,5 +8,6 @@ language sql
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 as $$
-    delete from seapost.delivery_ready as r where r.event_id = any (p_event_ids) and r.destination = p_destination returning r.event_id
+    delete from seapost.delivery_ready as r where r.event_id = any (p_event_ids) and r.destination = p_destination
+    returning r.event_id
 $$;

@@ -1,5 +1,5 @@
--- Purpose: queues new generations. Attempt numbers continue, and the failure count starts at zero. An event that is still
--- delayed for another destination keeps its not-before time (DLY-01).
+-- Purpose: queues new generations. Attempt numbers continue, and the failure count starts at zero. An event that is
+-- still delayed for another destination keeps its not-before time (DLY-01).
 -- Locks: the rows inserted.
 -- Errors: none.
 create or replace function seapost.redelivery_enqueue(
@@ -12,14 +12,16 @@ set enable_seqscan = off
 set jit = off
 as $$
 begin
-    insert into seapost.delivery_ready (event_id, available_at, created_at, member_id, attempt_count, failure_count, lost_count,
-        event_digest, destination, scheduled, lane)
+    insert into seapost.delivery_ready (event_id, available_at, created_at, member_id, attempt_count,
+        failure_count, lost_count, event_digest, destination, scheduled, lane)
     select u.event_id, d.due_at, d.due_at, u.member_id,
-        (select count(*) from seapost.delivery_attempt_start as s where s.event_id = u.event_id and s.destination = u.destination),
+        (select count(*) from seapost.delivery_attempt_start as s
+         where s.event_id = u.event_id and s.destination = u.destination),
         0, 0, u.digest, u.destination, d.due_at > p_moment,
         case when f.fair_lanes > 1 then seapost.delivery_tenant_hash(coalesce(
             (select e.envelope from seapost.event as e where e.event_id = u.event_id),
-            (select x.envelope from seapost.redelivery_envelope as x where x.event_id = u.event_id and x.destination = u.destination)))
+            (select x.envelope from seapost.redelivery_envelope as x
+             where x.event_id = u.event_id and x.destination = u.destination)))
             % f.fair_lanes else 0 end
     from unnest(p_event_ids, p_destinations, p_member_ids, p_digests) as u (event_id, destination, member_id, digest)
     cross join lateral (  -- filter: probe the primary key, not the index of scheduled rows

@@ -1,8 +1,10 @@
--- Purpose: creates and queues the next generation of a job's deliveries among these events, and returns their number. An
--- archived envelope is accepted only if it has the digest that the database kept (RTY-08).
+-- Purpose: creates and queues the next generation of a job's deliveries among these events, and returns their number.
+-- An archived envelope is accepted only if it has the digest that the database kept (RTY-08).
 -- Locks: the rows inserted; the caller holds the advisory lock "redelivery".
 -- Errors: SP071 an archived envelope is missing or altered.
-create or replace function seapost.redelivery_open(p_job seapost.redelivery_job, p_event_ids uuid[], p_envelopes bytea[])
+create or replace function seapost.redelivery_open(
+    p_job seapost.redelivery_job, p_event_ids uuid[], p_envelopes bytea[]
+)
 returns bigint
 language plpgsql
 set search_path = pg_catalog, pg_temp
@@ -19,8 +21,10 @@ begin
         left join given as g on g.digest = c.event_digest and c.archive_id is not null
         where c.is_selected),
     opened as (
-        insert into seapost.delivery_generation (event_id, destination, generation, job_id, authorization_id, member_id, created_at)
-        select c.event_id, c.destination, c.generation + 1, p_job.job_id, p_job.authorization_id, c.member_id, v_moment from chosen as c),
+        insert into seapost.delivery_generation (event_id, destination, generation, job_id, authorization_id,
+            member_id, created_at)
+        select c.event_id, c.destination, c.generation + 1, p_job.job_id, p_job.authorization_id, c.member_id, v_moment
+        from chosen as c),
     copied as (
         insert into seapost.redelivery_envelope (event_id, destination, envelope)
         select c.event_id, c.destination, c.envelope from chosen as c where c.envelope is not null)
@@ -32,7 +36,8 @@ begin
         raise exception using errcode = 'SP071', message = 'the original envelope of a purged event was not supplied',
             detail = format('event %s; if it was purged just now, resume the job', v_batch.missing);
     elsif v_batch.size > 0 then
-        perform seapost.redelivery_enqueue(v_batch.event_ids, v_batch.destinations, v_batch.member_ids, v_batch.digests, v_moment);
+        perform seapost.redelivery_enqueue(v_batch.event_ids, v_batch.destinations, v_batch.member_ids,
+            v_batch.digests, v_moment);
     end if;
     return v_batch.size;
 end $$;

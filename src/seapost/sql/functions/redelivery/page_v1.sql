@@ -27,8 +27,10 @@ begin
     -- An event that was delivered late is still known below the horizon. Reconciliation reports what it cannot compare.
     if p_kind = 'replay' and v_low <= v_horizon and p_after < v_horizon and (not p_selection ? 'eventIds' or exists (
             select from jsonb_array_elements_text(p_selection -> 'eventIds') as u (id)
-            where u.id::uuid between v_low and v_horizon and not exists (select from seapost.ordering_key_of(u.id::uuid)))) then
-        raise exception using errcode = 'SP071', message = format('cannot %s events older than the retention horizon; select since %s or later',
+            where u.id::uuid between v_low and v_horizon
+              and not exists (select from seapost.ordering_key_of(u.id::uuid)))) then
+        raise exception using errcode = 'SP071',
+            message = format('cannot %s events older than the retention horizon; select since %s or later',
             p_kind, seapost.archive_moment(seapost.retention_moment(v_horizon) + interval '1 second'));
     end if;
     if p_selection ? 'eventIds' then
@@ -36,10 +38,13 @@ begin
                      where u.id::uuid > p_after order by 1 limit p_limit);
     elsif p_kind in ('redeliver', 'retire') then
         return array(
-            (select distinct q.event_id from seapost.delivery_quarantine as q where q.event_id > p_after order by 1 limit p_limit)
+            (select distinct q.event_id from seapost.delivery_quarantine as q
+             where q.event_id > p_after order by 1 limit p_limit)
             union
-            (select distinct w.event_id from seapost.delivery_queue as w where p_kind = 'retire' and w.event_id > p_after
-               and (p_selection = jsonb_build_object('destination', w.destination) or not exists (  -- do not follow new appends
+            (select distinct w.event_id from seapost.delivery_queue as w
+             where p_kind = 'retire' and w.event_id > p_after
+               -- do not follow new appends
+               and (p_selection = jsonb_build_object('destination', w.destination) or not exists (
                    select from seapost.event as e where e.event_id = w.event_id and e.created_at > p_as_of offset 0))
              order by 1 limit p_limit)
             order by 1 limit p_limit);
@@ -47,7 +52,8 @@ begin
     v_high := seapost.archive_border(greatest(coalesce(p_selection ->> 'until', '9999-12-31')::timestamptz, 'epoch'));
     return array(
         (select e.event_id from seapost.event as e
-         where e.event_id > p_after and e.event_id >= v_low and e.event_id < v_high and e.created_at <= p_as_of order by 1 limit p_limit)
+         where e.event_id > p_after and e.event_id >= v_low and e.event_id < v_high and e.created_at <= p_as_of
+         order by 1 limit p_limit)
         union
         (select a.event_id from seapost.archived_event as a
          where a.event_id > p_after and a.event_id >= v_low and a.event_id < v_high order by 1 limit p_limit)

@@ -1,5 +1,5 @@
--- Purpose: sets whether an authorization must be granted by one database login to another. Only the schema owner can call it,
--- so operators cannot turn it off.
+-- Purpose: sets whether an authorization must be granted by one database login to another. Only the schema owner can
+-- call it, so operators cannot turn it off.
 -- Locks: the policy row.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.redelivery_require_approval_v1(p_required boolean, p_actor text)

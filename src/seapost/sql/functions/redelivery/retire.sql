@@ -1,6 +1,7 @@
--- Purpose: ends the job's waiting and quarantined deliveries among these events with a generation whose outcome is retired, frees
--- their keys and returns their number. It writes no acknowledgement and no publication (RTY-06).
--- Locks: the advisory lock "destination", shared; the queue rows, SKIP LOCKED; the caller holds the advisory lock "redelivery".
+-- Purpose: ends the job's waiting and quarantined deliveries among these events with a generation whose outcome is
+-- retired, frees their keys and returns their number. It writes no acknowledgement and no publication (RTY-06).
+-- Locks: the advisory lock "destination", shared; the queue rows, SKIP LOCKED; the caller holds the advisory lock
+-- "redelivery".
 -- Errors: none.
 create or replace function seapost.redelivery_retire(p_job seapost.redelivery_job, p_event_ids uuid[])
 returns bigint
@@ -16,14 +17,16 @@ declare
     v_removed constant uuid[] := array(select seapost.redelivery_dequeue(v_destination, array(
         select r.event_id from seapost.delivery_ready as r
         where r.destination = v_destination and r.event_id = any (array(
-            select c.event_id from seapost.redelivery_candidates_v1(p_job.kind, p_job.selection, p_job.as_of, p_event_ids) as c))
+            select c.event_id
+            from seapost.redelivery_candidates_v1(p_job.kind, p_job.selection, p_job.as_of, p_event_ids) as c))
         for update skip locked)));  -- waiting could deadlock with a dispatcher
     v_retired uuid[];
 begin
     with retired as (
-        insert into seapost.delivery_generation (event_id, destination, generation, job_id, authorization_id, member_id, created_at,
-            finished_at, outcome)
-        select c.event_id, c.destination, c.generation + 1, p_job.job_id, p_job.authorization_id, c.member_id, v_moment, v_moment, 'retired'
+        insert into seapost.delivery_generation (event_id, destination, generation, job_id, authorization_id,
+            member_id, created_at, finished_at, outcome)
+        select c.event_id, c.destination, c.generation + 1, p_job.job_id, p_job.authorization_id, c.member_id, v_moment,
+            v_moment, 'retired'
         from seapost.redelivery_candidates_v1(p_job.kind, p_job.selection, p_job.as_of, p_event_ids) as c
         where c.state = 'quarantined' or c.event_id in (select unnest(v_removed))
         returning event_id)
@@ -35,6 +38,7 @@ begin
     -- A concurrent claim may choose a removed delivery as its key's head, and use up the key's signal.
     insert into seapost.ordering_signal (destination, order_key)
     select distinct v_destination, k.order_key
-    from unnest(v_removed) as u (event_id) cross join lateral seapost.ordering_key_of(u.event_id) as k where v_is_ordered;
+    from unnest(v_removed) as u (event_id)
+    cross join lateral seapost.ordering_key_of(u.event_id) as k where v_is_ordered;
     return cardinality(v_retired);
 end $$;

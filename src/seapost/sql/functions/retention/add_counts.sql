@@ -1,4 +1,4 @@
--- Purpose: the sum of two lists of counts by name.
+-- Purpose: adds two JSON objects of counts, key by key.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.retention_add_counts(p_first jsonb, p_second jsonb)

@@ -1,4 +1,4 @@
--- Purpose: the lowest event identifier of a moment: a UUIDv7 begins with its milliseconds.
+-- Purpose: returns the lowest event ID of a timestamp. A UUIDv7 begins with its time in milliseconds.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.retention_border(p_moment timestamptz)

@@ -12,6 +12,7 @@ as $$
     with recursive names (consumer) as (
         select min(i.consumer) from seapost.inbox_receipt as i
         union all
-        select (select min(i.consumer) from seapost.inbox_receipt as i where i.consumer > n.consumer) from names as n where n.consumer is not null)
+        select (select min(i.consumer) from seapost.inbox_receipt as i where i.consumer > n.consumer) from names as n
+        where n.consumer is not null)
     select n.consumer from names as n where n.consumer is not null
 $$;

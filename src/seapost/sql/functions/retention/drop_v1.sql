@@ -1,4 +1,5 @@
--- Purpose: drops the next table detached by a retention run, once no transaction can see it. Returns the number of tables left.
+-- Purpose: drops the next table detached by a retention run, once no transaction can see it. Returns the number of
+-- tables left.
 -- Locks: the retention run's row; ACCESS EXCLUSIVE on the detached table.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.retention_drop_v1(p_run_id int)
@@ -14,13 +15,15 @@ begin
     if v_run.state = 'finished' then
         return 0;
     elsif v_run.state is distinct from 'left' then
-        raise exception using errcode = 'SP013', message = 'this retention run has not detached its partitions yet', detail = 'run ' || p_run_id;
+        raise exception using errcode = 'SP013', message = 'this retention run has not detached its partitions yet',
+            detail = 'run ' || p_run_id;
     end if;
     if cardinality(v_run.detached) > 0 then
         execute format('drop table if exists seapost.%I', v_run.detached[1]);
     end if;
     update seapost.retention_run as r
-    set detached = v_run.detached[2:], state = case when cardinality(v_run.detached) > 1 then 'left' else 'finished' end,
+    set detached = v_run.detached[2:], state = case when cardinality(v_run.detached) > 1 then 'left'
+                                                    else 'finished' end,
         ended_at = case when cardinality(v_run.detached) > 1 then null else seapost.clock_now() end
     where r.run_id = p_run_id;
     return greatest(cardinality(v_run.detached) - 1, 0);

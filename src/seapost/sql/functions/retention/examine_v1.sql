@@ -1,6 +1,7 @@
--- Purpose: scans the next events of a retention run and records those that must be retained. Returns examining, examined or
--- refused; retention_leave_v1 reports the reason for a refusal. Progress survives a crash. A new legal hold or projection
--- restarts the scan (F68). Late acknowledgements are copied, so that the horizons can follow them after the purge.
+-- Purpose: scans the next events of a retention run and records those that must be retained. Returns examining,
+-- examined or refused; retention_leave_v1 reports the reason for a refusal. Progress survives a crash. A new legal hold
+-- or projection restarts the scan (F68). Late acknowledgements are copied, so that the horizons can follow them after
+-- the purge.
 -- Locks: the retention run's row.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.retention_examine_v1(p_run_id int, p_limit int)
@@ -37,7 +38,8 @@ begin
     noted as (
         insert into seapost.retention_stay (source_kind, event_id, reason)
         select v_run.source_kind, f.event_id, f.reason from found as f
-        limit greatest(0, seapost.retention_stay_max() - (select count(*) from seapost.retention_stay as s where s.source_kind = v_run.source_kind))
+        limit greatest(0, seapost.retention_stay_max() - (
+            select count(*) from seapost.retention_stay as s where s.source_kind = v_run.source_kind))
         on conflict do nothing)
     select coalesce(jsonb_object_agg(c.reason, c.n), '{}') into v_counts
     from (select f.reason, count(*) as n from found as f group by f.reason) as c;
@@ -47,8 +49,8 @@ begin
     end if;
     v_run.stay_counts := seapost.retention_add_counts(v_run.stay_counts, v_counts);
     v_run.examined_count := v_run.examined_count + v_page.event_count;
-    v_run.manifest_digests := seapost.retention_page_archives(v_run.manifest_digests, v_run.source_kind, v_run.last_event_id,
-        v_page.last_event_id);
+    v_run.manifest_digests := seapost.retention_page_archives(v_run.manifest_digests, v_run.source_kind,
+        v_run.last_event_id, v_page.last_event_id);
     if v_page.event_count < p_limit then
         v_run.refusal := seapost.retention_refusal_v1(v_run.examined_count, v_run.stay_counts);
         v_run.state := case when v_run.refusal is null then 'examined' else 'refused' end;
@@ -56,8 +58,8 @@ begin
     end if;
     update seapost.retention_run as r
     set obligations = v_run.obligations, last_event_id = coalesce(v_page.last_event_id, v_run.last_event_id),
-        examined_count = v_run.examined_count, stay_counts = v_run.stay_counts, refusal = v_run.refusal, state = v_run.state,
-        ended_at = v_run.ended_at, manifest_digests = v_run.manifest_digests
+        examined_count = v_run.examined_count, stay_counts = v_run.stay_counts, refusal = v_run.refusal,
+        state = v_run.state, ended_at = v_run.ended_at, manifest_digests = v_run.manifest_digests
     where r.run_id = p_run_id;
     return v_run.state;
 end $$;

@@ -1,7 +1,7 @@
--- Purpose: examines the next 5,000 purged events older than `p_days`. For those that were not delivered within that time, it
--- deletes the index rows, generations and resolved quarantine records, and raises the outbox horizon. Their archives stay
--- registered. A database with projections keeps its index, which their proofs need. `last_seen` is the next cursor, or null at
--- the end (RET-12).
+-- Purpose: examines the next 5,000 purged events older than `p_days`. For those that were not delivered within that
+-- time, it deletes the index rows, generations and resolved quarantine records, and raises the outbox horizon. Their
+-- archives stay registered. A database with projections keeps its index, which their proofs need. `last_seen` is the
+-- next cursor, or null at the end (RET-12).
 -- Locks: the advisory lock "projection register"; as retention_expiry; the rows deleted; the horizon row.
 -- Errors: as retention_expiry.
 create or replace function seapost.retention_expire_history_v1(
@@ -25,12 +25,15 @@ begin
     delete from seapost.latest_receipt as r  -- the consumer's copy may expire, which would look like a restore
     where r.event_id < seapost.archive_border(seapost.clock_now() - (p_days - 1) * interval '24 hours')
       and (r.is_repeat or r.acknowledged_at < seapost.clock_now() - (p_days - 1) * interval '24 hours');
-    delete from seapost.late_delivery as l where l.delivered_at < v_expiry and p_after = '00000000-0000-0000-0000-000000000000';
+    delete from seapost.late_delivery as l
+    where l.delivered_at < v_expiry and p_after = '00000000-0000-0000-0000-000000000000';
     if v_expiry is null or exists (select from seapost.projection_version) then
         return;
     end if;
-    select least(f.floor, seapost.archive_border(v_expiry)) into v_border from seapost.source_floor as f where f.source_kind = 'event';
-    v_ids := array(select a.event_id from seapost.archived_event as a where a.event_id > p_after and a.event_id < v_border order by 1 limit 5000);
+    select least(f.floor, seapost.archive_border(v_expiry)) into v_border from seapost.source_floor as f
+    where f.source_kind = 'event';
+    v_ids := array(select a.event_id from seapost.archived_event as a
+                   where a.event_id > p_after and a.event_id < v_border order by 1 limit 5000);
     last_seen := v_ids[5000];
     v_ids := array(
         select u.id from unnest(v_ids) as u (id)
@@ -39,7 +42,8 @@ begin
           and not exists (select from seapost.bootstrap_row as b where b.event_id = u.id)
           and not exists (select from seapost.redelivery_envelope as x where x.event_id = u.id offset 0)
           and not exists (select from seapost.delivery_attempt_start as s where s.event_id = u.id offset 0)
-          and not exists (select from seapost.delivery_generation as g where g.event_id = u.id and g.finished_at >= v_expiry offset 0)
+          and not exists (select from seapost.delivery_generation as g
+                          where g.event_id = u.id and g.finished_at >= v_expiry offset 0)
         order by u.id);
     deleted := cardinality(v_ids);
     if deleted = 0 then
@@ -52,5 +56,6 @@ begin
     delete from seapost.receipt_release as r where r.consumer = '';
     insert into seapost.outbox_horizon as h (event_id) values (v_ids[deleted])
     on conflict (only_row) do update set event_id = greatest(h.event_id, excluded.event_id);
-    perform seapost.audit_append(p_actor, 'retention.expire_history', format('%s events up to %s', deleted, v_ids[deleted]), null);
+    perform seapost.audit_append(p_actor, 'retention.expire_history',
+        format('%s events up to %s', deleted, v_ids[deleted]), null);
 end $$;

@@ -1,6 +1,6 @@
--- Purpose: examines a consumer's next 5,000 receipts between `p_after` and `p_before` (null: no limit), deletes those whose
--- event ID and commit are both older than `p_days`, and raises its horizon. Receipts of projections and of events still stored
--- here are kept. `last_seen` is the next cursor, or null at the end (RET-10).
+-- Purpose: examines a consumer's next 5,000 receipts between `p_after` and `p_before` (null: no limit), deletes those
+-- whose event ID and commit are both older than `p_days`, and raises its horizon. Receipts of projections and of events
+-- still stored here are kept. `last_seen` is the next cursor, or null at the end (RET-10).
 -- Locks: as retention_expiry; the receipts deleted; the horizon row.
 -- Errors: as retention_expiry.
 create or replace function seapost.retention_expire_receipts_v1(
@@ -20,11 +20,13 @@ declare
     v_highest uuid;
 begin
     deleted := 0;
-    if v_expiry is null or exists (select from seapost.projection_version as v where coalesce(v.receipt_key, p_consumer) = p_consumer) then
+    if v_expiry is null or exists (select from seapost.projection_version as v
+                                   where coalesce(v.receipt_key, p_consumer) = p_consumer) then
         return;
     end if;
     v_page := array(select i.event_id from seapost.inbox_receipt as i
-                    where i.consumer = p_consumer and i.event_id > p_after and i.event_id < v_border order by i.event_id limit 5000);
+                    where i.consumer = p_consumer and i.event_id > p_after and i.event_id < v_border
+                    order by i.event_id limit 5000);
     last_seen := v_page[5000];
     insert into seapost.receipt_release (consumer, transaction_id) values (p_consumer, pg_current_xact_id());
     with gone as (
@@ -37,6 +39,7 @@ begin
     if deleted > 0 then
         insert into seapost.inbox_horizon as h (consumer, event_id) values (p_consumer, v_highest)
         on conflict (consumer) do update set event_id = greatest(h.event_id, excluded.event_id);
-        perform seapost.audit_append(p_actor, 'retention.expire_receipts', format('%s: %s up to %s', p_consumer, deleted, v_highest), null);
+        perform seapost.audit_append(p_actor, 'retention.expire_receipts',
+            format('%s: %s up to %s', p_consumer, deleted, v_highest), null);
     end if;
 end $$;

@@ -1,5 +1,5 @@
--- Purpose: performs one step of creating upcoming partitions by splitting the last one. Returns true when there are enough. The
--- last partition is unbounded, so appends never fail for lack of a partition (F71).
+-- Purpose: performs one step of creating upcoming partitions by splitting the last one. Returns true when there are
+-- enough. The last partition is unbounded, so appends never fail for lack of a partition (F71).
 -- Locks: as retention_lock.
 -- Errors: SP013 invalid argument; SP061 the partition cannot be split; 55P03 lock timeout: try again.
 create or replace function seapost.retention_extend_v1(p_source_kind text, p_wait_milliseconds int)
@@ -20,9 +20,10 @@ declare
     v_beyond uuid[];
 begin
     if v_border is null then
-        if exists (select from pg_constraint as c where c.connamespace = 'seapost'::regnamespace and c.conname ~ '^ends_[0-9a-f]{12}$') then
+        if exists (select from pg_constraint as c
+                   where c.connamespace = 'seapost'::regnamespace and c.conname ~ '^ends_[0-9a-f]{12}$') then
             perform seapost.retention_lock(p_source_kind, v_lockers, p_wait_milliseconds);
-            perform seapost.retention_unmark(p_source_kind);  -- a split that was begun and is not wanted any more
+            perform seapost.retention_unmark(p_source_kind);  -- abandon an unfinished split
         end if;
         return true;
     end if;

@@ -1,6 +1,6 @@
--- Purpose: places a legal hold, which prevents purging until it is released or expires, and returns its ID. Pass exactly the
--- arguments of the scope: everything (none), event_type (type), aggregate (kind and ID) or event (ID). Events already purged
--- remain in their archive (RET-08).
+-- Purpose: places a legal hold, which prevents purging until it is released or expires, and returns its ID. Pass
+-- exactly the arguments of the scope: everything (none), event_type (type), aggregate (kind and ID) or event (ID).
+-- Events already purged remain in their archive (RET-08).
 -- Locks: the advisory lock "retention hold", which serializes it with purges.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.retention_hold_v1(
@@ -26,12 +26,16 @@ begin
        or (p_event_type is not null, p_aggregate_kind is not null, p_aggregate_id is not null, p_event_id is not null)
           <> (p_scope = 'event_type', p_scope = 'aggregate', p_scope = 'aggregate', p_scope = 'event') then
         raise exception using errcode = 'SP013',
-            message = 'p_scope must be everything, event_type, aggregate or event, with exactly the arguments of that scope';
+            message = 'p_scope must be everything, event_type, aggregate or event, '
+                'with exactly the arguments of that scope';
     end if;
     perform pg_advisory_xact_lock(hashtextextended('seapost.retention.hold', 0));
-    insert into seapost.legal_hold (scope, event_type, aggregate_kind, aggregate_id, event_id, reason, placed_by, placed_at, hold_until)
-    values (p_scope, p_event_type, p_aggregate_kind, p_aggregate_id, p_event_id, p_reason, p_actor, seapost.clock_now(), p_until)
+    insert into seapost.legal_hold (scope, event_type, aggregate_kind, aggregate_id, event_id, reason, placed_by,
+        placed_at, hold_until)
+    values (p_scope, p_event_type, p_aggregate_kind, p_aggregate_id, p_event_id, p_reason, p_actor,
+        seapost.clock_now(), p_until)
     returning hold_id into v_hold_id;
-    perform seapost.audit_append(p_actor, 'retention.hold', left(format('hold %s: %s', v_hold_id, p_reason), 500), null);
+    perform seapost.audit_append(p_actor, 'retention.hold',
+        left(format('hold %s: %s', v_hold_id, p_reason), 500), null);
     return v_hold_id;
 end $$;

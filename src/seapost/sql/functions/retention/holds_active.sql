@@ -1,4 +1,4 @@
--- Purpose: the legal holds that bind at a moment.
+-- Purpose: returns the legal holds that are active at a given time.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.retention_holds_active(p_moment timestamptz)

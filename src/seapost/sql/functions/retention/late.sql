@@ -11,6 +11,7 @@ as $$
         (select d.member_id from seapost.delivery as d where d.event_id = a.event_id and d.destination = a.destination)
     from seapost.delivery_acknowledgement as a
     where a.event_id > p_after and a.event_id <= p_to
-      -- retention_moment, written out to spare a function call per row
-      and a.acknowledged_at > to_timestamp(('x' || left(replace(a.event_id::text, '-', ''), 12))::bit(48)::bigint / 1000 + 86400)
+      -- retention_moment, inlined to save a function call per row
+      and a.acknowledged_at > to_timestamp(('x' || left(replace(a.event_id::text, '-', ''), 12))::bit(48)::bigint / 1000
+          + 86400)
 $$;

@@ -1,5 +1,5 @@
--- Purpose: makes this session the only one that runs retention in this database, until it disconnects. Returns false if another
--- session already is (F68).
+-- Purpose: makes this session the only one that runs retention in this database, until it disconnects. Returns false if
+-- another session already is (F68).
 -- Locks: the session's advisory lock "retention", tried only.
 -- Errors: none.
 create or replace function seapost.retention_lead_v1()

@@ -1,8 +1,10 @@
--- Purpose: purges events in one short transaction: replaces the expired partitions of each table with a small partition of the
--- retained events. Returns true if done or already done, and false if a hold, projection or replay requires another scan.
--- retention_drop_v1 drops the detached tables later.
--- Locks: the retention run's row; the advisory locks "projection register" and "retention hold"; then as retention_lock.
--- Errors: SP060 refused, with the reason; SP012 wrong isolation level; SP013 invalid argument; 55P03 lock timeout: try again.
+-- Purpose: purges events in one short transaction: replaces the expired partitions of each table with a small partition
+-- of the retained events. Returns true if done or already done, and false if a hold, projection or replay requires
+-- another scan. retention_drop_v1 drops the detached tables later.
+-- Locks: the retention run's row; the advisory locks "projection register" and "retention hold"; then as
+-- retention_lock.
+-- Errors: SP060 refused, with the reason; SP012 wrong isolation level; SP013 invalid argument; 55P03 lock timeout: try
+-- again.
 create or replace function seapost.retention_leave_v1(p_run_id int, p_wait_milliseconds int)
 returns boolean
 language plpgsql
@@ -29,7 +31,8 @@ begin
     elsif v_run.state in ('left', 'finished') then
         return true;
     elsif v_run.state is distinct from 'examined' then
-        raise exception using errcode = 'SP013', message = 'the retention run has not finished examining its events', detail = 'run ' || p_run_id;
+        raise exception using errcode = 'SP013', message = 'the retention run has not finished examining its events',
+            detail = 'run ' || p_run_id;
     end if;
     perform pg_advisory_xact_lock(hashtextextended('seapost.projection.register', 0));
     perform pg_advisory_xact_lock(hashtextextended('seapost.retention.hold', 0));
@@ -51,16 +54,19 @@ begin
     end loop;
 
     perform seapost.retention_lock(v_run.source_kind, v_lockers, p_wait_milliseconds);
-    v_late := array(select distinct t.event_id from seapost.retention_touch as t where t.source_kind = v_run.source_kind);
-    if cardinality(v_late) > 0 then  -- they got facts since they were looked at, perhaps a moment ago
+    v_late := array(
+        select distinct t.event_id from seapost.retention_touch as t where t.source_kind = v_run.source_kind);
+    if cardinality(v_late) > 0 then  -- these events got new rows after they were scanned
         foreach v_table in array v_tables loop
             perform seapost.retention_copy(v_table, v_table || v_suffix, v_late);
         end loop;
     end if;
-    execute format('create trigger recognise before insert on seapost.%I for each row execute function seapost.retention_recognise()',
+    execute format('create trigger recognise before insert on seapost.%I for each row '
+        'execute function seapost.retention_recognise()',
         v_run.source_kind || v_suffix);
     foreach v_table in array v_tables loop
-        for v_partition in select p.partition_name from seapost.retention_partitions(v_table) as p where p.high <= v_run.border loop
+        for v_partition in select p.partition_name from seapost.retention_partitions(v_table) as p
+            where p.high <= v_run.border loop
             perform seapost.retention_detach(v_table, v_partition);
             v_detached := v_detached || v_partition;
         end loop;

@@ -1,11 +1,12 @@
--- Purpose: takes the tables of a source for the exchange of partitions, in a way that stops nobody for long: a transaction that
--- was there before the caller prepared (`p_lockers`) and still is will not end soon, so then nobody is made to queue at all;
--- else all waits together are short, because who waits holds what it has already, and the caller tries again later. The commit
--- does not wait for the disk either: the log keeps its order, so nothing that is durable can depend on an exchange that is not.
--- Locks: the advisory lock "delivery set", exclusive, so that appends wait at their first step and not between tables; at guard
---   level strict the definition tables that keys name; the tables of the source, ACCESS EXCLUSIVE; all to the end of the
---   transaction.
--- Errors: 55P03 not free in time, with who is in the way.
+-- Purpose: locks a source's tables for a partition swap, without blocking other transactions for long. If a transaction
+-- in `p_lockers`, which was running before the caller prepared, still holds a lock, this fails without joining the lock
+-- queue. Otherwise the total wait is short, because the locks already taken are held meanwhile, and the caller retries
+-- later. The commit is asynchronous. That is safe because WAL is flushed in order, so nothing durable can depend on a
+-- lost swap.
+-- Locks: the advisory lock "delivery set", exclusive, so that appends wait at their first step and not between tables;
+-- at guard level strict, the referenced definition tables; the tables of the source, ACCESS EXCLUSIVE; all to the end
+-- of the transaction.
+-- Errors: 55P03 lock timeout, with the blocking transactions.
 create or replace function seapost.retention_lock(p_source_kind text, p_lockers text[], p_wait_milliseconds int)
 returns void
 language plpgsql
@@ -21,19 +22,22 @@ begin
     select array_agg(u.locker) into v_still
     from unnest(seapost.retention_lockers(p_source_kind)) as u (locker) where u.locker = any (p_lockers);
     if v_still is not null then
-        raise exception using errcode = '55P03', message = 'a long-running transaction holds a lock on the event tables',
+        raise exception using errcode = '55P03',
+            message = 'a long-running transaction holds a lock on the event tables',
             detail = array_to_string(v_still[1:5], '; ');
     end if;
     if p_source_kind = 'event' then
         v_steps := array['select pg_advisory_xact_lock(seapost.delivery_set_lock_key())'];
         if (select g.level from seapost.guard_level as g) = 'strict' then
-            v_steps := v_steps || 'lock table seapost.delivery_set_version, seapost.delivery_set_member in access exclusive mode'::text;
+            v_steps := v_steps || 'lock table seapost.delivery_set_version, seapost.delivery_set_member '
+                'in access exclusive mode'::text;
         end if;
     end if;
     v_steps := v_steps || array(select format('lock table only seapost.%I in access exclusive mode', u.name)
         from unnest(seapost.retention_tables(p_source_kind)) with ordinality as u (name, place) order by u.place);
     foreach v_step in array v_steps loop
-        perform set_config('lock_timeout', greatest(ceil(extract(epoch from v_end - clock_timestamp()) * 1000)::int, 1) || 'ms', true);
+        perform set_config('lock_timeout', greatest(ceil(extract(epoch from v_end - clock_timestamp()) * 1000)::int, 1)
+            || 'ms', true);
         execute v_step;
     end loop;
     perform set_config('lock_timeout', v_before, true);

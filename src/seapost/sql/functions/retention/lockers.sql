@@ -1,4 +1,4 @@
--- Purpose: who holds a lock on a table of a source at this moment, by transaction: `backend/number, process id`.
+-- Purpose: returns the transactions that hold a lock on a source's tables, each as `backend/number, process id`.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.retention_lockers(p_source_kind text)

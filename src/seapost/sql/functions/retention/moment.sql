@@ -1,4 +1,4 @@
--- Purpose: the moment that an event identifier begins with.
+-- Purpose: returns the timestamp in an event ID.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.retention_moment(p_event_id uuid)

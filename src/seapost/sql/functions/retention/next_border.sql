@@ -1,5 +1,6 @@
--- Purpose: where the next partition of a source begins: on the grid of the decided length, beyond the last border and at least a
--- day away, so that nothing that is appended meanwhile lies beyond it. Null when enough partitions lie ready.
+-- Purpose: returns the lower bound of a source's next partition, or null if enough future partitions exist. The bound
+-- is a multiple of the partition length, above the last bound, and at least a day ahead, so that concurrent appends
+-- stay below it.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.retention_next_border(p_source_kind text)

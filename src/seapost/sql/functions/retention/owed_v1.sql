@@ -9,5 +9,6 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
     select h.consumer, min(h.event_id::text collate "C")::uuid
-    from seapost.retention_holders_v1('ffffffff-ffff-ffff-ffff-ffffffffffff', null) as h where h.reason <> 'job' group by h.consumer
+    from seapost.retention_holders_v1('ffffffff-ffff-ffff-ffff-ffffffffffff', null) as h
+    where h.reason <> 'job' group by h.consumer
 $$;

@@ -1,4 +1,5 @@
--- Purpose: the manifests of the proven archives that hold events between two identifiers, together with those known already.
+-- Purpose: returns the manifest digests of the approved archives with events between two IDs, together with those
+-- given.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.retention_page_archives(p_known bytea[], p_source_kind text, p_after uuid, p_to uuid)
@@ -11,8 +12,10 @@ as $$
     from (select u.digest from unnest(p_known) as u (digest)
           union
           select a.manifest_digest
-          from (select distinct e.archive_id from seapost.archived_event as e where e.event_id > p_after and e.event_id <= p_to) as t
+          from (select distinct e.archive_id from seapost.archived_event as e
+                where e.event_id > p_after and e.event_id <= p_to) as t
           join seapost.archive as a on a.archive_id = t.archive_id
           where a.source_kind = p_source_kind and exists (
-              select from seapost.recovery_baseline as b where b.archive_id = a.archive_id and b.manifest_digest = a.manifest_digest)) as m
+              select from seapost.recovery_baseline as b
+              where b.archive_id = a.archive_id and b.manifest_digest = a.manifest_digest)) as m
 $$;

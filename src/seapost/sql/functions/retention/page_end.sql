@@ -1,4 +1,5 @@
--- Purpose: the identifier that ends a page of at most `p_limit` events of a source below a border; null when none follows.
+-- Purpose: returns the last ID in a page of at most `p_limit` of a source's events below a bound, or null if no page
+-- follows.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.retention_page_end(

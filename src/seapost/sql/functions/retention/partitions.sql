@@ -1,4 +1,4 @@
--- Purpose: the partitions of a table in order; a bound that is null is open.
+-- Purpose: returns the partitions of a table in order. A null bound is unbounded.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.retention_partitions(p_table text)
@@ -13,6 +13,7 @@ as $$
     cross join lateral (select pg_get_expr(c.relpartbound, c.oid) as bound) as e
     cross join lateral (select substring(e.bound from 'FROM \(''([0-9a-f-]{36})''\)')::uuid as low,
                                substring(e.bound from 'TO \(''([0-9a-f-]{36})''\)')::uuid as high) as b
-    where i.inhparent = (select p.oid from pg_class as p where p.relnamespace = 'seapost'::regnamespace and p.relname = p_table)
+    where i.inhparent = (
+        select p.oid from pg_class as p where p.relnamespace = 'seapost'::regnamespace and p.relname = p_table)
     order by b.low nulls first
 $$;

@@ -21,6 +21,7 @@ begin
         raise exception using errcode = 'SP021', message = format('legal hold %s is already released', p_hold_id),
             detail = format('by %s at %s', v_hold.released_by, v_hold.released_at);
     end if;
-    update seapost.legal_hold as h set released_by = p_actor, released_at = seapost.clock_now() where h.hold_id = p_hold_id;
+    update seapost.legal_hold as h set released_by = p_actor, released_at = seapost.clock_now()
+    where h.hold_id = p_hold_id;
     perform seapost.audit_append(p_actor, 'retention.release', format('hold %s: %s', p_hold_id, p_reason), null);
 end $$;

@@ -1,4 +1,5 @@
--- Purpose: how big a partition may be that is read under a lock, when it is split: a few milliseconds for each table.
+-- Purpose: returns the largest size of a partition that a split scans under a lock. That takes a few milliseconds per
+-- table.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.retention_small_bytes()

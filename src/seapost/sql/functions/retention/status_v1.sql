@@ -1,10 +1,10 @@
--- Purpose: returns the partition state and retention lag of each source, as estimates cheap enough for every metrics scrape.
--- `due_border` is the upper bound of the next purge, or null if none is due (F68, F71).
+-- Purpose: returns the partition state and retention lag of each source, as estimates cheap enough for every metrics
+-- scrape. `due_border` is the upper bound of the next purge, or null if none is due (F68, F71).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.retention_status_v1()
-returns table (source_kind text, partition_count int, ahead_count int, ahead_wanted int, floor_at timestamptz, due_border uuid,
-    due_at timestamptz, behind_events bigint, behind_seconds float8)
+returns table (source_kind text, partition_count int, ahead_count int, ahead_wanted int, floor_at timestamptz,
+    due_border uuid, due_at timestamptz, behind_events bigint, behind_seconds float8)
 language sql
 stable
 security definer

@@ -1,4 +1,4 @@
--- Purpose: how many events may stay behind when a partition leaves: they are copied.
+-- Purpose: returns the most events that a purge may retain. They have to be copied.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.retention_stay_max()

@@ -1,8 +1,11 @@
--- Purpose: of the events of a source between two identifiers, those that may not leave, each with the first reason found (RET-05
--- to RET-09, F70). An event leaves only when nobody needs it here any more and a proven archive holds exactly these bytes.
+-- Purpose: returns a source's events between two IDs that must not be purged, each with the first reason found. An
+-- event is purged only if this database no longer needs it and an approved archive has exactly its bytes (RET-05 to
+-- RET-09, F70).
 -- Locks: none.
 -- Errors: none.
-create or replace function seapost.retention_stays(p_source_kind text, p_after uuid, p_to uuid, p_young_from timestamptz)
+create or replace function seapost.retention_stays(
+    p_source_kind text, p_after uuid, p_to uuid, p_young_from timestamptz
+)
 returns table (event_id uuid, reason text)
 language plpgsql
 stable
@@ -12,13 +15,15 @@ as $$
 #variable_conflict use_column
 declare
     v_moment constant timestamptz := seapost.clock_now();
-    v_all_held constant boolean := exists (select from seapost.retention_holds_active(v_moment) as h where h.scope = 'everything');
+    v_all_held constant boolean := exists (
+        select from seapost.retention_holds_active(v_moment) as h where h.scope = 'everything');
     v_is_folded constant boolean := exists (select from seapost.projection_version as v where v.state <> 'retired');
     v_proven int[];
 begin
     select coalesce(array_agg(a.archive_id), '{}') into v_proven from seapost.archive as a
     where a.source_kind = p_source_kind and a.sealed_at is not null
-      and exists (select from seapost.recovery_baseline as b where b.archive_id = a.archive_id and b.manifest_digest = a.manifest_digest);
+      and exists (select from seapost.recovery_baseline as b
+                  where b.archive_id = a.archive_id and b.manifest_digest = a.manifest_digest);
     return query
     select r.event_id, r.reason
     from (select s.event_id, case
@@ -26,30 +31,40 @@ begin
             select case when bool_and(d.scheduled and d.available_at > v_moment) then 'scheduled' else 'unfinished' end
             from seapost.delivery_ready as d where d.event_id = s.event_id)
         when exists (select from seapost.delivery_lease as l where l.event_id = s.event_id offset 0) then 'leased'
-        when exists (select from seapost.outbox_quarantine as q where q.event_id = s.event_id offset 0) then 'quarantined'
+        when exists (select from seapost.outbox_quarantine as q where q.event_id = s.event_id offset 0)
+            then 'quarantined'
         when v_all_held
-          or s.event_type in (select h.event_type from seapost.retention_holds_active(v_moment) as h where h.scope = 'event_type')
-          or s.event_id in (select h.event_id from seapost.retention_holds_active(v_moment) as h where h.scope = 'event')
+          or s.event_type in (
+              select h.event_type from seapost.retention_holds_active(v_moment) as h where h.scope = 'event_type')
+          or s.event_id in (
+              select h.event_id from seapost.retention_holds_active(v_moment) as h where h.scope = 'event')
           or (s.aggregate_kind, s.aggregate_id) in (
-              select h.aggregate_kind, h.aggregate_id from seapost.retention_holds_active(v_moment) as h where h.scope = 'aggregate')
+              select h.aggregate_kind, h.aggregate_id from seapost.retention_holds_active(v_moment) as h
+              where h.scope = 'aggregate')
             then 'legal_hold'
         when s.stored_at > p_young_from then 'young'
         when v_is_folded and exists (
             select from seapost.projection_version as v
-            join seapost.projection_support as u on u.projection_name = v.projection_name and u.projection_version = v.projection_version
-            where v.state <> 'retired' and v.receipt_key is not null and u.event_type = s.event_type and u.schema_version = s.schema_version
-              and not exists (select from seapost.inbox_receipt as i where i.consumer = v.receipt_key and i.event_id = s.event_id offset 0)
+            join seapost.projection_support as u on u.projection_name = v.projection_name
+                and u.projection_version = v.projection_version
+            where v.state <> 'retired' and v.receipt_key is not null and u.event_type = s.event_type
+              and u.schema_version = s.schema_version
+              and not exists (select from seapost.inbox_receipt as i
+                              where i.consumer = v.receipt_key and i.event_id = s.event_id offset 0)
             offset 0) then 'not_projected'
         when a.archive_id is null then 'not_archived'
         when a.digest <> s.digest then 'archive_differs'
         when a.archive_id <> all (v_proven) then 'archive_not_proven'
         end as reason
-      from (select e.event_id, e.event_type, e.schema_version, e.aggregate_kind, e.aggregate_id, e.digest, e.created_at as stored_at
+      from (select e.event_id, e.event_type, e.schema_version, e.aggregate_kind, e.aggregate_id, e.digest,
+                e.created_at as stored_at
             from seapost.event as e where p_source_kind = 'event' and e.event_id > p_after and e.event_id <= p_to
             union all
             select e.event_id, e.event_type, e.schema_version, e.aggregate_kind, e.aggregate_id, e.digest, e.accepted_at
-            from seapost.accepted_event as e where p_source_kind = 'accepted_event' and e.event_id > p_after and e.event_id <= p_to) as s
-      left join lateral (  -- limit: keeps one probe per event
-          select t.archive_id, t.digest from seapost.archived_event as t where t.event_id = s.event_id limit 1) as a on true) as r
+            from seapost.accepted_event as e
+            where p_source_kind = 'accepted_event' and e.event_id > p_after and e.event_id <= p_to) as s
+      left join lateral (  -- LIMIT keeps one index probe per event
+          select t.archive_id, t.digest from seapost.archived_event as t
+          where t.event_id = s.event_id limit 1) as a on true) as r
     where r.reason is not null;
 end $$;

@@ -1,7 +1,8 @@
--- Purpose: the partitioned tables that hold the facts of a source, in the order in which they are locked and detached: whoever
--- settles or claims takes them in this order too. Attaching goes the other way round, because of the keys at guard level strict.
+-- Purpose: returns a source's partitioned tables in the order in which they are locked and detached. Claims and
+-- settlements lock them in the same order. They are attached in reverse, because of the foreign keys at guard level
+-- strict.
 -- Locks: none.
--- Errors: SP013 argument.
+-- Errors: SP013 invalid argument.
 create or replace function seapost.retention_tables(p_source_kind text)
 returns text[]
 language plpgsql

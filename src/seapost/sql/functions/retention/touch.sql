@@ -1,5 +1,6 @@
--- Purpose: on the partitions of a removal under preparation, notes every event that gets a new fact, so that the removal takes it
--- along (RET-09). Newer partitions do not have this trigger, so ordinary events pay nothing.
+-- Purpose: trigger on the partitions that a retention run is scanning. It records each event that gets a new row, so
+-- that the purge accounts for that row (RET-09). Newer partitions do not have this trigger, so it costs current events
+-- nothing.
 -- Locks: none beyond the row it inserts.
 -- Errors: none.
 create or replace function seapost.retention_touch()

@@ -1,4 +1,4 @@
--- Purpose: takes off the checks that prepared a split, from partitions that are split now or never will be there.
+-- Purpose: drops the check constraints that prepared a split, once the split is done or abandoned.
 -- Locks: ACCESS EXCLUSIVE on the partitions; the caller holds them.
 -- Errors: none.
 create or replace function seapost.retention_unmark(p_source_kind text)
