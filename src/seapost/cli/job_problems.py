@@ -1,4 +1,4 @@
-"""Says what a redelivery job leaves out or cannot repair, from the stored form of its preview."""
+"""Reports what a redelivery job leaves out or cannot repair, from the stored form of its preview."""
 
 from __future__ import annotations
 

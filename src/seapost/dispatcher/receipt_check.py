@@ -1,7 +1,7 @@
 """Detects a consumer that was restored from a backup, by asking it for the latest receipts it sent.
 
-A restore interrupts the consumer's answers, so a check is due after every pause and every call without an
-acknowledgement. A switch to another database may interrupt nothing, so the check is also repeated under load, together
+A restore interrupts the consumer's responses, so a check is due after every pause and every call without an
+acknowledgement. A failover to another database may cause no error, so the check is also repeated under load, together
 with the receipt of the previous one. An ordered destination is checked before a call, which waits for the result. An
 unordered one is checked after it, before the acknowledgements replace its latest receipts.
 """
@@ -48,7 +48,7 @@ class CheckedDelivery:
         self._lookup = lookup
         self._lock = asyncio.Lock()
         self._is_due = True
-        self._is_ordered = True  # until the database says otherwise
+        self._is_ordered = True  # until the first check reads the setting
         self._has_warned = False
         self._checked_at = self._answered_at = -math.inf
         self._earlier: LatestReceipt | None = None
@@ -80,7 +80,7 @@ class CheckedDelivery:
         """Do nothing; the owner of the wrapped transport closes it."""
 
     async def idle(self) -> None:
-        """Check now and then while there is nothing to deliver."""
+        """Check periodically while there is nothing to deliver."""
         if self._context.clock() - self._checked_at > IDLE_SECONDS and not self._lock.locked():
             self._is_due = True
             _ = await self._check(self._context.clock() + WAIT_SECONDS_MAX, is_idle=True)

@@ -1,8 +1,8 @@
-"""From declared routes to the active delivery set: plan shows the difference, apply registers and activates it.
+"""Compares declared routes with the active delivery set, and registers and activates a new one.
 
-The database holds the truth (APP-01): a definition is registered under a new version and never changed, activation
-waits for every append in flight, and events already stored keep the definition they froze (SET-31, SET-40).
-Declared fair lanes are settings beside the definition: applied with it, changed without a new version.
+The database is authoritative (APP-01). A delivery set is registered under a new version and never changed, activation
+waits for running appends, and stored events keep the delivery set that routed them (SET-31, SET-40). `fair_lanes` is
+applied with the delivery set but is not part of it, so it changes without a new version.
 """
 
 from __future__ import annotations

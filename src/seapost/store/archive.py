@@ -1,4 +1,4 @@
-"""The restore archive (`functions/archive/`): what goes into it, what is registered of it, and what comes back."""
+"""Calls of `functions/archive/`: export, registration and restore."""
 
 from __future__ import annotations
 
@@ -39,12 +39,12 @@ _LIST: Final = (
 
 
 class OpenArchive(NamedTuple):
-    """The archive that a run writes.
+    """An unsealed archive.
 
     Attributes:
-        location: where it is kept.
-        before: what is older belongs into it.
-        file_count, last_event_id: how far it is; None before the first file.
+        location: its URL or path.
+        before: the cutoff; it takes older events.
+        file_count, last_event_id: the position at which to resume; None before the first file.
     """
 
     archive_id: int
@@ -57,14 +57,14 @@ class OpenArchive(NamedTuple):
 
 
 class Chosen(NamedTuple):
-    """The next events of an archive; `cursor` is where to go on, None at the end."""
+    """The next events to archive. `cursor` is the position at which to continue, or None at the end."""
 
     event_ids: list[UUID]
     cursor: UUID | None
 
 
 class StoredEvent(NamedTuple):
-    """An event with its facts, as JSON in no particular order."""
+    """An event with its history, as JSON that is not canonical."""
 
     event_id: UUID
     digest: bytes
@@ -83,7 +83,7 @@ class StoredDefinition(NamedTuple):
 
 
 class RegisteredFile(NamedTuple):
-    """A file as it was registered."""
+    """A registered archive file."""
 
     name: str
     size: int
@@ -92,7 +92,7 @@ class RegisteredFile(NamedTuple):
 
 
 class ArchiveRecord(NamedTuple):
-    """An archive that this database knows. `lost_events` had been purged when it was written off."""
+    """An archive recorded in this database. `lost_events` had been purged when it was written off."""
 
     archive_id: int
     source_kind: str
@@ -110,7 +110,7 @@ class ArchiveRecord(NamedTuple):
 
 
 class ViewRecord(NamedTuple):
-    """What a version of a projection holds: how many events, and each table with the digest of its rows."""
+    """A projection version's number of events, and the digest of each of its tables."""
 
     applied: int
     tables: list[dict[str, Any]]
@@ -119,13 +119,13 @@ class ViewRecord(NamedTuple):
 def begin(
     connection: psycopg.Connection[Any], *, kind: str, before: datetime, source_id: str, location: str, actor: str
 ) -> OpenArchive:
-    """The archive of this kind that is not sealed yet, or a new one under this name."""
+    """Return the unsealed archive of this kind, or create one with this name."""
     [row] = call(connection, _BEGIN, (kind, before, source_id, location, actor))
     return OpenArchive(*row)
 
 
 def restart(connection: psycopg.Connection[Any], *, archive_id: int, location: str, actor: str) -> None:
-    """Forget the files of an archive that is not sealed; its events must be written again."""
+    """Discard the file list of an unsealed archive; its events must be written again."""
     _ = call(connection, _RESTART, (archive_id, location, actor))
 
 
@@ -143,13 +143,13 @@ def name(
 
 
 def choose(connection: psycopg.Connection[Any], *, archive_id: int, after: UUID, limit: int, size: int) -> Chosen:
-    """Look at the next `limit` events and name those that belong into the archive, up to `size` bytes."""
+    """Scan the next `limit` events and select those to archive, up to `size` bytes."""
     [row] = call(connection, _CHOOSE, (archive_id, after, limit, size))
     return Chosen(*row)
 
 
 def read(connection: psycopg.Connection[Any], *, kind: str, event_ids: Sequence[UUID]) -> list[StoredEvent]:
-    """These events with their facts, in the order of their identifiers."""
+    """These events with their history, in ID order."""
     return [StoredEvent(*row) for row in call(connection, _READ, (kind, UuidArray(event_ids)))]
 
 
@@ -165,15 +165,15 @@ def add(
     """Register a durable file with its events.
 
     Raises:
-        ArchiveDiffers: an event is not the stored one, is unfinished, or stands in another archive.
-        ArchiveClosed: another run has gone on with the archive.
+        ArchiveDiffers: an event differs from the stored one, is unfinished, or is in another archive.
+        ArchiveClosed: another export has advanced the archive.
     """
     arguments = (archive_id, number, file.name, file.size, file.digest, UuidArray(event_ids), ByteaArray(digests))
     _ = call(connection, _ADD, arguments)
 
 
 def definitions(connection: psycopg.Connection[Any], *, archive_id: int) -> list[StoredDefinition]:
-    """The definitions that the archive's events froze, by version."""
+    """The delivery sets that routed the archive's events, by version."""
     return [StoredDefinition(*row) for row in call(connection, _DEFINITIONS, (archive_id,))]
 
 
@@ -183,10 +183,10 @@ def files(connection: psycopg.Connection[Any], *, archive_id: int) -> list[Regis
 
 
 def seal(connection: psycopg.Connection[Any], *, archive_id: int, manifest: bytes, actor: str) -> None:
-    """End an archive whose manifest is written.
+    """Seal an archive after its manifest is written.
 
     Raises:
-        ArchiveDiffers: the manifest says something else than what was registered.
+        ArchiveDiffers: the manifest does not match the registered files.
     """
     _ = call(connection, _SEAL, (archive_id, manifest, actor))
 
@@ -210,7 +210,7 @@ def write_off(connection: psycopg.Connection[Any], *, source_id: str, reason: st
 
 
 def restore_begin(connection: psycopg.Connection[Any], *, actor: str) -> None:
-    """Mark an empty database as one that archives are restored into.
+    """Mark an empty database as a restore target.
 
     Raises:
         NotForRestoring: it holds events or receipts.
@@ -231,7 +231,7 @@ def restore(
     envelopes: Sequence[bytes],
     facts: Sequence[str],
 ) -> None:
-    """Put events back with their facts.
+    """Restore events with their history.
 
     Raises:
         InvalidEnvelope, UnknownDeliverySet, NotForRestoring: nothing of the batch is stored.
@@ -240,7 +240,7 @@ def restore(
 
 
 def view(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> ViewRecord | None:
-    """What a version of a projection applied and holds; None when the database does not know it."""
+    """Summarize a projection version; None if the database does not have it."""
     rows = call(connection, _VIEW, (target.name, target.version))
     return ViewRecord(*rows[0]) if rows else None
 
@@ -249,7 +249,7 @@ def approve(connection: psycopg.Connection[Any], *, source_id: str, evidence: by
     """Record the recovery baseline of a sealed archive.
 
     Raises:
-        ArchiveDiffers: the evidence does not fit the archive, or the drill failed.
+        ArchiveDiffers: the evidence does not match the archive, or the drill failed.
         ArchiveClosed: the archive is not sealed.
     """
     _ = call(connection, _APPROVE, (source_id, evidence, approved_by))

@@ -71,6 +71,6 @@ def expire_receipts(
 
 
 def expire_history(connection: Connection[Any], after: UUID, *, days: int, actor: str) -> tuple[int, UUID | None]:
-    """Forget one batch of purged events; return their number and the next cursor, or None at the end."""
+    """Delete the rows of a batch of purged events; return their number and the next cursor, or None at the end."""
     query = "select * from seapost.retention_expire_history_v1(%s::int, %s, %s)"
     return call(connection, query, (days, after, actor))[0]

@@ -45,7 +45,7 @@ async def latest_receipts(connection: Connection, destination: str, members: dic
 
 
 async def require(connection: Connection, lost: LatestReceipt, *, actor: str) -> bool:
-    """Record a lost receipt; return False if a reconciliation has dealt with it."""
+    """Record a lost receipt; return False if a reconciliation has covered it."""
     arguments = (lost.member.destination, lost.acknowledged_at, actor)
     return (await call_async(connection, "select seapost.reconcile_require_v1(%s, %s, %s)", arguments))[0][0]
 
@@ -61,7 +61,7 @@ async def state(connection: Connection, destination: str) -> State:
 
 
 async def events(connection: Connection, event_ids: Sequence[UUID]) -> dict[UUID, tuple[str, int] | None]:
-    """The key and revision of those events that the outbox has; None for one that it may have forgotten."""
+    """The key and revision of those events that the outbox has; None for one at or below its horizon."""
     rows = await call_async(connection, "select * from seapost.reconcile_events_v1(%s::uuid[])", (list(event_ids),))
     return {event_id: None if key is None else (key, revision) for event_id, key, revision in rows}
 
@@ -79,5 +79,5 @@ async def receipts(consumer: Connection, route: RouteRecord, *, after: UUID) -> 
 
 
 async def can_compare(consumer: Connection) -> bool:
-    """Whether the consumer's schema has what a reconciliation reads, which an earlier release may."""
+    """Whether the consumer's schema has the function that a reconciliation needs; an earlier release may have it."""
     return (await call_async(consumer, "select to_regproc('seapost.inbox_compare_v1') is not null"))[0][0]

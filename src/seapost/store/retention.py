@@ -1,4 +1,4 @@
-"""How old facts leave the hot tables (`functions/retention/`); every step is a transaction of its own."""
+"""Calls of `functions/retention/`. Each is its own transaction."""
 
 from __future__ import annotations
 
@@ -55,9 +55,9 @@ class SourceStatus:
     """The partitions of one source, and how far retention is behind.
 
     Attributes:
-        floor_at: archived events from before have left, but for those that had to stay; None when none has left.
-        due_border: what the next removal takes lies below; None when nothing is old enough.
-        behind_events: as the server estimates.
+        floor_at: archived events before this time are purged, except those retained; None before the first purge.
+        due_border: the upper bound of the next purge; None if nothing is old enough.
+        behind_events: the number of overdue events, by the planner's estimate.
     """
 
     source_kind: str
@@ -72,7 +72,7 @@ class SourceStatus:
 
 
 class Decided(NamedTuple):
-    """What governance decided about the time that facts stay (RET-02)."""
+    """The retention policy (RET-02)."""
 
     partition_days: int
     ahead_count: int
@@ -83,7 +83,7 @@ class Decided(NamedTuple):
 
 
 class Run(NamedTuple):
-    """One removal, as recorded."""
+    """The record of one purge."""
 
     run_id: int
     source_kind: str
@@ -95,12 +95,12 @@ class Run(NamedTuple):
 
     @property
     def border_at(self) -> datetime:
-        """The moment that the border begins with."""
+        """The cutoff time."""
         return datetime.fromtimestamp((self.border.int >> 80) / 1000, UTC)
 
 
 class Look(NamedTuple):
-    """Events of one page that would stay for a reason; under the empty reason, all of it and its last event."""
+    """The events of a page that would be retained for one reason. The empty reason has the page's size and last ID."""
 
     reason: str
     event_count: int
@@ -127,7 +127,7 @@ class Hold(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """What a hold names: nothing at all is everything; else one event type, one aggregate or one event."""
+    """The scope of a hold: one event type, aggregate or event, or everything if none is given."""
 
     event_type: str | None = None
     aggregate: tuple[str, str] | None = None
@@ -135,7 +135,7 @@ class Held:
 
     @property
     def scope(self) -> str:
-        """The word for it; the database refuses a mixture."""
+        """The name of the scope. The database refuses a combination."""
         if self.event_id is not None:
             return "event"
         if self.aggregate is not None:
@@ -144,17 +144,17 @@ class Held:
 
 
 def status(connection: Connection) -> list[SourceStatus]:
-    """How each source stands."""
+    """The partitions and retention lag of each source."""
     return [SourceStatus(*row) for row in call(connection, _STATUS)]
 
 
 async def status_async(connection: psycopg.AsyncConnection[Any]) -> list[SourceStatus]:
-    """Asynchronous twin of `status`."""
+    """Like `status`, on an asynchronous connection."""
     return await records_async(connection, SourceStatus, _STATUS)
 
 
 def settings(connection: Connection) -> Decided:
-    """What was decided."""
+    """The retention policy."""
     [row] = call(connection, _SETTINGS)
     return Decided(*row)
 
@@ -162,7 +162,7 @@ def settings(connection: Connection) -> Decided:
 def set_(
     connection: Connection, *, partition_days: int, ahead_count: int, keep_days: int, receipt_days: int, actor: str
 ) -> None:
-    """Record what was decided.
+    """Set the retention policy.
 
     Raises:
         ReceiptsTooShort: receipts would not outlive the last possible delivery of their events.
@@ -171,26 +171,26 @@ def set_(
 
 
 def lead(connection: Connection) -> bool:
-    """Become the one session that runs retention here; False when another one does."""
+    """Take this database's retention lock for the session; False if another session has it."""
     refuse_pooler(connection.info.backend_pid, call(connection, "select pg_backend_pid()")[0][0])
     [(answer,)] = call(connection, _LEAD)
     return answer
 
 
 def extend(connection: Connection, source_kind: str, *, wait_milliseconds: int) -> bool:
-    """Take one step towards enough partitions ahead; True when there are."""
+    """Perform one step of creating upcoming partitions; True when there are enough."""
     [(answer,)] = call(connection, _EXTEND, (source_kind, wait_milliseconds))
     return answer
 
 
 def begin(connection: Connection, source_kind: str, *, actor: str) -> int | None:
-    """Open the next removal, or find the one that was begun; None when nothing is old enough."""
+    """Start or resume a purge, and return its run ID; None if nothing is old enough."""
     [(run_id,)] = call(connection, _BEGIN, (source_kind, actor))
     return run_id
 
 
 def examine(connection: Connection, run_id: int, *, limit: int) -> str:
-    """Look at the next events of a removal; its state afterwards."""
+    """Scan the next events of a purge, and return its state."""
     [(state,)] = call(connection, _EXAMINE, (run_id, limit))
     return state
 
@@ -201,45 +201,45 @@ def files(connection: Connection, run_id: int) -> list[tuple[str, str, str, list
 
 
 def leave(connection: Connection, run_id: int, *, wait_milliseconds: int) -> bool:
-    """Exchange the partitions; False when it must be examined again.
+    """Swap the partitions; False if the events must be scanned again.
 
     Raises:
-        EventsStay: refused.
+        EventsStay: the purge is blocked.
     """
     [(answer,)] = call(connection, _LEAVE, (run_id, wait_milliseconds))
     return answer
 
 
 def drop(connection: Connection, run_id: int) -> int:
-    """Drop one table that was taken out; how many are left."""
+    """Drop one detached table, and return the number left."""
     [(left,)] = call(connection, _DROP, (run_id,))
     return left
 
 
 def look(connection: Connection, source_kind: str, border: UUID, *, after: UUID, limit: int) -> list[Look]:
-    """What a removal would find in the next page; changes nothing."""
+    """Preview the next page of a purge."""
     return [Look(*row) for row in call(connection, _LOOK, (source_kind, border, after, limit))]
 
 
 def refusal(connection: Connection, examined: int, stay_counts: str) -> str | None:
-    """Why a removal with these counts (as JSON) would be refused."""
+    """Why a purge with these counts (as JSON) would be refused, or None."""
     [(text,)] = call(connection, _REFUSAL, (examined, stay_counts))
     return text
 
 
 def run(connection: Connection, run_id: int) -> Run:
-    """The record of a removal."""
+    """The record of a purge."""
     [row] = call(connection, _RUN, (run_id,))
     return Run(*row)
 
 
 def retained(connection: Connection, source_kind: str, *, limit: int) -> list[tuple[UUID, str]]:
-    """Events that could not leave with the last removal, and why."""
+    """The events that the last purge retained, each with the reason."""
     return [(event_id, reason) for event_id, reason in call(connection, _RETAINED, (source_kind, limit))]
 
 
 def hold(connection: Connection, held: Held, *, until: datetime | None, reason: str, actor: str) -> int:
-    """Place a legal hold; its number."""
+    """Place a legal hold, and return its ID."""
     kind, identity = held.aggregate or (None, None)
     [(hold_id,)] = call(
         connection, _HOLD, (held.scope, held.event_type, kind, identity, held.event_id, until, reason, actor)
@@ -253,15 +253,15 @@ def release(connection: Connection, hold_id: int, *, reason: str, actor: str) ->
 
 
 def holds(connection: Connection, *, all_: bool) -> list[Hold]:
-    """The holds that bind now, or every one there ever was."""
+    """The active holds or, with `all_`, also the expired and released ones."""
     return [Hold(*row) for row in call(connection, _HOLDS, (all_,))]
 
 
 def delete_receipts(connection: Connection, name: str, version: str, *, limit: int, actor: str) -> int:
-    """Delete the next receipts of a retired projection version; how many.
+    """Delete the next receipts of a retired projection version, and return their number.
 
     Raises:
-        ReceiptsStay: refused.
+        ReceiptsStay: they must be kept.
     """
     [(number,)] = call(connection, _RECEIPTS, (name, version, limit, actor))
     return number

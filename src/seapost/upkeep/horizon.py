@@ -1,7 +1,7 @@
 """Moves the horizons of one database, and finds what holds them back.
 
-A consumer refuses an event at or below its horizon. So its horizon stays below every event that an outbox owes it or
-delivered to it recently, and each outbox learns of a new horizon before the receipts are deleted.
+A consumer refuses an event at or below its horizon. So its horizon stays below every event that an outbox has yet to
+deliver to it or delivered recently, and each outbox records a new horizon before the receipts are deleted.
 """
 
 from __future__ import annotations

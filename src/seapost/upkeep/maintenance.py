@@ -136,7 +136,7 @@ class Maintenance:
         if source.floor_at is None:
             return
         found = plan(self._connection, replace(source, due_border=horizon.first_id_at(source.floor_at)))
-        assert found is not None  # noqa: S101 - it was given a border
+        assert found is not None  # noqa: S101 - due_border is set
         for reason, count in found.stay_counts.items():
             example = next((f", such as {one}" for one, its in found.examples if its == reason), "")
             lines = self._report.kept if reason in INTENDED else self._report.left_out

@@ -1,13 +1,11 @@
-"""Moves old facts out of the hot tables, one partition at a time, and only with every proof.
+"""Purges expired events, one partition at a time.
 
-Authority: the SQL functions; this module only calls them in order and waits. Each step is a short transaction that
-leaves a record, so a process that is killed anywhere is simply started again: it goes on where the record stands, or
-nothing had happened. Ordinary work is never made to wait long: a step that cannot have its locks at once gives up and
-is tried again later.
+The SQL functions make every decision; this module calls them in order. Each step is a short transaction that records
+its progress, so a killed run can be restarted. A step that cannot get its locks quickly fails and is retried, so that
+it does not block other transactions for long.
 
-Order of a removal: examine every event of the partition (in pages), read their archives back, exchange partitions (one
-moment), drop what was taken out. Partitions ahead are made first and independently, so a removal that cannot go on
-never costs an append.
+A purge scans the partition's events in pages, reads their archives back, swaps the partitions atomically, and drops the
+detached tables. Upcoming partitions are created first and independently, so a blocked purge never makes an append fail.
 """
 
 from __future__ import annotations
@@ -43,13 +41,13 @@ AnswerT = TypeVar("AnswerT")
 
 @dataclass(frozen=True, slots=True)
 class RetentionSettings:
-    """How patient a run is.
+    """The batch size and timeouts of a run.
 
     Attributes:
-        page: events that are examined in one transaction.
-        wait_milliseconds: longest wait for the locks of a step; everybody else queues behind it that long.
-        patience_seconds: how long a step that finds its tables locked is tried again.
-        pause_seconds: between two tries, at first; it doubles up to five seconds.
+        page: the number of events scanned per transaction.
+        wait_milliseconds: a step's lock timeout. Other transactions may queue behind it for that long.
+        patience_seconds: how long to retry a step that cannot get its locks.
+        pause_seconds: the first delay between retries; it doubles up to five seconds.
     """
 
     page: int = PAGE_DEFAULT
@@ -64,13 +62,13 @@ class RetentionSettings:
 
 @dataclass(frozen=True, slots=True)
 class Removal:
-    """One partition that left, or that would.
+    """The result or preview of purging one partition.
 
     Attributes:
-        border_at: everything from before was examined.
-        stay_counts: reason to events that stay.
+        border_at: the cutoff; all earlier events were scanned.
+        stay_counts: the number of retained events by reason.
         examples: some of those events, with their reason.
-        refusal: why nothing would leave; always None for a removal that was carried out.
+        refusal: why the purge would be refused; None for one that was carried out.
     """
 
     source_kind: str
@@ -84,12 +82,12 @@ class Removal:
 
     @property
     def left(self) -> int:
-        """Events that leave."""
+        """The number of events purged."""
         return 0 if self.refusal else max(0, self.examined - sum(self.stay_counts.values()))
 
 
 class Retention:
-    """The work of one session in autocommit mode, which becomes the only one that does it in this database."""
+    """Runs retention on a connection in autocommit mode. Call `lead` first."""
 
     def __init__(
         self,
@@ -105,14 +103,14 @@ class Retention:
         self._told = told
 
     def lead(self) -> bool:
-        """Step forward; False when another session does this work already (F68)."""
+        """Take this database's retention lock; False if another session has it (F68)."""
         return store.lead(self._connection)
 
     def extend(self) -> None:
-        """Make the partitions that are to lie ready (F71).
+        """Create the upcoming partitions (F71).
 
         Raises:
-            EventsInUse: somebody holds the tables for longer than this run is patient.
+            EventsInUse: another transaction locks the tables for longer than `patience_seconds`.
             CannotSplit: the last partition cannot be split.
         """
         wait = self._settings.wait_milliseconds
@@ -121,12 +119,12 @@ class Retention:
                 self._told(f"{source}: preparing the next partition")
 
     def remove(self, source_kind: str) -> Removal | None:
-        """Let the oldest partition of a source leave, or finish what was begun; None when none is old enough.
+        """Purge a source's oldest partition, or resume that purge; None if no partition is old enough.
 
         Raises:
-            EventsStay: refused, with the counts by reason.
+            EventsStay: the purge is blocked; the message has the counts by reason.
             ArchiveUnreadable: an archive of these events is missing or damaged; nothing was dropped.
-            EventsInUse: somebody holds the tables for longer than this run is patient; what was examined is kept.
+            EventsInUse: the tables stay locked for longer than `patience_seconds`; the scan's progress is kept.
         """
         run_id = self._patiently(lambda: store.begin(self._connection, source_kind, actor=self._actor))
         if run_id is None:
@@ -157,7 +155,7 @@ class Retention:
         )
 
     def _patiently(self, step: Callable[[], AnswerT]) -> AnswerT:
-        """Try a step until it gets its locks; each try gives up at once when somebody will hold them for long."""
+        """Retry a step until it gets its locks, or `patience_seconds` have passed."""
         deadline = time.monotonic() + self._settings.patience_seconds
         pause = self._settings.pause_seconds
         while True:
@@ -171,7 +169,7 @@ class Retention:
 
 
 def plan(connection: Connection, source: SourceStatus, *, page: int = PAGE_DEFAULT) -> Removal | None:
-    """What the next removal of a source would find; reads only, page by page. None when nothing is old enough."""
+    """Preview a source's next purge, page by page; None if no partition is old enough."""
     if source.due_border is None:
         return None
     examined, after, is_last = 0, FIRST, False

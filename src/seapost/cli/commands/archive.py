@@ -1,4 +1,4 @@
-"""`seapost archive`: events that may leave the hot tables, and the proof that they would come back."""
+"""`seapost archive`: exports, verifies and test-restores archives."""
 
 from __future__ import annotations
 
@@ -257,7 +257,7 @@ def _document(verdict: Verdict) -> dict[str, object]:
 
 @contextmanager
 def _connected(dsn: str | None, config: Path | None) -> Generator[psycopg.Connection[Any]]:
-    """One session; sealing an archive reads all of its rows, which may take longer than a usual statement."""
+    """A connection with a long statement timeout, because sealing an archive reads all of its rows."""
     database = load_settings(file=config, flags={("database", "dsn"): dsn}).database
     limits = database.timeouts
     timeouts = RoleTimeouts(

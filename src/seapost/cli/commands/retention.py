@@ -376,7 +376,7 @@ def _removal_blocks(one: Removal, limit: int, verb: str) -> list[Block]:
 def _connected(
     consumer: bool, dsn: str | None, config: Path | None, *, direct: bool = False
 ) -> Generator[psycopg.Connection[Any]]:
-    """One session; what leads keeps a session's lock, so it goes to the server itself, and may read for long."""
+    """Connect. `direct` bypasses a pooler and the statement timeout, for a run that holds the retention lock."""
     section = "consumer" if consumer else "database"
     settings = load_settings(file=config, flags={(section, "dsn"): dsn})
     database = settings.consumer if consumer else settings.database

@@ -1,4 +1,4 @@
-"""`seapost routes`: what an application declares, what the database freezes, and the step between them (SET-*)."""
+"""`seapost routes`: shows, compares and applies an application's routes (SET-*)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What an operator does about a sealed archive that has moved or is lost."""
+"""Records that a sealed archive has moved or is lost."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def move(connection: Connection[Any], place: Place, *, actor: str) -> None:
 
 
 def write_off(connection: Connection[Any], name: str, *, reason: str, actor: str) -> store.ArchiveRecord:
-    """Give up an archive that cannot be read back, and return its record.
+    """Declare an unreadable archive lost, and return its record.
 
     Raises:
         ArchiveClosed: this database has sealed no archive of this name.

@@ -1,9 +1,9 @@
-"""`archive drill`: proves that archives come back, in a database where nothing else is (RET-07, TST-43).
+"""`archive drill`: tests that archives can be restored, in an empty database (RET-07, TST-43).
 
-The schema is installed, the definitions are registered, and every event is restored with its facts. Then each is read
-again by the very statement that wrote the archive, and its line must be the same, byte for byte: envelope, deliveries,
-attempts, acknowledgements and receipts. Projections are built from the archives and compared with those that are read.
-A drill that is killed leaves nothing to go on with; it begins anew, in a fresh database.
+It installs the schema, registers the delivery sets and restores every event with its history. It then reads each event
+with the statement that exported it, and the line must be identical: envelope, deliveries, attempts, acknowledgements
+and receipts. Projections are built from the archives and compared with the live ones. An interrupted drill cannot be
+resumed; the next one starts in a new database.
 """
 
 from __future__ import annotations
@@ -148,7 +148,7 @@ class Drill:
         )
 
     def _build(self, connection: psycopg.Connection[Any], projection: Projection) -> DrilledProjection:
-        """Build a view from the archives, as the role that does it in earnest."""
+        """Build a projection version from the archives, as the role that builds it in production."""
         target = projection.target
         _ = projection.register(connection, actor=self._actor)
         report = Rebuild(
@@ -183,13 +183,13 @@ def _is_right(projection: DrilledProjection) -> bool:
 
 @contextmanager
 def throw_away_server() -> Generator[str]:
-    """The connection string of an empty database on an embedded server that is gone afterwards.
+    """Start a temporary embedded server, and yield the connection string of an empty database on it.
 
-    The folder names the process it belongs to, so that the next drill clears away what a killed one left behind.
+    The directory's name has the process ID, so that the next drill can remove what a killed one left behind.
     """
     _clear_away()
     directory = Path(tempfile.mkdtemp(prefix=f"{FOLDER}{os.getpid()}-"))
-    directory.chmod(0o755)  # the server's own user must get in, where root starts it
+    directory.chmod(0o755)  # when root starts the server, it runs as another user
     try:
         with EmbeddedServer(directory / "data", durable=False) as server:
             yield server.dsn()
@@ -198,9 +198,9 @@ def throw_away_server() -> Generator[str]:
 
 
 def _clear_away() -> None:
-    """Stop the servers of drills whose process is gone, and remove their folders.
+    """Stop the servers of drills whose process has ended, and remove their directories.
 
-    A name proves little: the folder may be another user's, or its process may run in another PID namespace.
+    The name alone is not reliable: the directory may be another user's, or its process in another PID namespace.
     """
     for directory in Path(tempfile.gettempdir()).glob(f"{FOLDER}*-*"):
         owner = directory.name.removeprefix(FOLDER).partition("-")[0]
@@ -213,7 +213,7 @@ def _clear_away() -> None:
             if list(directory.iterdir()) != [data]:
                 continue
             with EmbeddedServer(data, durable=False) as server:
-                pass  # leaving stops the server, unless a living process holds its lock
+                pass  # exiting the block stops the server, unless a running process holds its lock
             if server.process_id is None:
                 shutil.rmtree(directory, ignore_errors=True)
 

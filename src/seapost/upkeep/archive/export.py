@@ -1,15 +1,15 @@
-"""`archive run`: writes what is old and finished into an archive, file by file.
+"""`archive run`: exports old, finished events to an archive, one file at a time.
 
-Each file is one step: choose, read, write, register. A file is durable before its events are registered, and they are
-registered before the next file is begun, so a run may end at any moment; the next one goes on behind the last
-registered file. Its name holds its digest: what a killed run left behind is in nobody's way. Where the files of an
-archive that is not sealed are gone, or another place is given, they are written again.
+For each file it selects, reads, writes and registers the events. A file is durable before its events are registered,
+and they are registered before the next file starts, so an interrupted run resumes after the last registered file. A
+file's name contains its digest, so leftovers of a killed run cause no conflict. The files of an unsealed archive are
+written again if they are missing or the location has changed.
 
 No file is ever replaced. An archive gets its name just before its first file, so a copy of the database writes
 elsewhere. If the copy was made during an export, the first to write the manifest keeps the directory, and the other
 starts again under a new name.
 
-Every statement is a transaction of its own: there is no long snapshot, and memory is bounded by one file.
+Every statement is its own transaction, so there is no long snapshot. Memory is bounded by one file.
 """
 
 from __future__ import annotations
@@ -45,15 +45,15 @@ CHUNK_BYTES: Final = 16_777_216
 FILE_EVENTS: Final = 5_000
 FILE_BYTES: Final = 67_108_864
 FILES_MAX: Final = 2_000
-"""Of one archive; what is left goes into the next one."""
+"""Per archive; the remaining events go into the next one."""
 
 
 @dataclass(frozen=True, slots=True)
 class Sealed:
-    """An archive that is complete.
+    """A complete archive.
 
     Attributes:
-        size: bytes of its files.
+        size: the total size of its files in bytes.
     """
 
     kind: str
@@ -66,7 +66,7 @@ class Sealed:
 
 @dataclass(slots=True)
 class _Draft:
-    """The file that is being put together."""
+    """The file being assembled."""
 
     lines: list[bytes] = field(default_factory=list[bytes])
     event_ids: list[UUID] = field(default_factory=list[UUID])
@@ -127,7 +127,7 @@ class Export:
         return done
 
     def _next(self) -> Sealed | None:
-        """Write one archive, or go on with it; None when there is nothing to write."""
+        """Write or resume one archive; None if there is nothing to write."""
         archive = self._begin()
         if archive.file_count and not self._is_there(archive, self._root.inside(archive.source_id)):
             store.restart(
@@ -172,7 +172,7 @@ class Export:
         )
 
     def _is_there(self, archive: OpenArchive, place: Place) -> bool:
-        """Whether the files that were registered are still where this run writes."""
+        """Whether the registered files still exist at this run's location."""
         if archive.location != place.location:
             return False
         files = store.files(self._connection, archive_id=archive.archive_id)
@@ -211,7 +211,7 @@ class Export:
             self._progress(len(draft.lines))
 
     def _seal(self, archive: OpenArchive, place: Place, files: Sequence[RegisteredFile]) -> Sealed:
-        """Read everything back, write the manifest, and let the database compare it with what was registered."""
+        """Read all files back, write the manifest, and have the database compare it with the registered files."""
         written = [
             ArchiveFile(name=file.name, bytes=file.size, sha256=file.digest.hex(), lines=file.lines) for file in files
         ]

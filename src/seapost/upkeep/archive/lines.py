@@ -1,4 +1,4 @@
-"""The form of an archive's files: zstd over JSON Lines, each line canonical as a whole and in its parts."""
+"""The archive file format: zstd-compressed JSON Lines. Each line and each of its parts is canonical JSON."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ DEFINITIONS: Final = "definitions.jsonl.zst"
 MANIFEST: Final = "manifest.json"
 GROUP: Final = 10_000
 LINE_BYTES_MAX: Final = 67_108_864 + 1_048_576 + 64
-"""The facts, the envelope and what stands around them."""
+"""Covers the history, the envelope and the JSON around them."""
 
 _HEAD: Final = b'{"envelope":'
 _MIDDLE: Final = b',"facts":'
@@ -28,17 +28,18 @@ _LEVEL: Final = 3
 
 
 def line_of(envelope: bytes, facts: str) -> bytes:
-    """The line of an event: its envelope as it is, and its facts in canonical form."""
+    """The line for an event: its unchanged envelope, and its history (`facts`) as canonical JSON."""
     return b"".join((_HEAD, envelope, _MIDDLE, encode(orjson.loads(facts), limits=FACTS_LIMITS), b"}"))
 
 
 def parts_of(line: bytes) -> tuple[bytes, bytes]:
-    """Envelope and facts of a line; both are still to be read strictly.
+    """Split a line into envelope and history, without validating either.
 
-    Facts hold no object with a member `facts`, and strings escape their quotes, so the last mark is the right one.
+    No object in the history has a `facts` member, and strings escape their quotes, so the last separator is the right
+    one.
 
     Raises:
-        ArchiveUnreadable: the line has another form.
+        ArchiveUnreadable: the line has another format.
     """
     middle = line.rfind(_MIDDLE)
     if middle < 0 or not line.startswith(_HEAD) or not line.endswith(b"}"):
@@ -47,7 +48,7 @@ def parts_of(line: bytes) -> tuple[bytes, bytes]:
 
 
 def compressed(lines: Sequence[bytes]) -> bytes:
-    """A file of these lines."""
+    """The content of a file with these lines."""
     zstandard = _zstandard()
     output = io.BytesIO()
     with zstandard.ZstdCompressor(level=_LEVEL, write_checksum=True).stream_writer(output, closefd=False) as writer:
@@ -58,10 +59,10 @@ def compressed(lines: Sequence[bytes]) -> bytes:
 
 
 def decompressed(data: bytes) -> Iterator[bytes]:
-    """The lines of a file, one after the other, without their ends.
+    """The lines of a file, without their newlines.
 
     Raises:
-        ArchiveUnreadable: the data is damaged, or a line is longer than any can be.
+        ArchiveUnreadable: the data is damaged, or a line exceeds the maximum length.
     """
     zstandard = _zstandard()
     try:
@@ -75,7 +76,7 @@ def decompressed(data: bytes) -> Iterator[bytes]:
 
 
 class MemberDigest:
-    """Computes `SourceDigest.sha256` over members that come in the order of their identifiers."""
+    """Computes `SourceDigest.sha256` over events, which must be added in ID order."""
 
     def __init__(self) -> None:
         self.count = 0
@@ -83,7 +84,7 @@ class MemberDigest:
         self._group = sha256()
 
     def add(self, event_id: UUID, digest: bytes) -> None:
-        """Take in the next member."""
+        """Add the next event."""
         self._group.update(event_id.bytes + digest)
         self.count += 1
         if self.count % GROUP == 0:
@@ -91,7 +92,7 @@ class MemberDigest:
             self._group = sha256()
 
     def hexdigest(self) -> str:
-        """The digest of all members so far."""
+        """The digest of all events so far."""
         groups = self._groups.copy()
         if self.count % GROUP:
             groups.update(self._group.digest())

@@ -1,4 +1,4 @@
-"""Where archives are kept: a folder, or an object store. Files are small, written whole, and never changed."""
+"""Archive storage: a directory or an object store. Files are small, written atomically, and never changed."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class FileTaken(FileExistsError):
 
 
 class Place(Protocol):
-    """A folder of files that are there completely or not at all."""
+    """A directory whose files are written atomically."""
 
     @property
     def location(self) -> str:
@@ -35,23 +35,23 @@ class Place(Protocol):
         ...
 
     def inside(self, name: str) -> Place:
-        """The folder of this name in it."""
+        """The subdirectory with this name."""
         ...
 
     def folders(self) -> Sequence[str]:
-        """The names of the folders in it, sorted."""
+        """The names of the subdirectories, sorted."""
         ...
 
     def read(self, name: str) -> bytes:
-        """A whole file.
+        """Read a whole file.
 
         Raises:
-            ArchiveUnreadable: there is none.
+            ArchiveUnreadable: it does not exist.
         """
         ...
 
     def size(self, name: str) -> int | None:
-        """How many bytes a file has; None when there is none."""
+        """The size of a file in bytes, or None if it does not exist."""
         ...
 
     def write(self, name: str, data: bytes) -> None:
@@ -119,12 +119,12 @@ class Folder(Place):
 
 
 class Bucket(Place):
-    """A part of an object store; who may use it says the environment, as for every other program of its makers.
+    """An archive location in an object store. Credentials come from the provider's standard environment variables.
 
     Args:
-        store: of obstore, without prefix.
-        address: scheme and bucket.
-        prefix: of the names inside it.
+        store: an obstore store without a prefix.
+        address: the scheme and bucket.
+        prefix: the common prefix of its object names.
     """
 
     def __init__(self, store: Any, address: str, prefix: str) -> None:  # noqa: ANN401 - obstore's union of stores
@@ -184,10 +184,10 @@ class Bucket(Place):
 
 
 def open_place(address: str) -> Place:
-    """The place behind a path, a `file://` address, or one of an object store such as `s3://bucket/prefix`.
+    """Open a path, a `file://` URL, or an object store URL such as `s3://bucket/prefix`.
 
     Raises:
-        InvalidSetting: the address has another form, or holds credentials.
+        InvalidSetting: the address has another format, or contains credentials.
     """
     parts = urlsplit(address)
     if "://" not in address:
@@ -228,7 +228,7 @@ def _create(path: Path, data: bytes) -> None:
 
 
 def _flush(folder: Path) -> None:
-    """Make the names in a folder durable."""
+    """Sync a directory, which makes its entries durable."""
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         os.fsync(descriptor)

@@ -1,4 +1,4 @@
-"""Reads archives: the manifest first, and files only when they are, byte for byte, what it says."""
+"""Reads archives. Each file is checked against the manifest before it is used."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ def _intact(place: Place, file: ArchiveFile) -> bytes:
 
 
 def lines_of(place: Place, file: ArchiveFile) -> Iterator[bytes]:
-    """The lines of a file that is what was said of it; errors as in `Archive.lines`."""
+    """The lines of a file that matches its size and digest; raises as `Archive.lines`."""
     data = _intact(place, file)
     count = 0
     for line in decompressed(data):

@@ -1,4 +1,4 @@
-"""Archives as a source of a rebuild: what has left the hot tables is folded from there (RET-05, RET-12)."""
+"""Supplies purged events from archives to a projection rebuild (RET-05, RET-12)."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 class ArchiveSource(Source):
-    """The events of several archives as one source, in the order of their identifiers."""
+    """The events of several archives as one source, in ID order."""
 
     def __init__(self, archives: Sequence[Archive]) -> None:
         self._archives = archives
@@ -33,7 +33,7 @@ class ArchiveSource(Source):
         """Batches of at most `limit` events.
 
         Raises:
-            ArchiveUnreadable: a file is missing, or is not what the manifest says.
+            ArchiveUnreadable: a file is missing, or does not match the manifest.
         """
         merged = heapq.merge(*map(_events, self._archives), key=lambda event: event.event_id)
         distinct = groupby(
@@ -48,7 +48,7 @@ def registered_archives(connection: psycopg.Connection[Any]) -> list[Archive]:
     """Every archive that the database has sealed, except those written off before any of their events was purged.
 
     Raises:
-        ArchiveUnreadable: one is missing, or is another one than was sealed: it must not pass for complete (TST-38).
+        ArchiveUnreadable: one is missing or differs from the sealed one, so a rebuild would be incomplete (TST-38).
     """
     return [
         sealed_archive(record.location, record.manifest_sha256)

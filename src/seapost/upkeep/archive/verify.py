@@ -1,8 +1,8 @@
-"""`archive verify`: reads an archive as if nobody had ever seen it, without any database (TST-38).
+"""`archive verify`: checks an archive using only its own files, without a database (TST-38).
 
-Checked are: every file against the manifest; every line against its contracts; the digests of envelopes, receipts and
-definitions; the order, the count and the digest of the set; that every definition is there, and that each event has
-exactly the deliveries that its definition owes it. Faults are named with file and line.
+It checks every file against the manifest; every line against its contracts; the digests of envelopes, receipts and
+delivery sets; the order, count and digest of the events; that every delivery set is included; and that each event has
+exactly the deliveries that its delivery set requires. Faults are reported by file and line.
 """
 
 from __future__ import annotations
@@ -29,14 +29,14 @@ if TYPE_CHECKING:
     from seapost.upkeep.archive.places import Place
 
 FAULTS_MAX: Final = 20
-"""After so many the verdict will not change."""
+"""Verification stops after this many faults."""
 
 Owed = frozenset[str]
 
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """What is wrong, and where; line 0 is the whole file."""
+    """A problem and its location; line 0 means the whole file."""
 
     file: str
     line: int
@@ -45,11 +45,11 @@ class Fault:
 
 @dataclass(slots=True)
 class Verdict:
-    """What a verification found.
+    """The result of a verification.
 
     Attributes:
-        events, receipts: how many were read and are right.
-        faults: the first ones; none means that the archive is complete.
+        events, receipts: the number that were read and are valid.
+        faults: the first faults found; empty if the archive is complete.
     """
 
     location: str
@@ -61,16 +61,16 @@ class Verdict:
 
     @property
     def is_complete(self) -> bool:
-        """Whether something may rest on it."""
+        """Whether no fault was found."""
         return self.source_id is not None and not self.faults
 
 
 class _TooManyFaults(Exception):
-    """Signal: the verdict is clear."""
+    """Ends a verification early."""
 
 
 def verify(place: Place, *, progress: Callable[[int], None] | None = None) -> Verdict:
-    """Read an archive strictly; never raises for what is wrong with it."""
+    """Check an archive. Its problems are returned as faults, and never raised."""
     verdict = Verdict(place.location)
     try:
         archive = Archive(place)
@@ -84,7 +84,7 @@ def verify(place: Place, *, progress: Callable[[int], None] | None = None) -> Ve
 
 
 def compare(verdict: Verdict, records: list[ArchiveRecord]) -> None:
-    """Add what the database says otherwise: the archive must be sealed there with this very manifest."""
+    """Add a fault unless the database has sealed the archive with this manifest."""
     record = next((one for one in records if one.source_id == verdict.source_id), None)
     if record is None:
         verdict.faults.append(Fault(MANIFEST, 0, "this archive is not registered in the database"))

@@ -1,7 +1,7 @@
-"""The end of a take-over: everything is computed once more, and only then there is evidence (BOOT-04, BOOT-08).
+"""The last step of a backfill: verifies every event, and then records the evidence (BOOT-04, BOOT-08).
 
-The golden run makes the envelope of every old row anew and compares its digest with the stored event's. Events whose
-old row was deleted meanwhile are read back from their stored bytes by the same contracts.
+This golden run rebuilds the envelope of every legacy row and compares its digest with the stored event's. If the legacy
+row has been deleted, the stored envelope is validated against the same contracts instead.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ FAILURES_SHOWN: Final = 20
 
 @dataclass(frozen=True, slots=True)
 class Finished:
-    """How a take-over ended; `evidence` is there only when nothing was left and nothing was wrong.
+    """The result of a backfill. It has `evidence` only if no row is left and none failed.
 
     Attributes:
-        passed: events whose digest came out the same.
-        failed: keys of old rows that have changed since they were taken, the first of them.
-        left: rows that nobody has dealt with.
-        writers: sessions that were writing to the old table.
+        passed: the number of events whose digest matched.
+        failed: the first keys of legacy rows that have changed since their import.
+        left: the number of unprocessed rows.
+        writers: sessions that were writing to the legacy table.
     """
 
     passed: int
@@ -46,11 +46,11 @@ class Finished:
 def finish(
     reading: Reading, migration: Migration, *, actor: str, progress: Callable[[int], None] | None = None
 ) -> Finished:
-    """Verify a take-over whose rows are all dealt with, and write its evidence."""
+    """Verify a backfill that has processed all rows, and record its evidence."""
     passed, failed = _rows(reading, migration.migration_id, progress or (lambda _: None))
     passed_gone, failed_gone = _gone(reading, migration.migration_id)
     failed += failed_gone
-    # In this order: who began to write before the first question is seen by it or by the second.
+    # In this order, a write that began before the first query is seen by one of the two.
     writers = reading.table.writers(reading.connection)
     left = reading.table.left(reading.connection, migration_id=migration.migration_id)
     evidence = None
@@ -67,7 +67,7 @@ def finish(
 
 
 def _rows(reading: Reading, migration_id: int, progress: Callable[[int], None]) -> tuple[int, list[str]]:
-    """Make every envelope anew from its old row."""
+    """Rebuild every envelope from its legacy row."""
     passed, failed = 0, list[str]()
     for rows in reading.batches(BATCH):
         digests = {one.key: one.digest if isinstance(one, Historical) else b"" for one in reading.judged(rows)}

@@ -1,7 +1,7 @@
-"""Is this old row an event? Builds its canonical envelope, or says in which class of BOOT-06 it falls, and why.
+"""Validates a legacy row: builds its canonical envelope, or returns its BOOT-06 classification and the reason.
 
-Pure: the same row and the same declaration give the same bytes and the same identifier in every run, on every machine.
-The envelope is the contracts' own (`jcs-sha256-v1`); the database's text of a JSON value is only ever read (BOOT-05).
+The same row and declaration always give the same bytes and event ID. The envelope is canonicalized by `jcs-sha256-v1`;
+PostgreSQL's text form of a JSON value is only parsed, never stored (BOOT-05).
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ DEFINITION_SCHEMA_VERSION: Final = "1"
 
 
 class Classification(StrEnum):
-    """Why a row is no event."""
+    """Why a row cannot be imported."""
 
     SCHEMA_UNSUPPORTED = "schema_unsupported"
     DEFINITION_UNKNOWN = "definition_unknown"
@@ -44,7 +44,7 @@ class Classification(StrEnum):
 
 
 class LegacyRow(NamedTuple):
-    """One old row, read as text: its key, and every column."""
+    """A legacy row as text: its key and all columns."""
 
     key: str
     values: Mapping[str, str | None]
@@ -52,12 +52,12 @@ class LegacyRow(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Historical:
-    """An old row that is an event.
+    """A valid legacy row, converted to an event.
 
     Attributes:
-        legacy_id: the old identifier, where another one had to be made and the row's key is not it already.
-        revision: producer, kind, identifier and revision: what only one event may have.
-        published_at: when the old outbox had published it.
+        legacy_id: the legacy event ID, if it had to be replaced and differs from the row's key.
+        revision: producer, aggregate kind, aggregate ID and revision, which together must be unique.
+        published_at: when the legacy outbox published it.
     """
 
     key: str
@@ -77,7 +77,7 @@ class Historical:
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """An old row that is none; `event_id` is refused for new events."""
+    """An invalid legacy row. Its `event_id` is refused for new events."""
 
     key: str
     event_id: UUID
@@ -101,10 +101,10 @@ class _Refused(Exception):
 
 
 def judge(source: LegacyOutbox, row: LegacyRow, definitions: Mapping[str, str]) -> Historical | Fault:
-    """Build the envelope of one old row, or say why there is none.
+    """Build the envelope of a legacy row, or return why it is invalid.
 
     Args:
-        definitions: the digest of every registered delivery set version, which an old row may name.
+        definitions: the digest of each registered delivery set version, which a legacy row may refer to.
     """
     event: type[Event] | None = None
     fields = mapped(source, row)
@@ -130,13 +130,13 @@ def judge(source: LegacyOutbox, row: LegacyRow, definitions: Mapping[str, str]) 
 
 
 def conflict(event: Historical, classification: Classification) -> Fault:
-    """An event that another one stands in the way of."""
+    """The fault for an event that conflicts with another one."""
     reason = _CONFLICTS[classification]
     return Fault(event.key, event.event_id, classification, reason, event.event_type, event.schema_version)
 
 
 def named(source: LegacyOutbox, row: LegacyRow) -> tuple[str, str] | None:
-    """The event type and schema version of an old row; None when it has no declared one."""
+    """The event type and schema version of a legacy row, or None if its type is not declared."""
     try:
         event = source.event_of(converted(source, mapped(source, row), row))
     except _Refused:
@@ -145,15 +145,15 @@ def named(source: LegacyOutbox, row: LegacyRow) -> tuple[str, str] | None:
 
 
 def mapped(source: LegacyOutbox, row: LegacyRow) -> LegacyFields:
-    """The values of a row by meaning."""
+    """The row's values, mapped to fields."""
     return LegacyFields(**{meaning: row.values[column] for meaning, column in source.columns.items()})
 
 
 def converted(source: LegacyOutbox, fields: LegacyFields, row: LegacyRow) -> LegacyFields:
-    """What the owner's own `convert` makes of them.
+    """Apply the user's `convert`.
 
-    A `ValueError` speaks of the row. Anything else is a mistake in the code, and setting rows aside for it could never
-    be taken back, so it ends the run.
+    A `ValueError` means that the row is invalid. Any other exception is a bug in `convert` and ends the run, because
+    quarantining a row cannot be undone.
     """
     try:
         made = source.convert(fields, row.values)
@@ -168,7 +168,7 @@ def converted(source: LegacyOutbox, fields: LegacyFields, row: LegacyRow) -> Leg
 
 
 def identity(source_name: str, legacy_id: str, occurred_at: datetime) -> UUID:
-    """The identifier of an event whose old one is no UUIDv7: the old time, then a hash of source and old identifier."""
+    """A UUIDv7 for a legacy ID that is not one: the event's time, then a hash of the source name and the legacy ID."""
     milliseconds = min(max((occurred_at - EPOCH) // MILLISECOND, 0), MILLISECONDS_MAX)
     drawn = int.from_bytes(sha256(encode([source_name, legacy_id])).digest()[:10])
     high, low = drawn >> 64 & 0xFFF, drawn & (1 << 62) - 1
@@ -220,7 +220,7 @@ def _historical(source: LegacyOutbox, row: LegacyRow, fields: LegacyFields, even
 
 
 def _check_definition(fields: LegacyFields, definitions: Mapping[str, str]) -> None:
-    """The delivery set that a row names is one that this database knows, under this very digest (BOOT-06)."""
+    """Require that the row's delivery set is registered here with the same digest (BOOT-06)."""
     schema, algorithm = fields.definition_schema_version, fields.definition_digest_algorithm
     if schema not in {None, DEFINITION_SCHEMA_VERSION} or algorithm not in {None, ALGORITHM}:
         raise _Refused(
@@ -242,7 +242,7 @@ def _check_digest(fields: LegacyFields, envelope: bytes) -> None:
 
 
 def _hexadecimal(text: str | None) -> str | None:
-    """A digest as its digits alone, without the mark that a bytea column writes before them."""
+    """The hexadecimal digits of a digest, without the prefix of bytea output."""
     return None if text is None else text.removeprefix("\\x").lower()
 
 
@@ -262,7 +262,7 @@ def _revision(text: str | None) -> int:
 
 
 def _time(source: LegacyOutbox, text: str | None, name: str) -> datetime:
-    """A time as PostgreSQL writes it; what is no moment of the years 1 to 9999 is refused."""
+    """Parse a timestamp in PostgreSQL's output format; refuse one outside the years 1 to 9999."""
     try:
         moment = datetime.fromisoformat(_given(text, name))
         if moment.tzinfo is None and source.zone is not None:
@@ -293,7 +293,7 @@ def _correlation(fields: LegacyFields, event_id: UUID) -> Correlation | None:
 
 
 def _version_7(text: str) -> UUID | None:
-    """The identifier itself when it is a UUIDv7, else None."""
+    """The ID if it is a UUIDv7, otherwise None."""
     try:
         found = UUID(text)
     except ValueError:
@@ -302,7 +302,7 @@ def _version_7(text: str) -> UUID | None:
 
 
 def _any_identity(source: LegacyOutbox, fields: LegacyFields, row: LegacyRow) -> UUID:
-    """The identifier of a row that is no event: as if it were one, and without its time where that is damaged."""
+    """The event ID of an invalid row: the one it would have if valid, but without its time if that is invalid."""
     text = fields.event_id or row.key
     try:
         return _version_7(text) or identity(source.name, text, _time(source, fields.occurred_at, "occurred_at"))

@@ -1,4 +1,4 @@
-"""What a user says about his old outbox: where it is, and which of its columns means what.
+"""The declaration of a legacy outbox: its table, and the meaning of its columns.
 
 ```python
 class OldOutbox(LegacyOutbox):
@@ -16,8 +16,8 @@ class OldOutbox(LegacyOutbox):
     destinations = ("billing",)
 ```
 
-Every value of an old row is read as text, as PostgreSQL writes it: nothing is converted, rounded or refused before the
-judgement, so that one bad row can never stop a run (F66).
+Every value of a legacy row is read as text. Nothing is converted, rounded or refused before the row is validated, so
+one bad row cannot stop a run (F66).
 """
 
 from __future__ import annotations
@@ -104,7 +104,7 @@ class LegacyOutbox:
     delivery_set_version: ClassVar[str] = BOOTSTRAP_VERSION
 
     def __init__(self) -> None:
-        """Refuse a declaration that lacks something or breaks a rule.
+        """Validate the declaration.
 
         Raises:
             InvalidSetting: naming the attribute and its rule.

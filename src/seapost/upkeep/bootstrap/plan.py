@@ -1,4 +1,4 @@
-"""What a take-over would do: reads every old row, judges it, and changes nothing."""
+"""Previews a backfill: reads and validates every legacy row, and changes nothing."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ if TYPE_CHECKING:
 BATCH: Final = 1_000
 EXAMPLES_MAX: Final = 3
 MARKS_MAX: Final = 5_000_000
-"""Identifiers and revisions remembered to find repetitions: about half a gigabyte. The run itself has no such limit."""
+"""IDs and revisions kept to find duplicates, about half a gigabyte. The backfill itself has no such limit."""
 
 RUN_FACTOR: Final = 4.0
-"""A run takes about so many times as long as reading and judging: it writes as well, and verifies everything."""
+"""A backfill also writes and verifies, so it takes about this many times as long as the preview."""
 
 TAKEN: Final = "taken"
 REPEATED: Final = "repeated"
@@ -28,16 +28,16 @@ REPEATED: Final = "repeated"
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What is there.
+    """What a backfill would find.
 
     Attributes:
-        counts: rows by what would become of them.
-        published: events that the old outbox had published.
-        examples: the first rows of each class that would be set aside.
-        pairs: rows by event type and schema version.
-        definition: what the old events would stand under.
-        seconds: estimate for a run with its verification.
-        is_exact: False where the table is so long that later repetitions were not looked for.
+        counts: the number of rows by outcome.
+        published: the number of events that the legacy outbox has published.
+        examples: the first rows of each classification that would be quarantined.
+        pairs: the number of rows by event type and schema version.
+        definition: the delivery set that the imported events would have.
+        seconds: the estimated duration, including verification.
+        is_exact: False if the table is too large to search all rows for duplicates.
     """
 
     rows: int
@@ -51,7 +51,7 @@ class Plan:
 
 
 class _Repetitions:
-    """Finds what the table says twice, as the database will."""
+    """Finds duplicate IDs and revisions, as the database will."""
 
     def __init__(self) -> None:
         self._marks: dict[int, int] = {}
@@ -61,7 +61,7 @@ class _Repetitions:
         return len(self._marks) >= MARKS_MAX
 
     def kind(self, one: Historical) -> str:
-        """What becomes of an event, given those before it."""
+        """The outcome for an event, given the earlier ones."""
         digest = hash(one.digest)
         known = self._marks.get(hash(one.event_id))
         if known is not None:
@@ -77,7 +77,7 @@ class _Repetitions:
 
 
 def plan(reading: Reading, progress: Callable[[int], None] | None = None) -> Plan:
-    """Judge every row of the table, whether it is dealt with already or not."""
+    """Validate every row of the table, including those already processed."""
     started = time.monotonic()
     counts: Counter[str] = Counter()
     pairs: Counter[Pair] = Counter()

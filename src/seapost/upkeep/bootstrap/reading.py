@@ -1,4 +1,4 @@
-"""One session on the database of an old outbox, which reads its rows as the declaration says."""
+"""Reads the rows of a legacy outbox according to its declaration."""
 
 from __future__ import annotations
 
@@ -23,14 +23,14 @@ Pair = tuple[str, str]
 
 
 class Reading:
-    """The old rows, one batch after another.
+    """Reads legacy rows in batches, on one connection.
 
     Args:
-        connection: in autocommit mode, of a login that may read the old table and is a member of `seapost_keeper`.
+        connection: in autocommit mode. Its role must be able to read the table, and be a member of `seapost_keeper`.
     """
 
     def __init__(self, source: LegacyOutbox, connection: psycopg.Connection[Any]) -> None:
-        """Refuse a table that is not there, lacks a column, or has no unique key.
+        """Refuse a table that does not exist, lacks a column, or has no unique key.
 
         Raises:
             InvalidSetting: naming what is wrong.
@@ -56,12 +56,12 @@ class Reading:
         self._active = None if active is None else DeliverySetDefinition.from_candidate(active.candidate)
 
     def migration(self) -> Migration | None:
-        """The take-over of this outbox, once it has begun."""
+        """The record of this outbox's backfill, or None if it has not started."""
         found = store.migrations(self.connection)
         return next((one for one in found if one.source_name == self.source.name), None)
 
     def judged(self, rows: list[LegacyRow]) -> list[Historical | Fault]:
-        """What each row is."""
+        """Validate each row."""
         return [judge(self.source, row, self._definitions) for row in rows]
 
     def batch(self, *, after: str | None, limit: int, without: int | None = None) -> list[LegacyRow]:
@@ -71,14 +71,14 @@ class Reading:
         return [LegacyRow(row[0], dict(zip(columns, row[1:], strict=True))) for row in found]
 
     def batches(self, limit: int) -> Iterator[list[LegacyRow]]:
-        """Every row of the table, dealt with or not."""
+        """All rows of the table, processed or not."""
         after: str | None = None
         while rows := self.batch(after=after, limit=limit):
             yield rows
             after = rows[-1].key
 
     def pairs(self) -> frozenset[Pair]:
-        """The event types and schema versions that occur; a `convert` has to see every row for that."""
+        """The event types and schema versions in the table. With `convert`, this reads every row."""
         if not self.source.converts:
             meanings = [meaning for meaning in ("event_type", "schema_version") if meaning in self.source.columns]
             columns = [self.source.columns[meaning] for meaning in meanings]
@@ -93,5 +93,5 @@ class Reading:
         )
 
     def definition(self, pairs: frozenset[Pair]) -> DeliverySetDefinition:
-        """The definition of the old events; see `LegacyOutbox.definition`."""
+        """The delivery set of the imported events; see `LegacyOutbox.definition`."""
         return self.source.definition(self._active, pairs)

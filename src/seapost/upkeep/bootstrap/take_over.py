@@ -1,11 +1,10 @@
-"""Takes the rows of an old outbox, batch by batch, while the old code may still write to it.
+"""Backfills the rows of a legacy outbox in batches, while the old code may still write to it.
 
-Authority: the rows that the database recorded (`bootstrap_rows`). An event, its deliveries, the record of its old row
-and the cursor commit in one short transaction, or not at all: a run that is killed at any moment is simply started
-again, and a run over what is done changes nothing. The cursor only saves time.
+`bootstrap_rows` records which rows are processed; the cursor only saves time. An event, its deliveries, that record and
+the cursor commit in one short transaction. A killed run can therefore be restarted, and a repeated one changes nothing.
 
-A pass goes through the table in the order of its key. Rows can appear behind it (random keys, a transaction that
-commits late), so passes go on until one that began at the start finds nothing.
+A pass reads the table in key order. Rows can appear behind the cursor, because of random keys or late commits, so
+passes repeat until a complete one finds nothing.
 """
 
 from __future__ import annotations
@@ -38,11 +37,11 @@ TRANSIENT: Final = (
     psycopg.errors.UniqueViolation,
     psycopg.errors.LockNotAvailable,
 )
-"""Somebody else wrote one of the same rows meanwhile: the next attempt sees it."""
+"""Another transaction wrote one of the same rows; the next attempt sees it."""
 
 
 class Progress(NamedTuple):
-    """How far a run is: rows dealt with, rows there were to do, and whether it waits for a destination."""
+    """The rows processed, the rows to process, and whether the run is waiting for a destination."""
 
     done: int
     expected: int
@@ -51,13 +50,13 @@ class Progress(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class TakeOverSettings:
-    """How a run works.
+    """The limits of a backfill.
 
     Attributes:
-        batch: most rows of one transaction.
-        rate: most rows a second; None is as fast as it goes.
-        set_aside_max: most rows that the take-over may set aside in all. That cannot be taken back, and a wrong
-            declaration would do it to every row.
+        batch: the maximum rows per transaction.
+        rate: the maximum rows per second, or None for no limit.
+        set_aside_max: the maximum rows that the whole backfill may quarantine. That cannot be undone, and a wrong
+            declaration would quarantine every row.
     """
 
     batch: int = BATCH_DEFAULT
@@ -73,7 +72,7 @@ class TakeOverSettings:
 
 @dataclass(frozen=True, slots=True)
 class TakeOverReport:
-    """What a run did: rows dealt with, and how many of them were set aside."""
+    """The number of rows that a run processed, and how many of them it quarantined."""
 
     rows: int
     set_aside: int
@@ -81,12 +80,12 @@ class TakeOverReport:
 
 
 class TakeOver:
-    """One run.
+    """One run of a backfill.
 
     Args:
-        actor: who asks, for the audit.
-        source_release: of the application, kept with the definition.
-        stop: ends the run after the transaction that is under way.
+        actor: the operator's name, for the audit log.
+        source_release: the application version, stored with the delivery set.
+        stop: ends the run after the current transaction.
     """
 
     def __init__(
@@ -108,11 +107,11 @@ class TakeOver:
         self._aside_before = sum(number for kind, number in known.items() if kind in {*Classification})
 
     def run(self, progress: Callable[[Progress], None] | None = None) -> TakeOverReport:
-        """Deal with every row that is left.
+        """Process all remaining rows.
 
         Raises:
-            InvalidSetting: more rows than the limit would be set aside, or `convert` is mistaken.
-            psycopg.Error: the database was lost; run again.
+            InvalidSetting: more than `set_aside_max` rows would be quarantined, or `convert` has a bug.
+            psycopg.Error: the connection was lost; run again.
         """
         started = time.monotonic()
         expected = self._reading.table.left(self._connection, migration_id=self.migration.migration_id)
@@ -131,7 +130,7 @@ class TakeOver:
         return TakeOverReport(self._rows, self._set_aside, time.monotonic() - started)
 
     def _begin(self, actor: str, source_release: str) -> Migration:
-        """The migration: the one that began earlier, or a new one with the pairs that the table holds now."""
+        """Return the existing backfill, or start one with the event types and versions now in the table."""
         reading, source = self._reading, self._reading.source
         if not store.claim(self._connection, source_name=source.name):
             raise InvalidSetting(f"{source.name} is being imported by another session; wait for it to finish.")
@@ -155,7 +154,7 @@ class TakeOver:
         return found
 
     def _again(self, after: str | None, wait: Callable[[], None]) -> str | None:
-        """One batch, tried again after what says nothing about any row."""
+        """Process one batch, and retry it after an error that is not caused by a row's content."""
         attempt = 0
         while True:
             try:
@@ -171,7 +170,7 @@ class TakeOver:
                 _ = self._stop.wait(BACKOFF_SECONDS * 2**attempt)
 
     def _batch(self, after: str | None) -> str | None:
-        """Deal with the next rows in one transaction; return the last key, None when there was none."""
+        """Process the next rows in one transaction; return the last key, or None if there were no rows."""
         migration_id = self.migration.migration_id
         with self._connection.transaction():
             rows = self._reading.batch(after=after, limit=self._settings.batch, without=migration_id)
@@ -191,7 +190,7 @@ class TakeOver:
         return last
 
     def _check(self, faults: int) -> None:
-        """Stop before too much is set aside for good."""
+        """Stop before more than `set_aside_max` rows are permanently quarantined."""
         number, limit = self._aside_before + self._set_aside + faults, self._settings.set_aside_max
         if faults and number > limit:
             raise InvalidSetting(
@@ -211,7 +210,7 @@ class TakeOver:
         return [conflict(one, Classification(refused[one.key])) for one in events if one.key in refused]
 
     def _slow_down(self, started: float) -> None:
-        """Keep to the rate."""
+        """Apply the rate limit."""
         if self._settings.rate is None:
             return
         while not self._stop.is_set():
@@ -222,9 +221,9 @@ class TakeOver:
 
 
 def apart(events: Iterable[Historical]) -> list[list[Historical]]:
-    """The events in groups without a common identifier or revision; of two that share one, the first goes first."""
+    """Split events into groups without duplicate IDs or revisions. Duplicates keep their order across groups."""
     groups: list[list[Historical]] = []
-    following: dict[object, int] = {}  # mark → the first group that it may still stand in
+    following: dict[object, int] = {}  # for each ID or revision, the first group that may still take it
     for one in events:
         marks = (one.event_id, one.revision, one.legacy_id)
         place = max(following.get(mark, 0) for mark in marks)
@@ -236,7 +235,7 @@ def apart(events: Iterable[Historical]) -> list[list[Historical]]:
 
 
 def _silence(_: Progress) -> None:
-    """Where nobody looks."""
+    """The default progress callback."""
 
 
 def _outside(fault: Fault) -> Outside:

@@ -174,7 +174,7 @@ async def _run(
     options: RedeliveryOptions,
     progress: Callable[[int], None] | None,
 ) -> RedeliveryJob:
-    scan.skips_unreadable = "unreadable" in job.preview.get("problems", ())  # only if the operator was told
+    scan.skips_unreadable = "unreadable" in job.preview.get("problems", ())  # only if the preview reported it
     waiting_since: float | None = None
     while job.state == "running":
         await _batch(connection, scan, job, actor, options.batch_size)
