@@ -36,7 +36,7 @@ PAGE_DEFAULT: Final = 20_000
 EXAMPLES_MAX: Final = 100
 LOCKED: Final = (psycopg.errors.LockNotAvailable, psycopg.errors.DeadlockDetected)
 
-AnswerT = TypeVar("AnswerT")
+ResultT = TypeVar("ResultT")
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +100,7 @@ class Retention:
         self._connection = connection
         self._actor = actor
         self._settings = settings or RetentionSettings()
-        self._told = told
+        self._progress = told
 
     def lead(self) -> bool:
         """Take this database's retention lock; False if another session has it (F68)."""
@@ -115,8 +115,8 @@ class Retention:
         """
         wait = self._settings.wait_milliseconds
         for source in SOURCES:
-            while not self._patiently(lambda kind=source: store.extend(self._connection, kind, wait_milliseconds=wait)):
-                self._told(f"{source}: preparing the next partition")
+            while not self._retrying(lambda kind=source: store.extend(self._connection, kind, wait_milliseconds=wait)):
+                self._progress(f"{source}: preparing the next partition")
 
     def remove(self, source_kind: str) -> Removal | None:
         """Purge a source's oldest partition, or resume that purge; None if no partition is old enough.
@@ -126,19 +126,19 @@ class Retention:
             ArchiveUnreadable: an archive of these events is missing or damaged; nothing was dropped.
             EventsInUse: the tables stay locked for longer than `patience_seconds`; the scan's progress is kept.
         """
-        run_id = self._patiently(lambda: store.begin(self._connection, source_kind, actor=self._actor))
+        run_id = self._retrying(lambda: store.begin(self._connection, source_kind, actor=self._actor))
         if run_id is None:
             return None
         wait = self._settings.wait_milliseconds
         has_left = False
         while not has_left:
             while store.examine(self._connection, run_id, limit=self._settings.page) == "examining":
-                self._told(f"{source_kind}: {store.run(self._connection, run_id).examined_count} events examined")
+                self._progress(f"{source_kind}: {store.run(self._connection, run_id).examined_count} events examined")
             for name, location, manifest_sha256, files in store.files(self._connection, run_id):
                 with explained_loss(name):
-                    read_back(sealed_archive(location, manifest_sha256), files, progress=self._told)
-            has_left = self._patiently(lambda: store.leave(self._connection, run_id, wait_milliseconds=wait))
-        while self._patiently(lambda: store.drop(self._connection, run_id)):
+                    read_back(sealed_archive(location, manifest_sha256), files, progress=self._progress)
+            has_left = self._retrying(lambda: store.leave(self._connection, run_id, wait_milliseconds=wait))
+        while self._retrying(lambda: store.drop(self._connection, run_id)):
             pass
         return self._removal(run_id)
 
@@ -154,7 +154,7 @@ class Retention:
             manifest_digests=[digest.hex() for digest in run.manifest_digests],
         )
 
-    def _patiently(self, step: Callable[[], AnswerT]) -> AnswerT:
+    def _retrying(self, step: Callable[[], ResultT]) -> ResultT:
         """Retry a step until it gets its locks, or `patience_seconds` have passed."""
         deadline = time.monotonic() + self._settings.patience_seconds
         pause = self._settings.pause_seconds

@@ -15,9 +15,9 @@ from typing_extensions import override
 
 from seapost.contracts.envelope import read_envelope
 from seapost.model.errors import InvalidSetting
-from seapost.upkeep.bootstrap.judgement import Fault, Historical, LegacyRow, identity, judge
+from seapost.upkeep.bootstrap.judgement import Fault, Historical, LegacyRow, identity, validate
 from seapost.upkeep.bootstrap.legacy import LegacyFields, LegacyOutbox
-from seapost.upkeep.bootstrap.take_over import apart
+from seapost.upkeep.bootstrap.take_over import without_conflicts
 from tests.bootstrap import legacy, scene
 
 MOMENTS = st.datetimes(datetime(1970, 1, 1), datetime(9999, 1, 1), timezones=st.just(UTC))  # noqa: DTZ001 - bounds
@@ -34,7 +34,7 @@ ROW: Mapping[str, str | None] = dict.fromkeys(legacy.Row.__dataclass_fields__) |
 
 
 def _judged(source: LegacyOutbox, **changes: str | None) -> Historical | Fault:
-    return judge(source, LegacyRow("7", {**ROW, **changes}), {})
+    return validate(source, LegacyRow("7", {**ROW, **changes}), {})
 
 
 @pytest.mark.req("BOOT-03", "F66")
@@ -134,6 +134,6 @@ def test_of_two_that_share_something_the_first_goes_first() -> None:
     ids = [str(UUID(int=0x01968BB7CA00_7000_8000_000000000000 + place)) for place in range(3)]
     rows = [(ids[0], "1"), (ids[1], "1"), (ids[1], "2"), (ids[2], "3")]  # the third shares only with the second
     events = [_judged(source, uuid=event_id, revision=revision) for event_id, revision in rows]
-    groups = apart([one for one in events if isinstance(one, Historical)])
+    groups = without_conflicts([one for one in events if isinstance(one, Historical)])
     found = [[(str(one.event_id), str(one.revision[3])) for one in group] for group in groups]
     assert found == [[rows[0], rows[3]], [rows[1]], [rows[2]]]

@@ -171,11 +171,11 @@ def drill(
             archive.place.write(name, text)
             if approved_by is not None and running is not None:
                 store.approve(running, source_id=archive.manifest.source_id, evidence=text, approved_by=approved_by)
-    _tell(output, evidence)
+    _report_drill(output, evidence)
     return ExitCode.DONE if evidence.outcome == "passed" else ExitCode.CHECK_FAILED
 
 
-def _tell(output: Output, evidence: RestoreDrillEvidence) -> None:
+def _report_drill(output: Output, evidence: RestoreDrillEvidence) -> None:
     archives = [(one.source_id, one.restored, one.differences) for one in evidence.archives]
     views = [(one.projection_name, one.projection_version, one.applied, one.comparison) for one in evidence.projections]
     blocks = [Table(("archive", "restored", "differences"), archives)]

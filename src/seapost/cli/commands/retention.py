@@ -202,8 +202,8 @@ def set_(
             actor=actor_name(actor),
         )
         decided = store.settings(connection)
-    said = f"events are kept for {keep_days} days, receipts for {receipt_days}"
-    Output(as_json=as_json).emit(decided._asdict(), said)
+    summary = f"events are kept for {keep_days} days, receipts for {receipt_days}"
+    Output(as_json=as_json).emit(decided._asdict(), summary)
     return ExitCode.DONE
 
 
@@ -310,8 +310,8 @@ def receipts(
     with _connected(consumer, dsn, config) as connection:
         while number := store.delete_receipts(connection, projection, version, limit=batch, actor=actor_name(actor)):
             total += number
-    said = f"deleted {total} receipts of {projection} {version}"
-    Output(as_json=as_json).emit({"projection": projection, "version": version, "deleted": total}, said)
+    summary = f"deleted {total} receipts of {projection} {version}"
+    Output(as_json=as_json).emit({"projection": projection, "version": version, "deleted": total}, summary)
     return ExitCode.DONE
 
 

@@ -190,7 +190,7 @@ def _report(output: Output, done: RoutePlan | DeliverySetDefinition, *, activati
     found, definition = (done, done.definition) if isinstance(done, RoutePlan) else (None, done)
     name = definition.delivery_set_version
     activated = activating and found is not None and found.active_version != name
-    lines = [_said(name, activated=activated, activating=activating)]
+    lines = [_summary(name, activated=activated, activating=activating)]
     if found is not None:
         lines += _setting_changes(found) if activating else []
         lines += [*_removals(found), *found.warnings, *_breaking(found, accepted=accepted)]
@@ -206,7 +206,7 @@ def _report(output: Output, done: RoutePlan | DeliverySetDefinition, *, activati
     )
 
 
-def _said(name: str, *, activated: bool, activating: bool) -> str:
+def _summary(name: str, *, activated: bool, activating: bool) -> str:
     """What `apply` did about the delivery set."""
     if activated:
         return f"activated delivery set {name}"

@@ -104,7 +104,7 @@ class Drill:
                 store.define(connection, candidate=candidate, source_release=RELEASE, actor=self._actor)
             archives = [self._restore(connection, archive) for archive in self._archives]
             projections = [self._build(connection, projection) for projection in self._projections]
-        is_good = all(one.differences == 0 for one in archives) and all(map(_is_right, projections))
+        is_good = all(one.differences == 0 for one in archives) and all(map(_matches_live, projections))
         return RestoreDrillEvidence(
             archives=archives,
             definitions=len(candidates),
@@ -177,7 +177,7 @@ class Drill:
         )
 
 
-def _is_right(projection: DrilledProjection) -> bool:
+def _matches_live(projection: DrilledProjection) -> bool:
     return projection.waiting == 0 and projection.comparison != "different"
 
 
@@ -187,7 +187,7 @@ def throw_away_server() -> Generator[str]:
 
     The directory's name has the process ID, so that the next drill can remove what a killed one left behind.
     """
-    _clear_away()
+    _remove_stale_servers()
     directory = Path(tempfile.mkdtemp(prefix=f"{FOLDER}{os.getpid()}-"))
     directory.chmod(0o755)  # when root starts the server, it runs as another user
     try:
@@ -197,7 +197,7 @@ def throw_away_server() -> Generator[str]:
         shutil.rmtree(directory, ignore_errors=True)
 
 
-def _clear_away() -> None:
+def _remove_stale_servers() -> None:
     """Stop the servers of drills whose process has ended, and remove their directories.
 
     The name alone is not reliable: the directory may be another user's, or its process in another PID namespace.

@@ -129,7 +129,7 @@ class Export:
     def _next(self) -> Sealed | None:
         """Write or resume one archive; None if there is nothing to write."""
         archive = self._begin()
-        if archive.file_count and not self._is_there(archive, self._root.inside(archive.source_id)):
+        if archive.file_count and not self._has_files(archive, self._root.inside(archive.source_id)):
             store.restart(
                 self._connection, archive_id=archive.archive_id, location=self._root.location, actor=self._actor
             )
@@ -171,7 +171,7 @@ class Export:
             actor=self._actor,
         )
 
-    def _is_there(self, archive: OpenArchive, place: Place) -> bool:
+    def _has_files(self, archive: OpenArchive, place: Place) -> bool:
         """Whether the registered files still exist at this run's location."""
         if archive.location != place.location:
             return False

@@ -48,7 +48,7 @@ def finish(
 ) -> Finished:
     """Verify a backfill that has processed all rows, and record its evidence."""
     passed, failed = _rows(reading, migration.migration_id, progress or (lambda _: None))
-    passed_gone, failed_gone = _gone(reading, migration.migration_id)
+    passed_gone, failed_gone = _verify_deleted(reading, migration.migration_id)
     failed += failed_gone
     # In this order, a write that began before the first query is seen by one of the two.
     writers = reading.table.writers(reading.connection)
@@ -70,7 +70,7 @@ def _rows(reading: Reading, migration_id: int, progress: Callable[[int], None]) 
     """Rebuild every envelope from its legacy row."""
     passed, failed = 0, list[str]()
     for rows in reading.batches(BATCH):
-        digests = {one.key: one.digest if isinstance(one, Historical) else b"" for one in reading.judged(rows)}
+        digests = {one.key: one.digest if isinstance(one, Historical) else b"" for one in reading.validated(rows)}
         right, wrong = store.compare(reading.connection, migration_id=migration_id, digests=digests)
         passed += right
         failed += wrong[: FAILURES_SHOWN - len(failed)]
@@ -78,7 +78,7 @@ def _rows(reading: Reading, migration_id: int, progress: Callable[[int], None]) 
     return passed, failed
 
 
-def _gone(reading: Reading, migration_id: int) -> tuple[int, list[str]]:
+def _verify_deleted(reading: Reading, migration_id: int) -> tuple[int, list[str]]:
     """Read the stored envelopes of rows that no longer exist."""
     passed, failed, after = 0, list[str](), ""
     while keys := reading.table.gone(reading.connection, migration_id=migration_id, after=after, limit=GONE_BATCH):

@@ -100,7 +100,7 @@ class _Refused(Exception):
         self.classification = classification
 
 
-def judge(source: LegacyOutbox, row: LegacyRow, definitions: Mapping[str, str]) -> Historical | Fault:
+def validate(source: LegacyOutbox, row: LegacyRow, definitions: Mapping[str, str]) -> Historical | Fault:
     """Build the envelope of a legacy row, or return why it is invalid.
 
     Args:

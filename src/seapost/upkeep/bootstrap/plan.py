@@ -50,7 +50,7 @@ class Plan:
     is_exact: bool
 
 
-class _Repetitions:
+class _Duplicates:
     """Finds duplicate IDs and revisions, as the database will."""
 
     def __init__(self) -> None:
@@ -82,11 +82,11 @@ def plan(reading: Reading, progress: Callable[[int], None] | None = None) -> Pla
     counts: Counter[str] = Counter()
     pairs: Counter[Pair] = Counter()
     examples: list[Fault] = []
-    repetitions = _Repetitions()
+    duplicates = _Duplicates()
     published = 0
     for rows in reading.batches(BATCH):
-        for one in reading.judged(rows):
-            kind = one.classification if isinstance(one, Fault) else repetitions.kind(one)
+        for one in reading.validated(rows):
+            kind = one.classification if isinstance(one, Fault) else duplicates.kind(one)
             counts[kind] += 1
             if one.event_type is not None and one.schema_version is not None:
                 pairs[one.event_type, one.schema_version] += 1
@@ -104,5 +104,5 @@ def plan(reading: Reading, progress: Callable[[int], None] | None = None) -> Pla
         pairs=dict(sorted(pairs.items())),
         definition=reading.definition(frozenset(pairs)),
         seconds=(time.monotonic() - started) * RUN_FACTOR,
-        is_exact=not repetitions.is_full,
+        is_exact=not duplicates.is_full,
     )

@@ -10,7 +10,7 @@ from seapost.model.errors import InvalidSetting
 from seapost.store import bootstrap as store
 from seapost.store.bootstrap import Migration
 from seapost.store.legacy import LegacyTable
-from seapost.upkeep.bootstrap.judgement import Fault, Historical, LegacyRow, judge, named
+from seapost.upkeep.bootstrap.judgement import Fault, Historical, LegacyRow, named, validate
 from seapost.upkeep.bootstrap.legacy import LegacyOutbox
 
 if TYPE_CHECKING:
@@ -60,9 +60,9 @@ class Reading:
         found = store.migrations(self.connection)
         return next((one for one in found if one.source_name == self.source.name), None)
 
-    def judged(self, rows: list[LegacyRow]) -> list[Historical | Fault]:
+    def validated(self, rows: list[LegacyRow]) -> list[Historical | Fault]:
         """Validate each row."""
-        return [judge(self.source, row, self._definitions) for row in rows]
+        return [validate(self.source, row, self._definitions) for row in rows]
 
     def batch(self, *, after: str | None, limit: int, without: int | None = None) -> list[LegacyRow]:
         """The next rows; see `LegacyTable.rows`."""

@@ -115,14 +115,14 @@ class TakeOver:
         """
         started = time.monotonic()
         expected = self._reading.table.left(self._connection, migration_id=self.migration.migration_id)
-        tell = progress or _silence
+        tell = progress or _no_progress
         after, is_whole_pass, found = self.migration.cursor_key, self.migration.cursor_key is None, 0
         while not self._stop.is_set():
-            last = self._again(after, lambda: tell(Progress(self._rows, expected, is_waiting=True)))
+            last = self._retry_batch(after, lambda: tell(Progress(self._rows, expected, is_waiting=True)))
             tell(Progress(self._rows, expected))
             if last is not None:
                 after, found = last, found + 1
-                self._slow_down(started)
+                self._throttle(started)
             elif is_whole_pass and not found:
                 break
             else:
@@ -153,7 +153,7 @@ class TakeOver:
             )
         return found
 
-    def _again(self, after: str | None, wait: Callable[[], None]) -> str | None:
+    def _retry_batch(self, after: str | None, wait: Callable[[], None]) -> str | None:
         """Process one batch, and retry it after an error that is not caused by a row's content."""
         attempt = 0
         while True:
@@ -174,9 +174,9 @@ class TakeOver:
         migration_id = self.migration.migration_id
         with self._connection.transaction():
             rows = self._reading.batch(after=after, limit=self._settings.batch, without=migration_id)
-            judged = self._reading.judged(rows)
-            faults = [one for one in judged if isinstance(one, Fault)]
-            for group in apart([one for one in judged if isinstance(one, Historical)]):
+            validated = self._reading.validated(rows)
+            faults = [one for one in validated if isinstance(one, Fault)]
+            for group in without_conflicts([one for one in validated if isinstance(one, Historical)]):
                 faults += self._take(group)
             self._check(len(faults))
             if faults:
@@ -209,7 +209,7 @@ class TakeOver:
         )
         return [conflict(one, Classification(refused[one.key])) for one in events if one.key in refused]
 
-    def _slow_down(self, started: float) -> None:
+    def _throttle(self, started: float) -> None:
         """Apply the rate limit."""
         if self._settings.rate is None:
             return
@@ -220,7 +220,7 @@ class TakeOver:
             _ = self._stop.wait(min(ahead, RATE_SLICE_SECONDS))
 
 
-def apart(events: Iterable[Historical]) -> list[list[Historical]]:
+def without_conflicts(events: Iterable[Historical]) -> list[list[Historical]]:
     """Split events into groups without duplicate IDs or revisions. Duplicates keep their order across groups."""
     groups: list[list[Historical]] = []
     following: dict[object, int] = {}  # for each ID or revision, the first group that may still take it
@@ -234,7 +234,7 @@ def apart(events: Iterable[Historical]) -> list[list[Historical]]:
     return groups
 
 
-def _silence(_: Progress) -> None:
+def _no_progress(_: Progress) -> None:
     """The default progress callback."""
 
 
