@@ -265,7 +265,7 @@ def test_a_rename_that_adds_the_new_name_first_is_reported(database, shop, plann
     assert planned(app("shop", new)) == {("destination", "billing", "invoicing")}
     [warning] = runtime.apply_routes(app("shop", new), database.dsn).warnings
     assert risk in warning
-    assert planned(app("shop", new, "search")) == set()
+    assert planned(app("shop", new)) == set()
 
 
 @pytest.mark.parametrize("consumer", ["billing", "invoicing"])
