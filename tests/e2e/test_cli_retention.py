@@ -1,4 +1,4 @@
-"""`seapost retention` as its user meets it: what it would do, what it does, and what it says when events must stay."""
+"""The output and exit codes of `seapost retention`."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.kit.kernel import Kernel
 
 @pytest.mark.req("F68", "F70", "F85", "RET-02")
 def test_from_the_decision_to_the_removal(database: TestDatabase, lean_kernel: Kernel, tmp_path: Path) -> None:
-    """The plan says what the run then does; a refusal has its own exit code and reason; a second run steps aside."""
+    """The plan matches the run. A run that is refused, skipped or stopped at its limit exits with 8."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     env = {"SEAPOST_DATABASE_DSN": database.dsn, "SEAPOST_DATABASE_ROLE": "seapost_keeper"}
 

@@ -36,7 +36,7 @@ def audited(kernel, action):
 
 
 def run(database, folder, *arguments):
-    """Run a command with only the keeper's rights."""
+    """Run a command with only the maintenance role's privileges."""
     env = {"SEAPOST_DATABASE_DSN": database.dsn, "SEAPOST_MAINTENANCE_DRILL_DSN": database.dsn}
     env |= {"SEAPOST_DATABASE_ROLE": "seapost_keeper", "SEAPOST_MAINTENANCE_ROLE": "seapost_keeper"}
     return seapost(*arguments, folder=folder, env=env | {"SEAPOST_MAINTENANCE_ARCHIVE_TO": str(folder / "old")})
@@ -145,7 +145,7 @@ async def test_runbook_for_a_lost_archive(database, lean_kernel, tmp_path):
 
 
 async def test_purged_events_of_a_lost_archive_are_reported(database, lean_kernel, tmp_path):
-    """They never pass for unknown or complete. The others are exported again, and all return with the files."""
+    """They are never reported as unknown or complete. The others are exported again, and all return with the files."""
     kernel, clock, root = lean_kernel, Clock(lean_kernel.connection), tmp_path / "old"
     gone, held = sent = old_events.delivered(kernel, clock, 2)
     hold = "select seapost.retention_hold_v1('event', null, null, null, %s, null, 'case', 'ada')"

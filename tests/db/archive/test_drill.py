@@ -1,4 +1,4 @@
-"""Archives come back, whole, in a database where nothing else is; only then may events go."""
+"""Events can be purged only after their archive has been restored into an empty database."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def _drill(kernel: Kernel, root: Path, target: TestDatabase) -> RestoreDrillEvid
 def test_a_drill_restores_everything_and_builds_the_same_view(
     database: TestDatabase, kernel: Kernel, tmp_path: Path, target: TestDatabase
 ) -> None:
-    """Every line is the same when it is read again, receipts included, and the baseline rests on this evidence."""
+    """Every line is identical when it is read again, receipts included, and the approval refers to this evidence."""
     sealed = _sealed(database, kernel, tmp_path)
     evidence = _drill(kernel, tmp_path, target)
     [archive], [view] = evidence.archives, evidence.projections
@@ -145,7 +145,7 @@ def test_no_role_can_put_facts_into_a_database_by_restoring(database: TestDataba
 def test_a_drill_that_is_killed_leaves_nothing_in_the_way(
     database: TestDatabase, kernel: Kernel, tmp_path: Path
 ) -> None:
-    """The next one starts with a fresh server, clears the old one away, and restores everything."""
+    """The next drill starts a new server, removes the old one, and restores everything."""
     _ = _sealed(database, kernel, tmp_path)
     command = [PROGRAM, "archive", "drill", str(tmp_path)]
     killed = subprocess.Popen(command, cwd=ROOT, stdout=subprocess.DEVNULL, env={**os.environ})

@@ -1,4 +1,4 @@
-"""What is finished and old goes into an archive, once, whatever interrupts it."""
+"""Each old, finished event is archived once, however the export is interrupted."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from tests.kit.tree import ROOT
 
 @pytest.fixture
 def small_files(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Make files of ten events, looked for seven at a time."""
+    """Write files of ten events, and scan seven at a time."""
     monkeypatch.setattr(export, "FILE_EVENTS", 10)
     monkeypatch.setattr(export, "SCAN", 7)
 
@@ -36,7 +36,7 @@ def small_files(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_finished_events_are_archived_byte_for_byte(
     database: TestDatabase, lean_kernel: Kernel, tmp_path: Path
 ) -> None:
-    """Every finished event stands in one sealed archive, which verifies without the database; the source stays."""
+    """Every finished event is in one sealed archive, which verifies without the database. Nothing is purged."""
     events = kit.finished(lean_kernel, 90)
     [sealed] = kit.export(database, tmp_path)
     assert kit.archived(lean_kernel) == events
@@ -52,7 +52,7 @@ def test_finished_events_are_archived_byte_for_byte(
 def test_what_is_unfinished_or_in_quarantine_is_left_for_a_later_archive(
     database: TestDatabase, lean_kernel: Kernel, tmp_path: Path
 ) -> None:
-    """One of two deliveries, a lease, a quarantine and a young event each keep their event out; then it follows."""
+    """An event is archived later if it is recent, or has a pending, leased or quarantined delivery."""
     half, leased = lean_kernel.append_new(builders.SHIPPED, 2)
     kit.deliver(lean_kernel, builders.BILLING)
     [refused] = lean_kernel.append_new()
@@ -117,7 +117,7 @@ for left in map(int, steps):
 def test_an_export_that_is_killed_anywhere_is_gone_on_with(
     database: TestDatabase, lean_kernel: Kernel, tmp_path: Path
 ) -> None:
-    """Before and after every write and every commit: nothing rests on it, and the end is one right archive."""
+    """A crash before or after any write or commit permits no purge, and the next run completes one valid archive."""
     seed = new_seed()
     events = kit.finished(lean_kernel, 60)
     steps = [*range(1, 12), *(random.Random(seed).randrange(3, 9) for _ in range(12))]
@@ -143,7 +143,7 @@ def test_an_export_that_is_killed_anywhere_is_gone_on_with(
 def test_an_unsealed_archive_whose_files_are_lost_is_written_again(
     database: TestDatabase, lean_kernel: Kernel, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, loss: str
 ) -> None:
-    """Its registered events stay in it, with those that follow, and none is lost or stands twice."""
+    """It keeps its registered events and takes later ones, and none is lost or duplicated."""
     events = kit.finished(lean_kernel, 40)
     first = tmp_path / "first"
     with monkeypatch.context() as patched:
@@ -202,7 +202,7 @@ def test_a_second_run_steps_aside(database: TestDatabase, lean_kernel: Kernel) -
 
 @pytest.mark.req("RET-05", "RET-09")
 def test_an_unfinished_event_cannot_be_registered(database: TestDatabase, lean_kernel: Kernel) -> None:
-    """The database does not take an exporter's word for it."""
+    """The database verifies what an exporter registers."""
     events = lean_kernel.append_new(count=1)
     with database.connect("keeper", autocommit=True) as connection:
         archive = store.begin(connection, kind="event", before=kit.border(), source_id="a", location="/x", actor="one")

@@ -1,4 +1,4 @@
-"""What rests on an archive is as fixed as the events that it holds."""
+"""The records of an archive are as immutable as its events."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ FACTS: dict[str, LiteralString] = {
 def test_a_sealed_archive_and_its_baseline_are_never_changed(
     database: TestDatabase, lean_kernel: Kernel, tmp_path: Path
 ) -> None:
-    """Not even the owner of the tables rewrites, shortens or forgets one; only the place where it lies may move."""
+    """Not even the owner of the tables can update or delete them; only the location can change."""
     _ = kit.finished(lean_kernel, 3)
     [sealed] = kit.export(database, tmp_path)
     archive_id = lean_kernel.value("select archive_id from seapost.archive where source_id = %s", sealed.source_id)

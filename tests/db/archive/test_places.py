@@ -1,4 +1,4 @@
-"""Archives are kept alike in a folder and in an object store, and an address never holds a credential."""
+"""Archives behave the same in a directory and in an object store, and no address contains credentials."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def _server(_path: Path) -> Place:
 def test_an_archive_is_written_and_verified_wherever_it_is_kept(
     database: TestDatabase, lean_kernel: Kernel, tmp_path: Path, make: Callable[[Path], Place]
 ) -> None:
-    """The same files, the same verdict, and a missing one is missed."""
+    """Both have the same files and verification result, and a missing file is detected."""
     _ = kit.finished(lean_kernel, 12)
     root = make(tmp_path)
     with database.connect("keeper", autocommit=True) as connection:

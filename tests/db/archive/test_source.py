@@ -1,4 +1,4 @@
-"""Events that have left the hot tables are still a part of the source: a projection is built from their archives."""
+"""A projection rebuild reads purged events from their archives."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def _rebuild(database: TestDatabase) -> RebuildReport:
 def test_a_projection_is_built_from_archives_and_hot_tables_together(
     database: TestDatabase, kernel: Kernel, tmp_path: Path
 ) -> None:
-    """Two archives whose events are gone, and what came later: every event is folded once, in its order."""
+    """With two archives of purged events and later live events, every event is applied once, in order."""
     envelopes = accounts.movements(11, 6, 90)
     late = accounts.moved("late", 2), accounts.moved("late", 1)  # the identifier of revision 2 is the lower one
     for part in (envelopes[:40], [*envelopes[40:70], *late]):
@@ -54,7 +54,7 @@ def test_a_projection_is_built_from_archives_and_hot_tables_together(
 def test_a_missing_or_wrong_archive_is_no_source(
     database: TestDatabase, kernel: Kernel, tmp_path: Path, loss: str
 ) -> None:
-    """The rebuild ends with an error; it never calls a view complete that lacks what an archive holds."""
+    """The rebuild fails, and never reports a projection as complete that lacks archived events."""
     kernel.append(*accounts.movements(2, 3, 20))
     kit.deliver_accounts(database, kernel)
     [sealed] = kit.export(database, tmp_path)

@@ -1,4 +1,4 @@
-"""A wrong, missing or unfinished archive never counts as complete, and the first fault is named with its place."""
+"""A wrong, missing or unfinished archive never counts as complete, and the first fault is named with its location."""
 
 from __future__ import annotations
 
@@ -118,7 +118,7 @@ def test_every_damage_is_found_and_named(
 def test_the_database_must_have_sealed_this_very_archive(
     database: TestDatabase, lean_kernel: Kernel, tmp_path: Path
 ) -> None:
-    """An archive that is right in itself is still compared with what was registered here."""
+    """An internally consistent archive is still compared with the database's record."""
     _ = kit.finished(lean_kernel, 5)
     [sealed] = kit.export(database, tmp_path)
     records = store.archives(lean_kernel.connection)
@@ -136,7 +136,7 @@ def test_the_database_must_have_sealed_this_very_archive(
 def test_a_manifest_that_says_something_else_is_not_sealed(
     database: TestDatabase, lean_kernel: Kernel, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, field: str
 ) -> None:
-    """The database compares each word of the manifest with what it registered, and refuses to call it complete."""
+    """The database compares each field of the manifest with what it registered, and refuses to seal a mismatch."""
     _ = kit.finished(lean_kernel, 5)
     seal = store.seal
 

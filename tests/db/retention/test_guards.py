@@ -1,4 +1,4 @@
-"""Nothing leaves a hot table but by the audited procedure, whatever partition it stands in (STO-02, SEC-05)."""
+"""Only an audited purge deletes events, in any partition (STO-02, SEC-05)."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ FACTS = {
 def test_partitions_that_retention_made_are_guarded_like_the_first(
     each_guard_database: TestDatabase, kernel: Kernel, clock: Clock
 ) -> None:
-    """An event that stayed, and one in a partition made ahead: no fact of either is changed or deleted by hand."""
+    """The rows of a retained event, and of one in a future partition, cannot be updated or deleted directly."""
     old = old_events.delivered(kernel, clock, 2)
     work = Retention(each_guard_database.connect("keeper", autocommit=True), actor="tester")
     work.extend()
@@ -47,7 +47,7 @@ def test_partitions_that_retention_made_are_guarded_like_the_first(
 
 @pytest.mark.req("SEC-05")
 def test_only_the_keeper_lets_anything_leave(lean_kernel: Kernel) -> None:
-    """No other role of a running system opens, carries out or ends a removal, nor deletes a receipt."""
+    """No other runtime role can start, run or finish a purge, or delete a receipt."""
     steps = (
         "select seapost.retention_begin_v1('event', 'x')",
         "select seapost.retention_examine_v1(1, 1)",

@@ -1,4 +1,4 @@
-"""A legal hold keeps exactly what it names, for as long as it binds (RET-08)."""
+"""A legal hold retains exactly the events in its scope, while it is active (RET-08)."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.kit.kernel import Kernel, refused
 
 
 def _held(scope: str, event_id: UUID) -> Held:
-    """A hold of this scope on a placed order whose aggregate bears the event's name."""
+    """A hold of this scope on a placed order whose aggregate ID is the event's ID."""
     return {
         "everything": Held(),
         "event_type": Held(event_type=PLACED),
@@ -28,7 +28,7 @@ def _held(scope: str, event_id: UUID) -> Held:
 
 
 def _staying(kernel: Kernel) -> set[UUID]:
-    """The events that a removal would leave here because of a hold."""
+    """The events that a purge would retain because of a hold."""
     found = plan(kernel.connection, store.status(kernel.connection)[0])
     assert found is not None
     assert set(found.stay_counts) <= {"legal_hold"}
@@ -40,7 +40,7 @@ def _staying(kernel: Kernel) -> set[UUID]:
 def test_a_hold_keeps_what_it_names_until_it_is_released_or_ends(
     database: TestDatabase, lean_kernel: Kernel, scope: str
 ) -> None:
-    """Not less and not more; afterwards the same events leave, and the audit knows who let them."""
+    """After its release the same events are purged, and the audit log names the operator."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     old = old_events.delivered(kernel, clock, 2)
     old += old_events.envelopes(clock.now, 1, SHIPPED)
@@ -72,7 +72,7 @@ def test_a_hold_keeps_what_it_names_until_it_is_released_or_ends(
 
 @pytest.mark.req("RET-08")
 def test_a_hold_is_released_once_and_never_altered(lean_kernel: Kernel) -> None:
-    """Not even the owner shortens a hold, changes what it names, or makes it disappear."""
+    """Not even the owner can shorten a hold, change its scope, or delete it."""
     hold_id = store.hold(lean_kernel.connection, Held(event_type=PLACED), until=None, reason="case 7", actor="ann")
     for statement in (
         "update seapost.legal_hold set event_type = 'other@1'",

@@ -148,7 +148,7 @@ def test_every_listed_producer_is_asked(site):
 
 
 async def test_a_replay_that_starts_during_a_pass_stops_the_horizon(site, monkeypatch):
-    """The outbox has the last word, under the lock of redelivery batches."""
+    """The outbox checks again, under the lock of redelivery batches."""
     site.deliver()
     site.wait(46)
     jobs, expirable = await Jobs.open(site.database), horizons.expirable

@@ -1,4 +1,4 @@
-"""Partitions ahead are made without anybody noticing, and no append ever fails for want of one (F71)."""
+"""Creating future partitions does not disturb other work, and no append fails for lack of one (F71)."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ TABLES = (
 
 
 def extend(database: TestDatabase) -> None:
-    """Make what is to lie ready, as the keeper."""
+    """Create the future partitions, as the maintenance role."""
     Retention(database.connect("keeper", autocommit=True), actor="tester").extend()
 
 
 def borders(kernel: Kernel, table: str = "event") -> list[UUID | None]:
-    """Where the partitions of a table begin."""
+    """The lower bounds of a table's partitions."""
     return [low for (low,) in kernel.rows("select low from seapost.retention_partitions(%s)", table)]
 
 
@@ -39,7 +39,7 @@ def borders(kernel: Kernel, table: str = "event") -> list[UUID | None]:
 def test_partitions_lie_ready_and_appends_need_none(
     each_guard_database: TestDatabase, kernel: Kernel, clock: Clock
 ) -> None:
-    """All tables get the same borders ahead; when nobody makes more for years, events still have a place."""
+    """All tables get the same bounds. Appends still succeed after years without new partitions."""
     extend(each_guard_database)
     assert len(borders(kernel)) == 3
     assert {tuple(borders(kernel, table)) for table in TABLES} == {tuple(borders(kernel))}
@@ -58,7 +58,7 @@ def test_partitions_lie_ready_and_appends_need_none(
 def test_events_from_the_future_move_to_their_partition(
     each_guard_database: TestDatabase, kernel: Kernel, clock: Clock
 ) -> None:
-    """A producer whose clock is a year ahead stops no partition: its event is taken along, with its facts."""
+    """An event whose ID is a year ahead does not block a split; it moves with its history."""
     [early] = old_events.envelopes(clock.now + timedelta(days=365), 1)
     kernel.append(early)
     old_events.settle(kernel)
@@ -73,7 +73,7 @@ MARKS = "select count(*) from pg_constraint where conname ~ '^ends_'"
 
 
 def test_a_big_partition_is_read_before_it_is_split(lean_kernel: Kernel) -> None:
-    """What is too big to be read under a lock is proven to end at the border first; the proof leaves no trace."""
+    """A partition too large to scan under a lock first gets a validated check constraint, which is then dropped."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     _ = old_events.delivered(kernel, clock, 5)
     kernel.run(SMALL)
@@ -87,7 +87,7 @@ def test_a_big_partition_is_read_before_it_is_split(lean_kernel: Kernel) -> None
 
 @pytest.mark.req("F71")
 def test_a_split_that_was_given_up_closes_no_door(database: TestDatabase, lean_kernel: Kernel) -> None:
-    """A split that stopped after its first step is undone by the next run, whenever it is, and events have a place."""
+    """The next run undoes a split that stopped after its first step, however much later, and appends succeed."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     _ = old_events.delivered(kernel, clock, 5)
     kernel.run(SMALL)
@@ -116,7 +116,7 @@ def test_what_cannot_be_split_is_said(strict_database: TestDatabase, strict_kern
 
 @pytest.mark.req("F68")
 def test_nobody_waits_for_the_disk_while_partitions_are_exchanged(database: TestDatabase) -> None:
-    """The transaction that holds all tables commits without a flush of its own, and only this one does."""
+    """The transaction that locks all tables commits asynchronously, and no other does."""
     connection = database.connect()
     connection.execute("set synchronous_commit = on")
     connection.commit()

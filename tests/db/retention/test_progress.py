@@ -1,4 +1,4 @@
-"""A removal is many small steps that are kept, and how far it is behind can be seen from outside (F68, F71)."""
+"""A purge commits its progress in small steps, and its lag can be monitored (F68, F71)."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ BUSY = RetentionSettings(patience_seconds=0, wait_milliseconds=50)
 
 @pytest.mark.req("F68")
 def test_the_examination_goes_on_where_another_one_stopped(database: TestDatabase, lean_kernel: Kernel) -> None:
-    """Each step looks at one page in a transaction of its own; the next runner never begins at the start."""
+    """Each step scans one page in its own transaction, and the next run resumes after it."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     old = old_events.delivered(kernel, clock, 10)
     old_events.split(kernel)
@@ -43,7 +43,7 @@ def test_the_examination_goes_on_where_another_one_stopped(database: TestDatabas
 
 @pytest.mark.req("F68", "F71")
 async def test_what_is_behind_is_exported_until_it_has_left(database: TestDatabase, lean_kernel: Kernel) -> None:
-    """A run that is allowed too little does not look like one that has finished: events, hours, partitions ahead."""
+    """After a limited run, the status shows the overdue events and hours, and the future partitions."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     for _ in range(3):
         old = old_events.delivered(kernel, clock, 40)
@@ -79,9 +79,9 @@ async def test_what_is_behind_is_exported_until_it_has_left(database: TestDataba
 def test_neither_a_reader_nor_a_refused_removal_costs_an_append_its_partition(
     database: TestDatabase, lean_kernel: Kernel
 ) -> None:
-    """Beside a long select new partitions wait and appends do not; events that must stay stop no new partition."""
+    """A long query delays new partitions but not appends. Retained events do not block new partitions."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
-    _ = old_events.delivered(kernel, clock, 3)  # in no archive, so they never leave
+    _ = old_events.delivered(kernel, clock, 3)  # in no archive, so they are never purged
     work = Retention(database.connect("keeper", autocommit=True), actor="tester", settings=BUSY)
     reader = database.connect()
     reader.execute("select count(*) from seapost.event")

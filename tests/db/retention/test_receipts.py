@@ -1,4 +1,4 @@
-"""Receipts leave last, and only those of a projection version that is retired for good (RET-10, RET-11, AMB-42)."""
+"""A projection's receipts are deleted only after its retirement and their events' purge (RET-10, RET-11, AMB-42)."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ HALF_A_YEAR = timedelta(days=181)
 
 
 def key(version: str) -> str:
-    """The name under which a version's receipts stand."""
+    """The consumer key of a version's receipts."""
     return f"search@{VIEW}@{version}"
 
 
 def register(kernel: Kernel, version: str) -> None:
-    """Make a version known that folds placed orders; the first one is active at once."""
+    """Register a version that applies placed orders; the first one is active at once."""
     kernel.run(
         "select seapost.projection_register_v2(%s, %s, %s, '{1}', '{}', '{}', %s, 'tester')",
         VIEW,
@@ -60,7 +60,7 @@ def retire(kernel: Kernel, clock: Clock, version: str) -> None:
 
 
 def delete(kernel: Kernel, name: str = VIEW, version: str = "2") -> int:
-    """Delete some receipts, as the keeper."""
+    """Delete some receipts, as the maintenance role."""
     kernel.run("set role seapost_keeper")
     try:
         return store.delete_receipts(kernel.connection, name, version, limit=2, actor="tester")
@@ -69,7 +69,7 @@ def delete(kernel: Kernel, name: str = VIEW, version: str = "2") -> int:
 
 
 def refusal(kernel: Kernel, name: str = VIEW, version: str = "2") -> str:
-    """Why the receipts stay; all of them do."""
+    """Why the deletion is refused; no receipt is deleted."""
     before = kernel.count("inbox_receipt")
     with pytest.raises(ReceiptsStay) as caught:
         _ = delete(kernel, name, version)
@@ -78,13 +78,13 @@ def refusal(kernel: Kernel, name: str = VIEW, version: str = "2") -> str:
 
 
 def remove(database: TestDatabase) -> Removal | None:
-    """Let the oldest partition leave."""
+    """Purge the oldest partition."""
     return Retention(database.connect("keeper", autocommit=True), actor="tester").remove("event")
 
 
 @pytest.mark.req("RET-09", "NEG-49", "F70")
 def test_a_rebuild_that_lacks_events_keeps_them(database: TestDatabase, lean_kernel: Kernel) -> None:
-    """Events that a version under construction has not folded stay, though archived; when it has, they leave."""
+    """Archived events are retained until a building version has applied them."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     old = old_events.delivered(kernel, clock, 4)
     old_events.split(kernel)
@@ -94,7 +94,7 @@ def test_a_rebuild_that_lacks_events_keeps_them(database: TestDatabase, lean_ker
     clock.advance(old_events.OLD.total_seconds())
     run_id = kernel.value("select seapost.retention_begin_v1('event', 'tester')")
     assert kernel.value("select seapost.retention_examine_v1(%s::int, 100)", run_id) == "examined"
-    register(kernel, "2")  # a moment before the exchange
+    register(kernel, "2")  # just before the partition swap
     with pytest.raises(EventsStay, match="every event must be retained: not_projected 4"):
         _ = remove(database)
     fold(kernel, "2", old)
@@ -105,7 +105,7 @@ def test_a_rebuild_that_lacks_events_keeps_them(database: TestDatabase, lean_ker
 
 @pytest.mark.req("RET-10", "TST-41", "TST-42", "AMB-42")
 def test_receipts_of_living_versions_and_of_consumers_stay(lean_kernel: Kernel) -> None:
-    """Neither an active nor a building version loses a receipt, nor a consumer that is no projection, ever."""
+    """The receipts of an active or building version, or of a consumer that is not a projection, are refused."""
     register(lean_kernel, "1")
     register(lean_kernel, "2")
     fold(lean_kernel, "1", [builders.envelope()])
@@ -119,7 +119,7 @@ def test_receipts_of_living_versions_and_of_consumers_stay(lean_kernel: Kernel) 
 
 @pytest.mark.req("RET-10", "RET-11", "TST-39", "TST-40", "SEC-05")
 def test_receipts_of_a_retired_version_follow_their_events(database: TestDatabase, lean_kernel: Kernel) -> None:
-    """The source leaves first; then receipts of what has left may go, and those of what is still here stay."""
+    """Receipts of purged events can be deleted, and those of stored events cannot."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     old = old_events.delivered(kernel, clock, 7)
     old_events.split(kernel)
@@ -181,7 +181,7 @@ REFERENCES: dict[str, LiteralString] = {
 
 @pytest.mark.req("RET-10", "RET-11", "F70")
 def test_whatever_refers_to_a_retired_version_keeps_its_receipts(database: TestDatabase, lean_kernel: Kernel) -> None:
-    """Each reference alone is enough, and so is a hold on an event that has left; without them the receipts go."""
+    """Any one reference keeps the receipts, and so does a hold on a purged event. Without them they are deleted."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     old = old_events.delivered(kernel, clock, 2)
     old_events.split(kernel)
@@ -208,7 +208,7 @@ def test_whatever_refers_to_a_retired_version_keeps_its_receipts(database: TestD
 
 @pytest.mark.req("RET-11", "SEC-05")
 def test_a_receipt_leaves_by_the_procedure_only(lean_kernel: Kernel) -> None:
-    """Not even the owner deletes a receipt; a release of another transaction opens nothing."""
+    """Not even the owner can delete a receipt, also after another transaction has recorded a release."""
     register(lean_kernel, "1")
     fold(lean_kernel, "1", [builders.envelope()])
     lean_kernel.run("insert into seapost.receipt_release values ('view@1', '3')")
@@ -219,7 +219,7 @@ def test_a_receipt_leaves_by_the_procedure_only(lean_kernel: Kernel) -> None:
 
 @pytest.mark.req("RET-02", "TST-42", "F31")
 def test_receipts_outlive_the_last_possible_delivery(lean_kernel: Kernel) -> None:
-    """A decision under which receipts would leave before their events is refused."""
+    """A policy that would delete receipts before their events is refused."""
     with pytest.raises(ReceiptsTooShort, match=r"p_receipt_days \(90\) must exceed p_keep_days \(90\)"):
         store.set_(
             lean_kernel.connection, partition_days=7, ahead_count=2, keep_days=90, receipt_days=90, actor="governance"

@@ -1,4 +1,4 @@
-"""Old partitions leave with every proof, by the runner that operators start; what is needed stays, with its reason."""
+"""`Retention` purges expired partitions, and retains the events that are still needed, each with its reason."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ KINDS = (
 
 
 def retention(database: TestDatabase, **settings: float) -> Retention:
-    """A runner in a session of its own, with no more rights than it needs."""
+    """A `Retention` on its own connection, with only the privileges that it needs."""
     given = RetentionSettings(**{"page": 7, "patience_seconds": 20.0, "wait_milliseconds": 200, **settings})  # pyright: ignore[reportArgumentType]
     return Retention(database.connect("keeper", autocommit=True), actor="tester", settings=given)
 
 
 def removed(database: TestDatabase, source_kind: str = "event") -> Removal:
-    """The removal of the oldest partition."""
+    """Purge the oldest partition."""
     found = retention(database).remove(source_kind)
     assert found is not None
     return found
@@ -45,7 +45,7 @@ def removed(database: TestDatabase, source_kind: str = "event") -> Removal:
 def test_archived_events_leave_with_all_their_facts(
     each_guard_database: TestDatabase, kernel: Kernel, clock: Clock
 ) -> None:
-    """No hot table holds anything of them; they are a part of the source still, and the audit names the removal."""
+    """No live table has rows for them. They still belong to the source, and the audit log records the purge."""
     old = old_events.delivered(kernel, clock, 20)
     retention(each_guard_database).extend()
     clock.advance(old_events.OLD.total_seconds())
@@ -67,7 +67,7 @@ def test_archived_events_leave_with_all_their_facts(
 
 @pytest.mark.req("TST-09", "TST-10", "REF-55")
 def test_an_event_that_left_is_recognised(each_guard_database: TestDatabase, kernel: Kernel, clock: Clock) -> None:
-    """The same bytes again are a replay and change nothing; other bytes under its identifier are refused as ever."""
+    """Appending the same bytes again changes nothing; other bytes with the same ID are refused."""
     old = old_events.delivered(kernel, clock, 4)
     old_events.split(kernel)
     _ = old_events.archive(kernel, old)
@@ -80,14 +80,14 @@ def test_an_event_that_left_is_recognised(each_guard_database: TestDatabase, ker
     other["payload"] = {"total": "0.01"}
     with refused("SP002", "already stored with different content"):
         kernel.append(builders.canonical(other))
-    late = old_events.envelopes(clock.start, 2)  # new events with old identifiers still have a place
+    late = old_events.envelopes(clock.start, 2)  # new events with old IDs can still be appended
     assert kernel.append(*late) == 2
     old_events.settle(kernel)
 
 
 @pytest.mark.req("TST-10")
 def test_a_revision_that_left_is_still_taken(strict_database: TestDatabase, strict_kernel: Kernel) -> None:
-    """At guard level strict no other event takes the revision of an event that has left."""
+    """At guard level strict, no other event can take the revision of a purged event."""
     kernel, clock = strict_kernel, Clock(strict_kernel.connection)
     old = old_events.delivered(kernel, clock, 1)
     old_events.split(kernel)
@@ -129,7 +129,7 @@ def test_old_is_not_deletable(each_guard_database: TestDatabase, kernel: Kernel,
     found = removed(each_guard_database)
     assert {str(event_id): reason for event_id, reason in found.examples} == names
     assert (found.left, kernel.count("event")) == (5, 5)
-    old_events.settle(kernel)  # what stayed goes on as if nothing had happened
+    old_events.settle(kernel)  # retained events are delivered normally
     _ = kernel.recover()
     clock.advance(1)
     old_events.settle(kernel)
@@ -138,7 +138,7 @@ def test_old_is_not_deletable(each_guard_database: TestDatabase, kernel: Kernel,
 def test_the_plan_says_the_same_and_changes_nothing(
     each_guard_database: TestDatabase, kernel: Kernel, clock: Clock
 ) -> None:
-    """The plan counts what a removal would, from a session that cannot write."""
+    """The plan has the same counts as the purge, and works in a read-only session."""
     old = old_events.delivered(kernel, clock, 9)
     old_events.split(kernel)
     _ = old_events.archive(kernel, old[:6])
@@ -156,7 +156,7 @@ def test_the_plan_says_the_same_and_changes_nothing(
 
 @pytest.mark.req("F68")
 def test_a_second_runner_steps_aside(database: TestDatabase) -> None:
-    """Only one session runs retention; its place is free when it ends."""
+    """Only one session runs retention; its lock is released when it ends."""
     first = database.connect("keeper", autocommit=True)
     assert Retention(first, actor="a").lead()
     assert not retention(database).lead()
@@ -165,7 +165,7 @@ def test_a_second_runner_steps_aside(database: TestDatabase) -> None:
 
 
 def test_an_open_reader_postpones_the_removal_and_stops_nobody(database: TestDatabase, lean_kernel: Kernel) -> None:
-    """Beside a transaction that has read events, the removal gives up without queueing and says who it was."""
+    """If an open transaction has read events, the purge fails without queueing for the lock, and names it."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     old = old_events.delivered(kernel, clock, 3)
     old_events.split(kernel)
@@ -181,7 +181,7 @@ def test_an_open_reader_postpones_the_removal_and_stops_nobody(database: TestDat
 
 
 def refusal(database: TestDatabase) -> str:
-    """Why the removal is refused."""
+    """Why the purge is refused."""
     with pytest.raises(EventsStay) as caught:
         _ = retention(database).remove("event")
     return str(caught.value)
@@ -191,7 +191,7 @@ def refusal(database: TestDatabase) -> str:
 def test_neither_snapshot_nor_projection_takes_the_place_of_an_archive(
     database: TestDatabase, lean_kernel: Kernel
 ) -> None:
-    """Without an archive nothing leaves, whatever else is proven about the events; no archive can hold a state."""
+    """Nothing is purged without an archive of the events. Neither a proof nor a projection's state replaces it."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     _ = old_events.delivered(kernel, clock, 3)
     old_events.split(kernel)
@@ -204,7 +204,7 @@ def test_neither_snapshot_nor_projection_takes_the_place_of_an_archive(
 
 @pytest.mark.req("TST-38", "RET-05", "RET-07")
 def test_a_wrong_or_unproven_archive_lets_nothing_go(database: TestDatabase, lean_kernel: Kernel) -> None:
-    """An archive that is open, whose baseline is of another manifest, or that holds other bytes is as good as none."""
+    """An archive does not count if it is unsealed, was approved with another manifest, or has other bytes."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     old = old_events.delivered(kernel, clock, 3)
     old_events.split(kernel)
@@ -220,7 +220,7 @@ def test_a_wrong_or_unproven_archive_lets_nothing_go(database: TestDatabase, lea
 
 @pytest.mark.req("NEG-49", "RET-09")
 def test_a_hold_that_comes_meanwhile_is_kept(database: TestDatabase, lean_kernel: Kernel) -> None:
-    """A hold placed after the examination and before the exchange makes the removal look again."""
+    """A hold placed between the scan and the partition swap makes the purge scan again."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     old = old_events.delivered(kernel, clock, 5)
     old_events.split(kernel)
@@ -236,7 +236,7 @@ def test_a_hold_that_comes_meanwhile_is_kept(database: TestDatabase, lean_kernel
 
 @pytest.mark.req("F68", "RET-08")
 def test_a_hold_does_not_keep_later_partitions(database: TestDatabase, lean_kernel: Kernel) -> None:
-    """A partition in which everything is held stays whole, and the next one leaves all the same."""
+    """A partition whose events are all on hold does not block the purge of the next one."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     [held] = old_events.delivered(kernel, clock, 1)
     old_events.split(kernel)
@@ -253,7 +253,7 @@ def test_a_hold_does_not_keep_later_partitions(database: TestDatabase, lean_kern
 
 @pytest.mark.req("NEG-49")
 def test_what_moves_meanwhile_is_taken_along(each_guard_database: TestDatabase, kernel: Kernel, clock: Clock) -> None:
-    """An event appended, and one settled, after the examination keep all their facts through the exchange."""
+    """An event that is appended or settled after the scan keeps all its rows through the partition swap."""
     old = old_events.delivered(kernel, clock, 5)
     [waiting] = old_events.envelopes(clock.now, 1)
     kernel.append(waiting)
@@ -272,7 +272,7 @@ def test_what_moves_meanwhile_is_taken_along(each_guard_database: TestDatabase, 
 
 
 def test_more_than_a_few_that_stay_are_too_many(database: TestDatabase, lean_kernel: Kernel) -> None:
-    """Above the limit the removal is refused with the counts, and can be tried again when there are fewer."""
+    """Above the limit the purge is refused with the counts, and can be retried when there are fewer."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     old = old_events.delivered(kernel, clock, 9)
     old_events.split(kernel)
@@ -287,7 +287,7 @@ def test_more_than_a_few_that_stay_are_too_many(database: TestDatabase, lean_ker
 
 
 def test_the_record_of_a_removal_is_kept(database: TestDatabase, lean_kernel: Kernel) -> None:
-    """Nobody changes or deletes what a removal has written about itself."""
+    """No role can update or delete the record of a purge."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     old = old_events.delivered(kernel, clock, 1)
     old_events.split(kernel)
