@@ -1,4 +1,4 @@
-"""The process that carries the events of one database to the owners that consume them."""
+"""The process that delivers the events of one database's outbox to their consumers."""
 
 from __future__ import annotations
 
@@ -10,13 +10,11 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from oceanway.cli.composition import events_of, receipts
-from oceanway.cli.health import READY_SECONDS_MAX
 from oceanway.cli.monitoring import exported
 from oceanway.installation.keys import load_signer
 from oceanway.installation.layout import DESTINATIONS, DISPATCHED, Kind, process_of
-from seapost.database import open_pool
-from seapost.dispatcher import Destination, DestinationSettings, Dispatcher, DispatcherSettings, pool_size
-from seapost.runtime.monitor import outbox_sampler
+from seapost.dispatcher import Destination, DestinationSettings, Dispatcher
+from seapost.runtime import assemble_dispatcher
 from seapost.runtime.signals import stop_orders
 from seapost.telemetry import metrics
 from seapost.transport import AddressPolicy, HttpLimits, HttpTransport
@@ -28,7 +26,7 @@ if TYPE_CHECKING:
 
 
 async def run(settings: Settings, database: Database, *, metrics_port: int | None = None) -> dict[str, object]:
-    """Dispatch until told to stop; the report."""
+    """Dispatch until SIGTERM or SIGINT, and return the report."""
     process = process_of(Kind.DISPATCH, database.value)
     names = DISPATCHED[database]
     report: dict[str, object] = {"workload": process.workload, "destinations": list(names), "drained": True}
@@ -45,53 +43,38 @@ async def run(settings: Settings, database: Database, *, metrics_port: int | Non
 async def _dispatch(
     settings: Settings, process: Process, port: int | None, passed_to: Callable[[Callable[[], None]], None]
 ) -> bool:
-    loop = asyncio.get_running_loop()
-    async with dispatcher(settings, process.database) as running:
-
-        async def obstacles() -> list[str]:
-            return running.obstacles()
-
-        def from_thread() -> list[str]:
-            try:
-                return asyncio.run_coroutine_threadsafe(obstacles(), loop).result(READY_SECONDS_MAX)
-            except TimeoutError:
-                return ["the event loop does not answer"]
-
-        with exported(settings, process, port, running.progress, from_thread):
-            gc.freeze()  # what is loaded stays to the end, so that no look through it stops the process
+    async with dispatcher(settings, process.database) as (running, obstacles):
+        with exported(settings, process, port, running.progress, obstacles):
+            gc.freeze()  # full collections would otherwise pause the process to scan the loaded code
             passed_to(running.stop)
             await running.run()
     return running.is_drained
 
 
 @asynccontextmanager
-async def dispatcher(settings: Settings, database: Database) -> AsyncGenerator[Dispatcher]:
-    """The dispatcher of a database with its connections open, ready to `run`; it takes no signals and no port."""
-    process, names = process_of(Kind.DISPATCH, database.value), DISPATCHED[database]
+async def dispatcher(
+    settings: Settings, database: Database
+) -> AsyncGenerator[tuple[Dispatcher, Callable[[], list[str]]]]:
+    """Open a database's dispatcher and its readiness check. Installs no signal handler and opens no port."""
+    process = process_of(Kind.DISPATCH, database.value)
     signer = load_signer(settings.trust.folder, process.workload, issuer=settings.trust.issuer)
-    known = receipts()
-    chosen = [_destination_settings(settings, name) for name in names]
-    own = DispatcherSettings()
-    dsn = settings.process_dsn(process)
+    metrics.worker(process.workload, region=settings.monitor.region)
     async with AsyncExitStack() as stack:
-        pool = await stack.enter_async_context(
-            open_pool(
-                dsn,
-                part=f"dispatch-{process.subject}",
-                size_max=pool_size(chosen) + 1,
-                role_timeouts=own.role_timeouts,
-                program="oceanway",
-                pin_search_path=True,
-            )
-        )
         destinations = [
             Destination(one, await stack.enter_async_context(_transport(settings, signer, one.name, one.lanes)))
-            for one in chosen
+            for one in (_destination_settings(settings, name) for name in DISPATCHED[database])
         ]
-        metrics.worker(process.workload, region=settings.monitor.region)
-        written = {event.event_type for event in events_of(database)}
-        async with outbox_sampler(pool, names, every_seconds=settings.monitor.interval_seconds, event_types=written):
-            yield Dispatcher(pool, destinations, listen_dsn=dsn, settings=own, receipts=known)
+        yield await stack.enter_async_context(
+            assemble_dispatcher(
+                settings.process_dsn(process),
+                destinations,
+                receipts=receipts(),
+                sample_seconds=settings.monitor.interval_seconds,
+                event_types={event.event_type for event in events_of(database)},
+                program="oceanway",
+                part=f"dispatch-{process.subject}",
+            )
+        )
 
 
 def _destination_settings(settings: Settings, name: str) -> DestinationSettings:
@@ -110,7 +93,7 @@ def _destination_settings(settings: Settings, name: str) -> DestinationSettings:
 
 
 def _transport(settings: Settings, signer: TokenSigner, destination: str, lanes: int) -> HttpTransport:
-    """The way to the owner of a destination; the operator's own addresses may be private ones."""
+    """The transport to a destination's service. Its configured address may be a private one."""
     url = settings.address(DESTINATIONS[destination])
     return HttpTransport(
         url,

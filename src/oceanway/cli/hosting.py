@@ -31,6 +31,7 @@ from oceanway.works.loop import Pace, WorkLoop, run_loops
 from seapost.database import SyncPool, open_sync_pool
 from seapost.dispatcher import Dispatcher
 from seapost.inbox import Receiving
+from seapost.runtime import Drain
 from seapost.runtime.http import HttpServer
 from seapost.runtime.signals import stop_orders
 
@@ -67,11 +68,11 @@ async def run(
         Whether the pipeline finished its running deliveries.
     """
     stopped, pipeline = asyncio.Event(), _Pipeline()
+    drain = Drain(pipeline.receivings)
 
     def stop_all() -> None:
         stopped.set()
-        for receiving in pipeline.receivings:
-            receiving.stop()
+        drain.start()
 
     with stop_orders() as orders:
         orders.passed_to(stop_all)
@@ -90,7 +91,7 @@ async def run(
             gc.freeze()  # full collections would otherwise pause every part to scan the loaded code
             ready()
             await stopped.wait()
-    return all(one.is_drained for one in pipeline.dispatchers) and not any(one.abandoned for one in pipeline.receivings)
+    return all(one.is_drained for one in pipeline.dispatchers) and drain.is_complete
 
 
 async def _start_pipeline(
@@ -105,7 +106,7 @@ async def _start_pipeline(
         pipeline.receivings += app.receivings
         await stack.enter_async_context(HttpServer(app, drain_seconds=settings.serve.drain_seconds).running(listener))
     for database in Database:
-        dispatcher = await stack.enter_async_context(dispatching.dispatcher(settings, database))
+        dispatcher, _ = await stack.enter_async_context(dispatching.dispatcher(settings, database))
         pipeline.dispatchers.append(dispatcher)
         await stack.enter_async_context(_background(dispatcher.run(), dispatcher.stop, stopped))
     return [loop for name in (*WORKS, working.EXPIRY) for loop in stack.enter_context(working.loops(settings, name))]

@@ -27,6 +27,7 @@ from oceanway.reads.server import Serving
 from seapost.database import AsyncPool, SyncPool, open_pool, open_sync_pool
 from seapost.errors import InvalidSetting
 from seapost.inbox import Receiving, needs_sync_pool
+from seapost.runtime import Drain
 from seapost.runtime.http import HttpServer, listen
 from seapost.runtime.signals import StopOrders, stop_orders
 from seapost.telemetry import Gauges, Sampler, metrics
@@ -87,18 +88,18 @@ async def _serve(settings: Settings, process: Process, wait_seconds: float, orde
     finally:
         waiting.set()
     async with application(settings, process.subject) as served:
+        drain = Drain(served.receivings)
         with _listening(settings.address(process.subject)) as listening:
             server = HttpServer(served, drain_seconds=settings.serve.drain_seconds)
 
             def stop() -> None:
                 server.stop()
-                for receiving in served.receivings:
-                    receiving.stop()
+                drain.start()
 
             orders.passed_to(stop)
             gc.freeze()  # full collections would otherwise pause the process to scan the loaded code
             await server.serve(sockets=[listening])
-    return not any(receiving.abandoned for receiving in served.receivings)
+    return drain.is_complete
 
 
 @asynccontextmanager

@@ -1,6 +1,8 @@
 from .consuming import Consumer
 from .databases import connect, database_url
 from .deploy import apply_routes, apply_routes_async, migrate
+from .dispatching import assemble_dispatcher
+from .draining import Drain
 from .logs import configure_logging
 from .maintenance import MaintenanceReport, maintain, maintaining
 from .operator.audit import audit_findings
@@ -41,6 +43,7 @@ __all__ = [
     "Consumer",
     "DeliveryDetails",
     "Diagnosis",
+    "Drain",
     "Endpoint",
     "EventDetails",
     "EventFilter",
@@ -72,6 +75,7 @@ __all__ = [
     "WorkerRecord",
     "apply_routes",
     "apply_routes_async",
+    "assemble_dispatcher",
     "audit_findings",
     "configure_logging",
     "connect",

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import gc
-from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Collection, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, replace
 
 from seapost.contracts.receipt_registry import ReceiptRegistry, merged_receipts
 from seapost.database.pool import open_pool
+from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.dispatcher import Dispatcher
-from seapost.dispatcher.settings import pool_size
+from seapost.dispatcher.settings import DispatcherSettings, pool_size
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving
 from seapost.runtime.assembly import (
@@ -22,7 +23,7 @@ from seapost.runtime.assembly import (
 )
 from seapost.runtime.cli.exit_codes import ABANDONED, ExitCode
 from seapost.runtime.databases import direct_dsn_of
-from seapost.runtime.draining import Drain
+from seapost.runtime.draining import has_abandoned
 from seapost.runtime.monitor import monitoring, outbox_sampler
 from seapost.runtime.settings import DatabaseSettings, DestinationEntry, Settings
 from seapost.runtime.signals import StopOrders, stop_orders
@@ -85,48 +86,91 @@ async def run(work: Work, control: Callable[[StopOrders], None] | None = None) -
 
 
 @asynccontextmanager
-async def opened_dispatcher(work: Work, *, shares_port: bool = False) -> AsyncGenerator[tuple[Dispatcher, Drain]]:
-    """A dispatcher that is ready to run, with its pools, inboxes, transports and monitor, and the inboxes' drain."""
-    settings = work.settings
-    database = settings.database
-    dsn = await wait_for_database(database, "database", wait_seconds=work.wait_seconds)
-    lanes = pool_size([entry.worker for entry in work.destinations.values()])
-    is_monitored = settings.monitor.port is not None
+async def assemble_dispatcher(
+    dsn: str,
+    destinations: Sequence[Destination],
+    *,
+    receipts: ReceiptRegistry,
+    settings: DispatcherSettings | None = None,
+    database: DatabaseSettings | None = None,
+    receivings: Sequence[Receiving] = (),
+    sample_seconds: float | None = None,
+    event_types: Collection[str] | None = None,
+    program: str = "seapost",
+    part: str = "dispatcher",
+) -> AsyncGenerator[tuple[Dispatcher, Callable[[], list[str]]]]:
+    """Open a dispatcher for a program that builds its own transports and handles its own signals; else use `Worker`.
+
+    Yields the dispatcher, ready to `run`, and a readiness check to call from another thread.
+
+    Args:
+        database: the role, pool size and pooler settings for `dsn`.
+        receivings: the inboxes behind in-process transports.
+        sample_seconds: the interval at which the backlog gauges are read; None disables them.
+        event_types: the only event types that this database stores, for the gauges.
+        program, part: the `application_name` of the sessions.
+    """
+    settings, database = settings or DispatcherSettings(), database or DatabaseSettings()
+    lanes = pool_size([one.settings for one in destinations])
     async with AsyncExitStack() as stack:
-        receivings: list[Receiving] = []
-        if work.inboxes:
-            consumer_dsn = await wait_for_database(settings.consumer, "consumer", wait_seconds=work.wait_seconds)
-            receivings = await stack.enter_async_context(opened_inboxes(work.inboxes, settings.consumer, consumer_dsn))
         pool = await stack.enter_async_context(
             open_pool(
                 dsn,
-                part="dispatcher",
-                size_max=database.pool_size or lanes + is_monitored,
-                role_timeouts=settings.dispatcher.role_timeouts,
+                program=program,
+                part=part,
+                size_max=database.pool_size or lanes + (sample_seconds is not None),
+                role_timeouts=settings.role_timeouts,
                 role=database.role,
                 behind_pooler=database.behind_pooler,
                 pin_search_path=True,
             )
         )
-        destinations = await stack.enter_async_context(opened_destinations(settings, work.destinations, receivings))
-        if (observer := work.on_outcome) is not None:
-            destinations = [replace(one, transport=ObservedTransport(one.transport, observer)) for one in destinations]
         dispatcher = Dispatcher(
             pool,
             destinations,
             listen_dsn=listen_dsn(database, dsn),
             listen_role=database.role,
-            settings=settings.dispatcher,
-            receipts=work.receipts,
+            settings=settings,
+            receipts=receipts,
             is_busy=lambda: any(receiving.is_busy for receiving in receivings),
+        )
+        if sample_seconds is not None:
+            names = [one.settings.name for one in destinations]
+            sampler = outbox_sampler(pool, names, every_seconds=sample_seconds, event_types=event_types)
+            await stack.enter_async_context(sampler)
+            await asyncio.gather(*(receiving.sampler.start() for receiving in receivings))
+        yield dispatcher, _readiness(dispatcher, Probe(receiving.ready for receiving in receivings))
+
+
+@asynccontextmanager
+async def opened_dispatcher(
+    work: Work, *, shares_port: bool = False
+) -> AsyncGenerator[tuple[Dispatcher, Sequence[Receiving]]]:
+    """Open the inboxes, transports, dispatcher and monitor that the settings describe."""
+    settings = work.settings
+    dsn = await wait_for_database(settings.database, "database", wait_seconds=work.wait_seconds)
+    async with AsyncExitStack() as stack:
+        receivings: list[Receiving] = []
+        if work.inboxes:
+            consumer_dsn = await wait_for_database(settings.consumer, "consumer", wait_seconds=work.wait_seconds)
+            receivings = await stack.enter_async_context(opened_inboxes(work.inboxes, settings.consumer, consumer_dsn))
+        destinations = await stack.enter_async_context(opened_destinations(settings, work.destinations, receivings))
+        if (observer := work.on_outcome) is not None:
+            destinations = [replace(one, transport=ObservedTransport(one.transport, observer)) for one in destinations]
+        dispatcher, obstacles = await stack.enter_async_context(
+            assemble_dispatcher(
+                dsn,
+                destinations,
+                receipts=work.receipts,
+                settings=settings.dispatcher,
+                database=settings.database,
+                receivings=receivings,
+                sample_seconds=None if settings.monitor.port is None else settings.monitor.backlog_seconds,
+            )
         )
         metrics.worker("dispatcher", region=settings.monitor.region)
         port = None
         if settings.monitor.port is not None:
-            sampler = outbox_sampler(pool, work.destinations, every_seconds=settings.monitor.backlog_seconds)
-            await stack.enter_async_context(sampler)
-            await asyncio.gather(*(receiving.sampler.start() for receiving in receivings))
-            obstacles = _readiness(dispatcher, Probe(receiving.ready for receiving in receivings))
             host = settings.monitor.host
             if shares_port:
                 stack.enter_context(shared_monitoring(host, settings.monitor.port, dispatcher.progress, obstacles))
@@ -140,15 +184,15 @@ async def opened_dispatcher(work: Work, *, shares_port: bool = False) -> AsyncGe
             await stack.enter_async_context(maintaining(settings))
         if work.on_started is not None:
             work.on_started(port)
-        yield dispatcher, Drain(receivings)
+        yield dispatcher, receivings
 
 
 async def _work(work: Work, orders: StopOrders) -> tuple[dict[str, object], ExitCode]:
-    async with opened_dispatcher(work) as (dispatcher, inboxes):
+    async with opened_dispatcher(work) as (dispatcher, receivings):
         gc.freeze()  # what is loaded stays to the end; each look through it would stop the process for about 50 ms
         orders.passed_to(dispatcher.stop)
         await dispatcher.run()
-    drained = dispatcher.is_drained and inboxes.is_complete
+    drained = dispatcher.is_drained and not has_abandoned(receivings)
     summary = "stopped; all leases released" if drained else ABANDONED
     report: dict[str, object] = {
         "owner": dispatcher.owner,

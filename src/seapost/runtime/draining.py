@@ -15,6 +15,11 @@ from seapost.telemetry.logging import get_logger
 POLL_SECONDS: Final = 0.02
 
 
+def has_abandoned(receivings: Sequence[Receiving]) -> bool:
+    """Whether an inbox abandoned a running handler. Call it after the inboxes have closed."""
+    return any(receiving.abandoned for receiving in receivings)
+
+
 class Drain:
     """Stops the inboxes from starting handlers, and gives the running ones `seconds` to finish."""
 
@@ -26,7 +31,7 @@ class Drain:
     @property
     def is_complete(self) -> bool:
         """Whether no handler was abandoned. Read it after the inboxes have closed."""
-        return not any(receiving.abandoned for receiving in self._receivings)
+        return not has_abandoned(self._receivings)
 
     def start(self) -> None:
         """Begin the grace period; a second call ends it."""
