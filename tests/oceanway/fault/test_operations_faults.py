@@ -40,6 +40,11 @@ WRITES = {
         *KEPT[:2],  # its identifiers are known from the requests
     ),
 }
+READS = {
+    "pending resolution": ["readLateSettlementExposureChainForOperations"],
+    "pending successor": ["readBillingFinalizationDecisionForOperations"],
+    "chain": ["readFinalizationReconciliationResolutionAppliedForOperations"],
+}
 POINTS = [(what, table) for what, tables in WRITES.items() for table in (*tables, *ROOM, f"{DEFERRED}{tables[0]}")]
 
 
@@ -125,7 +130,10 @@ def test_a_fault_after_any_write_leaves_no_row_and_the_redelivery_succeeds(
 def test_a_commit_whose_answer_was_lost_is_answered_with_the_same_receipt(
     projector: Consumer, connection: Connection[Any], billing: BillingPeer
 ) -> None:
-    """Each kind of event, delivered again: the same bytes and rows, for at most one more read of its owner."""
+    """Each kind of event, delivered again: the same bytes and rows.
+
+    Owner reads run before the transaction that finds the receipt (AMB-35), so only a case event repeats its one read.
+    """
     for what in WRITES:
         cases = billing.know(Life())
         cases.reserve(connection, 2)
@@ -138,7 +146,7 @@ def test_a_commit_whose_answer_was_lost_is_answered_with_the_same_receipt(
         assert isinstance(outcome, Acknowledged)
         assert outcome.receipt == lost
         assert shown(connection, cases.life.run_id) == rows
-        assert len(billing.asked) <= asked + 1
+        assert billing.asked[asked:] == READS.get(what, []), what
 
 
 @pytest.mark.req("CASE-01", "CASE-12")
