@@ -184,7 +184,7 @@ class Evaluator:
         for (_, receipt), (work, answer) in zip(current, answers, strict=True):
             found = None if isinstance(answer, Later) else answer.answer
             if not isinstance(found, SettlementInputFound) or not _is_asked(work, found.snapshot):
-                endings.append(answer if isinstance(answer, Later) else Later(work, "input_not_found"))
+                endings.append(Later(work, answer.reason if isinstance(answer, Later) else "input_not_found"))
             elif work.unit_price is None and found.snapshot.quantity != "0":
                 endings.append(Later(work, "price_missing"))
             else:
