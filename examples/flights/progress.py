@@ -12,7 +12,7 @@ from rich.console import Console
 from seapost.harness import LiveProgress
 
 LOOK_SECONDS: Final = 0.25
-LOOK_SHARE_MAX: Final = 0.05
+POLL_SHARE_MAX: Final = 0.05
 """Counting a year takes a while; looks take at most this share of the time."""
 
 _COUNTS: Final = """
@@ -56,7 +56,7 @@ class ProgressView(LiveProgress):
             return self.standing
         self.standing = look(self._source)
         took = time.monotonic() - now
-        self._look_at = now + max(LOOK_SECONDS, took / LOOK_SHARE_MAX)
+        self._look_at = now + max(LOOK_SECONDS, took / POLL_SHARE_MAX)
         events, deliveries = self._totals
         appended, acknowledged = self.standing.events, self.standing.acknowledged
         self.bar("appended", appended, events)

@@ -45,6 +45,8 @@ MODULES: Final = {
     "seapost.runtime.maintenance_settings": "seapost.runtime.settings.maintenance",
     "seapost.runtime.operating": "seapost.runtime.operator",
     "seapost.runtime.workers": "seapost.runtime.assembly",
+    "seapost.upkeep.bootstrap.judgement": "seapost.upkeep.bootstrap.validation",
+    "seapost.upkeep.bootstrap.take_over": "seapost.upkeep.bootstrap.backfill",
 }
 """Old module -> its present name."""
 
@@ -72,6 +74,7 @@ NAMES: Final = {
     "seapost.runtime.settings.layers": {
         name: f"seapost.runtime.settings.loader:{name}" for name in ("environment_layer", "file_layer", "merged")
     },
+    "seapost.runtime.signals": {"StopOrders": "StopSignals", "stop_orders": "stop_signals"},
     "seapost.store.delivery": {"Isolation": "QuarantineRequest", "Postponement": "RetryRequest"},
     "seapost.store.inbox": {"meet": "lock_events"},
     "seapost.store.uuids": {
@@ -79,6 +82,7 @@ NAMES: Final = {
         "UuidLoader": "psycopg.types.uuid:UUIDBinaryLoader",
     },
     "seapost.telemetry.catalog": {"SET_ASIDE": "LEGACY_QUARANTINED"},
+    "seapost.upkeep.bootstrap.backfill": {f"TakeOver{end}": f"Backfill{end}" for end in ("", "Report", "Settings")},
 }
 """Module -> old name -> present name, which is in the same module or class unless it is written `module:name`."""
 

@@ -12,16 +12,16 @@ import psycopg
 
 from seapost.database.pool import DEFAULT_TIMEOUTS, configure_session
 from seapost.upkeep.bootstrap import golden
+from seapost.upkeep.bootstrap.backfill import Backfill, BackfillReport, BackfillSettings
 from seapost.upkeep.bootstrap.golden import Finished
 from seapost.upkeep.bootstrap.legacy import LegacyOutbox
 from seapost.upkeep.bootstrap.reading import Reading
-from seapost.upkeep.bootstrap.take_over import TakeOver, TakeOverReport, TakeOverSettings
 from tests.bootstrap.legacy import DECLARATION, TABLE, Row
 from tests.kit.database import TestDatabase
 from tests.kit.kernel import Kernel
 
 ACTOR: Final = "ann"
-SETTINGS: Final = TakeOverSettings(set_aside_max=1_000_000)
+SETTINGS: Final = BackfillSettings(set_aside_max=1_000_000)
 MOMENT: Final = datetime(2025, 5, 1, 12, tzinfo=UTC)
 GOOD: Final = Row(1, None, "placed", "1", "order-1", 1, "acme", MOMENT, '{"total": "1.00"}')
 """An old row that is an event."""
@@ -57,9 +57,9 @@ def keeper(connection: psycopg.Connection[Any]) -> psycopg.Connection[Any]:
     return connection
 
 
-def small_batches() -> TakeOverSettings:
+def small_batches() -> BackfillSettings:
     """One row in each transaction."""
-    return TakeOverSettings(batch=1)
+    return BackfillSettings(batch=1)
 
 
 def write(kernel: Kernel, *rows: Row) -> None:
@@ -69,15 +69,15 @@ def write(kernel: Kernel, *rows: Row) -> None:
             copy.write_row([getattr(row, name) for name in Row.__dataclass_fields__])
 
 
-def take_over(database: TestDatabase) -> TakeOverReport:
+def take_over(database: TestDatabase) -> BackfillReport:
     """One run to its end."""
     with reading(database) as opened:
-        return TakeOver(opened, actor=ACTOR, settings=SETTINGS).run()
+        return Backfill(opened, actor=ACTOR, settings=SETTINGS).run()
 
 
 def finish(database: TestDatabase) -> Finished:
     """One run with its verification."""
     with reading(database) as opened:
-        work = TakeOver(opened, actor=ACTOR, settings=SETTINGS)
+        work = Backfill(opened, actor=ACTOR, settings=SETTINGS)
         _ = work.run()
         return golden.finish(opened, work.migration, actor=ACTOR)

@@ -11,7 +11,7 @@ from oceanway.contracts.money import exact, text
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-__all__ = ["MINOR_UNITS", "MINOR_UNITS_USUAL", "price_of", "rounded", "text"]
+__all__ = ["MINOR_UNITS", "MINOR_UNITS_DEFAULT", "price_of", "rounded", "text"]
 
 MINOR_UNITS: Final[Mapping[str, int]] = MappingProxyType(
     {
@@ -22,14 +22,14 @@ MINOR_UNITS: Final[Mapping[str, int]] = MappingProxyType(
 )
 """Decimal places of the currencies that do not have two (ISO 4217)."""
 
-MINOR_UNITS_USUAL: Final = 2
+MINOR_UNITS_DEFAULT: Final = 2
 
 _ROUNDING: Final = Context(prec=80, rounding=ROUND_HALF_EVEN)
 
 
 def rounded(value: Decimal, currency: str) -> Decimal:
     """Round to the currency's minor unit, half to even. Only statements round (REF-37)."""
-    digits = MINOR_UNITS.get(currency, MINOR_UNITS_USUAL)
+    digits = MINOR_UNITS.get(currency, MINOR_UNITS_DEFAULT)
     return value.quantize(Decimal(1).scaleb(-digits), context=_ROUNDING)
 
 

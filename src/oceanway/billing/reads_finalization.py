@@ -58,7 +58,7 @@ class Reads:
 
     def __init__(self, pool: SyncPool) -> None:
         self._pool = pool
-        self._inbox = build_coordinator_inbox(NOBODY)
+        self._inbox = build_coordinator_inbox(NO_READER)
 
     def decisions(self, caller: Caller, asked: Sequence[DecisionForOperations]) -> list[DecisionAnswer]:
         """Read the decisions that case requests refer to (CASE-06)."""
@@ -168,4 +168,4 @@ class _NoReader:
         raise AssertionError(f"{operation.name} is not asked here, about {len(arguments)} things")
 
 
-NOBODY = _NoReader()
+NO_READER = _NoReader()

@@ -15,7 +15,7 @@ from oceanway.installation.keys import load_signer
 from oceanway.installation.layout import DESTINATIONS, DISPATCHED, Kind, process_of
 from seapost.dispatcher import Destination, DestinationSettings, Dispatcher
 from seapost.runtime import assemble_dispatcher
-from seapost.runtime.signals import stop_orders
+from seapost.runtime.signals import stop_signals
 from seapost.telemetry import metrics
 from seapost.transport import AddressPolicy, HttpLimits, HttpTransport
 
@@ -30,7 +30,7 @@ async def run(settings: Settings, database: Database, *, metrics_port: int | Non
     process = process_of(Kind.DISPATCH, database.value)
     names = DISPATCHED[database]
     report: dict[str, object] = {"workload": process.workload, "destinations": list(names), "drained": True}
-    with stop_orders() as orders:
+    with stop_signals() as orders:
         try:
             report["drained"] = await _dispatch(settings, process, metrics_port, orders.passed_to)
         except asyncio.CancelledError:

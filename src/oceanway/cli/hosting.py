@@ -33,7 +33,7 @@ from seapost.dispatcher import Dispatcher
 from seapost.inbox import Receiving
 from seapost.runtime import Drain
 from seapost.runtime.http import HttpServer
-from seapost.runtime.signals import stop_orders
+from seapost.runtime.signals import stop_signals
 
 POOL_WAIT_SECONDS: Final = 10.0
 _PURGE: Final = Pace(batch=1_000, idle_seconds_min=60, idle_seconds_max=60)
@@ -74,7 +74,7 @@ async def run(
         stopped.set()
         drain.start()
 
-    with stop_orders() as orders:
+    with stop_signals() as orders:
         orders.passed_to(stop_all)
         # Workers and dispatchers take no more work once `stopped` is set. The services that they call stop last.
         async with AsyncExitStack() as stack:

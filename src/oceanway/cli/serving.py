@@ -29,7 +29,7 @@ from seapost.errors import InvalidSetting
 from seapost.inbox import Receiving, needs_sync_pool
 from seapost.runtime import Drain
 from seapost.runtime.http import HttpServer, listen
-from seapost.runtime.signals import StopOrders, stop_orders
+from seapost.runtime.signals import StopSignals, stop_signals
 from seapost.telemetry import Gauges, Sampler, metrics
 
 if TYPE_CHECKING:
@@ -68,7 +68,7 @@ async def run(settings: Settings, owner: str, *, wait_seconds: float) -> dict[st
     """Serve until SIGTERM or SIGINT, and return the report."""
     process = process_of(Kind.SERVE, owner)
     report: dict[str, object] = {"workload": process.workload, "address": settings.address(owner), "stopped": True}
-    with stop_orders() as orders:
+    with stop_signals() as orders:
         try:
             report["drained"] = await _serve(settings, process, wait_seconds, orders)
         except asyncio.CancelledError:
@@ -78,7 +78,7 @@ async def run(settings: Settings, owner: str, *, wait_seconds: float) -> dict[st
     return report
 
 
-async def _serve(settings: Settings, process: Process, wait_seconds: float, orders: StopOrders) -> bool:
+async def _serve(settings: Settings, process: Process, wait_seconds: float, orders: StopSignals) -> bool:
     dsn = settings.process_dsn(process)
     _ = load_signer(settings.trust.folder, process.workload, issuer=settings.trust.issuer)  # fail before waiting
     written = events_of(process.database)

@@ -37,8 +37,8 @@ DRIVE_SECONDS_MIN: Final = 12.0
 """The highest rate at which the driver starts runs."""
 RUNS_PER_SECOND: Final = 60
 """The assumed rate, from which the period for the kills is calculated."""
-LOOK_SECONDS: Final = 0.5
-LOOK_SHARE_MAX: Final = 0.015
+POLL_SECONDS: Final = 0.5
+POLL_SHARE_MAX: Final = 0.015
 """The largest share of the time that progress queries may take."""
 STANDSTILL_SECONDS_MAX: Final = 25.0
 """Longer than any lease, backoff or poll interval of the processes."""
@@ -179,7 +179,7 @@ class _Day:
             while True:
                 self._processes.tend()
                 self._chaos.tend()
-                standing = self._look()
+                standing = self._poll()
                 if self._renewal is not None:
                     self._renewal.tend(standing.finalized)
                 view.refresh(standing, self._chaos.latest)
@@ -197,7 +197,7 @@ class _Day:
                     raise DemoFailed(f"{what}\n{self._processes.warnings()}")
                 _ = pause.wait(PAUSE_SECONDS)
 
-    def _look(self) -> Standing:
+    def _poll(self) -> Standing:
         """Refresh the progress counts if they are due."""
         now = time.monotonic()
         if now < self._look_at:
@@ -211,7 +211,7 @@ class _Day:
             works=sum(one.waiting for one in self._works()),
         )
         took = time.monotonic() - now
-        self._look_at = now + max(LOOK_SECONDS, took / LOOK_SHARE_MAX)
+        self._look_at = now + max(POLL_SECONDS, took / POLL_SHARE_MAX)
         return self._standing
 
     def _works(self) -> list[store_platform.Works]:

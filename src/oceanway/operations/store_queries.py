@@ -18,7 +18,7 @@ _FIND: Final = "select * from operations.query_find_v1(coalesce(%t, operations.v
 _OPERATION: Final = "select operations.query_operation_v1(coalesce(%t, operations.view_current_v1()), %t)"
 _CASE: Final = "select * from operations.query_case_v1(coalesce(%t, operations.view_current_v1()), %t)"
 _LATE_CASE: Final = "select * from operations.query_late_case_v1(coalesce(%t, operations.view_current_v1()), %t)"
-_SENSE: Final = "select * from operations.view_sense_v1(%t)"
+_SEMANTIC_CHECK: Final = "select * from operations.view_sense_v1(%t)"
 _PSEUDONYM_KEY: Final = "select operations.query_pseudonym_key_v1()"
 
 
@@ -71,7 +71,7 @@ def late_case(connection: Connection[Any], *, version: str | None, case_ref: str
 def check_view(connection: Connection[Any], *, version: str) -> tuple[bool, str]:
     """Whether a view version passes its semantic check, and the digest of the checked rows (ORD-05)."""
     with translating():
-        [(passed, digest)] = call(connection, _SENSE, (version,))
+        [(passed, digest)] = call(connection, _SEMANTIC_CHECK, (version,))
     return passed, digest
 
 

@@ -30,7 +30,7 @@ from orbit.tasks.fence import CommitMode
 CAPACITY: Final = 32
 PARTS: Final = 10
 PULL_SECONDS: Final = 5.0
-LOOK_SECONDS: Final = 0.01
+POLL_SECONDS: Final = 0.01
 
 _COMMITTED: Final = "select event_id, pg_xact_commit_timestamp(xmin) from orbit.result_events where namespace_id = %s"
 _WRITTEN: Final = "select event_id, created_at from orbit.result_events where namespace_id = %s"
@@ -174,7 +174,7 @@ async def _consumers(
     ]
     running = [asyncio.create_task(consumer.run()) for consumer in consumers]
     while not all(one.stats.connected for one in consumers) and not any(task.done() for task in running):  # noqa: ASYNC110 - the SDK has no event for it
-        await asyncio.sleep(LOOK_SECONDS)
+        await asyncio.sleep(POLL_SECONDS)
     try:
         yield
     finally:

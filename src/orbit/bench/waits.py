@@ -62,7 +62,7 @@ async def sampled_waits(dsn: str) -> AsyncGenerator[Samples]:
     """Sample pg_locks every 5 ms while the block runs."""
     samples = Samples()
     async with await AsyncConnection.connect(dsn, autocommit=True, application_name="orbit-sampler") as connection:
-        looking = asyncio.create_task(_look(connection, samples))
+        looking = asyncio.create_task(_poll(connection, samples))
         try:
             yield samples
         finally:
@@ -71,7 +71,7 @@ async def sampled_waits(dsn: str) -> AsyncGenerator[Samples]:
                 await looking
 
 
-async def _look(connection: AsyncConnection[Any], samples: Samples) -> None:
+async def _poll(connection: AsyncConnection[Any], samples: Samples) -> None:
     while True:
         for relation, age in await (await connection.execute(_WAITING)).fetchall():
             row = ROWS.get(relation, OTHER)

@@ -21,7 +21,7 @@ from seapost.harness import Incident as Incident  # noqa: PLC0414 - released und
 
 SERVER: Final = "server"
 WORKERS: Final = ("worker-1", "worker-2")
-BLOWS_SECONDS: Final = 13.0
+FAULTS_SECONDS: Final = 13.0
 PAUSE_AT: Final = 0.30
 ROTATE_AT: Final = 0.65
 RESUME_AT: Final = 0.75
@@ -31,7 +31,7 @@ CLEAN_RETRY_SECONDS: Final = 0.5
 IN_FLIGHT_SECONDS_MAX: Final = 3.0
 IN_FLIGHT_MIN: Final = 3
 """A kill tests redelivery only if the subscriber holds deliveries."""
-LOOK_SECONDS: Final = 0.02
+POLL_SECONDS: Final = 0.02
 
 _FRESH: Final = """
 select count(*) from orbit.event_deliveries
@@ -39,7 +39,7 @@ where subscription_id = %s and state = 'LEASED' and lease_expires_at > clock_tim
 """Counts leases of the last half second; older ones may belong to a killed process."""
 
 
-def make_plan(seed: int, *, kills: int, seconds: float = BLOWS_SECONDS) -> list[Fault]:
+def make_plan(seed: int, *, kills: int, seconds: float = FAULTS_SECONDS) -> list[Fault]:
     """Plan `kills` kills of one subscriber, one of each worker and the server, a pause, a rotation and a cleanup.
 
     If `kills` is 0, no process is killed and the run does not have to wait for leases to expire.
@@ -78,7 +78,7 @@ class Chaos(ChaosLoop):
         """Follow the plan to its end without blocking the event loop."""
         while not self.is_over:
             await asyncio.to_thread(self.tend)
-            await asyncio.sleep(LOOK_SECONDS)
+            await asyncio.sleep(POLL_SECONDS)
 
     def _inject(self, fault: Fault) -> Steps:
         if fault.what == "rotate":

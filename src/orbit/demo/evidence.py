@@ -84,10 +84,10 @@ def judge(platform: Platform, flights: Sequence[Flight], *, kills: int) -> Evide
             journal[name][event_id] = Entry(*entry)
         deliveries = connection.execute(_DELIVERIES).fetchall()
         evidence.results = _count(connection, "select count(*) from demo.result_events")
-    judge_tasks(evidence, flights, tasks)
-    judge_deliveries(evidence, deliveries)
+    audit_tasks(evidence, flights, tasks)
+    audit_deliveries(evidence, deliveries)
     for role in ROLES:
-        judge_inbox(evidence, role, read_inbox(platform.inbox_file(role)), journal[role.name])
+        audit_inbox(evidence, role, read_inbox(platform.inbox_file(role)), journal[role.name])
     owed = sum(len(entries) for entries in journal.values())
     if evidence.deliveries != owed:
         evidence.lose(f"{evidence.deliveries} deliveries instead of {owed}", abs(evidence.deliveries - owed))
@@ -109,7 +109,7 @@ def expected_end(flight: Flight) -> tuple[TaskState, str | None]:
             return TaskState.SUCCEEDED, result_text_of(flight.task_input)
 
 
-def judge_tasks(evidence: Evidence, flights: Sequence[Flight], tasks: Sequence[tuple[Any, ...]]) -> None:
+def audit_tasks(evidence: Evidence, flights: Sequence[Flight], tasks: Sequence[tuple[Any, ...]]) -> None:
     """Check that each flight has exactly one task, with the expected state and result text."""
     evidence.tasks = len(tasks)
     found: dict[int, tuple[str, str | None]] = {}
@@ -124,7 +124,7 @@ def judge_tasks(evidence: Evidence, flights: Sequence[Flight], tasks: Sequence[t
             evidence.lose(f"flight {flight.number} ({flight.key}) ended as {ends}, not as {expected}")
 
 
-def judge_deliveries(evidence: Evidence, deliveries: Sequence[tuple[str, int, int]]) -> None:
+def audit_deliveries(evidence: Evidence, deliveries: Sequence[tuple[str, int, int]]) -> None:
     """Count deliveries by state; an unacknowledged delivery counts as lost."""
     for state, attempts, count in deliveries:
         evidence.deliveries += count
@@ -135,7 +135,7 @@ def judge_deliveries(evidence: Evidence, deliveries: Sequence[tuple[str, int, in
             evidence.lose(f"{count} deliveries are {state} after {attempts} attempts", count)
 
 
-def judge_inbox(evidence: Evidence, role: Role, contents: Contents, journal: Mapping[str, Entry]) -> None:
+def audit_inbox(evidence: Evidence, role: Role, contents: Contents, journal: Mapping[str, Entry]) -> None:
     """Check that an inbox matches its queue's journal exactly, and that each result was applied once."""
     for event_id, entry in journal.items():
         if contents.entries.get(event_id) != entry:

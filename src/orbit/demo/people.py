@@ -19,7 +19,7 @@ from orbit.model.states import EffectPolicy, Resolution
 from seapost.harness import DemoFailed
 
 PAUSE_SECONDS: Final = 0.2
-LOOK_SECONDS: Final = 0.3
+POLL_SECONDS: Final = 0.3
 SUBMITTERS: Final = 6
 ATTEMPTS_MAX: Final = 20
 """High enough that killed workers cannot exhaust a task's attempts."""
@@ -118,7 +118,7 @@ async def review(office: Office, observer: AsyncConnection[Any]) -> None:
         rows = await (await observer.execute(_UNCLEAR)).fetchall()
         for task_id, revision, input_json in rows:
             await _resolve(office, str(task_id), int(revision), json.loads(input_json))
-        await asyncio.sleep(LOOK_SECONDS)
+        await asyncio.sleep(POLL_SECONDS)
 
 
 async def _resolve(office: Office, task_id: str, revision: int, task_input: dict[str, str | int]) -> None:

@@ -15,7 +15,7 @@ import psycopg
 from psycopg import AsyncConnection
 from rich.console import Console
 
-from orbit.demo.chaos import BLOWS_SECONDS, SERVER, WORKERS, Chaos, make_plan
+from orbit.demo.chaos import FAULTS_SECONDS, SERVER, WORKERS, Chaos, make_plan
 from orbit.demo.evidence import Evidence, judge
 from orbit.demo.flights import Fate, Flight, fate_of, read_flights
 from orbit.demo.maintenance import record_deletions
@@ -37,7 +37,7 @@ KILLS_DEFAULT: Final = 8
 READY_SECONDS_MAX: Final = 30.0
 STANDSTILL_SECONDS_MAX: Final = 50.0
 """Longer than a lease plus its backoff, during which a run may make no progress."""
-LOOK_SECONDS: Final = 0.25
+POLL_SECONDS: Final = 0.25
 ORBIT: Final = "from orbit.cli.main import main; main()"
 """Runs the `orbit` program with the current interpreter."""
 PAUSE_SECONDS: Final = 0.05
@@ -58,7 +58,7 @@ class DemoSettings:
     flights: int = FLIGHTS_DEFAULT
     seed: int = 1
     kills: int = KILLS_DEFAULT
-    seconds: float = BLOWS_SECONDS
+    seconds: float = FAULTS_SECONDS
     server_dsn: str | None = None
 
     def __post_init__(self) -> None:
@@ -89,10 +89,10 @@ def run_demo(settings: DemoSettings, console: Console) -> Outcome:
     """
     flights = read_flights(settings.flights)
     reviewed = sum(fate_of(flight.task_input) is Fate.REVIEWED for flight in flights)
-    blows = f"{settings.kills} × SIGKILL to one subscriber, one to each worker and to the server"
+    kills = f"{settings.kills} × SIGKILL to one subscriber, one to each worker and to the server"
     console.print(
         f"[bold]{len(flights):,} flights from New York in 2013 as tasks, {reviewed:,} needing review[/]\nfaults "
-        f"with seed {settings.seed}: {blows if settings.kills else 'no kills'}; one subscriber is paused and one "
+        f"with seed {settings.seed}: {kills if settings.kills else 'no kills'}; one subscriber is paused and one "
         "is slow; a credential is rotated and the journal is cleaned"
     )
     with contextlib.ExitStack() as stack:
@@ -177,7 +177,7 @@ async def _watch(
                 moved_at, before = time.monotonic(), standing
             elif time.monotonic() - moved_at > STANDSTILL_SECONDS_MAX:
                 raise DemoFailed(f"no progress for {STANDSTILL_SECONDS_MAX:.0f} s: {_missing(standing, tasks)}")
-            await asyncio.sleep(LOOK_SECONDS)
+            await asyncio.sleep(POLL_SECONDS)
 
 
 def _missing(standing: Standing, tasks: int) -> str:

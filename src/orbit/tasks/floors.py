@@ -46,7 +46,7 @@ class ClaimFloors:
             return None
         return floor.available_from
 
-    def may_look_again(self, key: Key) -> bool:
+    def may_rescan(self, key: Key) -> bool:
         """Whether a bounded claim that found nothing may be repeated without bound at once."""
         floor = self._floors.get(key)
         return floor is None or self._clock() - floor.unbounded_at >= UNBOUNDED_CLAIM_SECONDS_MIN

@@ -92,7 +92,7 @@ class Tasks:
         key = (token.sha256, queue)
         bound = self._floors.bound(key)
         claimed = await self._claim(token, queue, worker_id, digests, bound)
-        if not claimed and bound is not None and self._floors.may_look_again(key):
+        if not claimed and bound is not None and self._floors.may_rescan(key):
             claimed = await self._claim(token, queue, worker_id, digests, None)
         items = (_claim_body(task, secret) for task, secret in zip(claimed, secrets, strict=False))
         return '{"items":[' + ",".join(items) + "]}"

@@ -14,7 +14,7 @@ from seapost.console.app import Console
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.cli.output import Output
 from seapost.runtime.http import HttpServer, listen, url_of
-from seapost.runtime.signals import stop_orders
+from seapost.runtime.signals import stop_signals
 
 DRAIN_SECONDS: Final = 3
 
@@ -24,7 +24,7 @@ def serve(console: Console, *, host: str = "127.0.0.1", port: int = 0, as_json: 
 
     async def run() -> None:
         server = HttpServer(console, drain_seconds=DRAIN_SECONDS, ws="none")
-        with listen(host, port, setting="--port") as listener, stop_orders() as orders:
+        with listen(host, port, setting="--port") as listener, stop_signals() as orders:
             orders.passed_to(server.stop)
             link = _link(console, listener)
             async with console.lifespan():

@@ -102,11 +102,11 @@ class Claimer:
 
         A probe prefers an ordinary delivery, because a suspect's failure would say little about the consumer.
         """
-        suspects_first = self._look_at_suspects() and not self._suspects_last and not probing
+        suspects_first = self._are_suspects_due() and not self._suspects_last and not probing
         if suspects_first and (batch := await self._claim_suspects(limit)) is not None:
             return batch
         batch = await self._claim_ordinary(limit)
-        if batch is None and not suspects_first and self._look_at_suspects():
+        if batch is None and not suspects_first and self._are_suspects_due():
             batch = await self._claim_suspects(limit)
         return batch
 
@@ -115,7 +115,7 @@ class Claimer:
         if batch.suspects:
             self._suspects_out = False
 
-    def _look_at_suspects(self) -> bool:
+    def _are_suspects_due(self) -> bool:
         return self._suspects.due() and not self._suspects_out
 
     async def _claim_ordinary(self, limit: int) -> Batch | None:

@@ -77,7 +77,7 @@ class Lane:
         except BaseException:
             self._breaker.abandoned(batch.epoch)
             raise
-        self._judge(batch, delivered)
+        self._record_call(batch, delivered)
         retries = [answer for answer in delivered.answers if isinstance(answer, Retryable)]
         if seconds := policy.hold_seconds(self._settings, retries, self._context.rng):
             self._breaker.hold(seconds)
@@ -89,7 +89,7 @@ class Lane:
             self._wake.nudge()
         return settled
 
-    def _judge(self, batch: Batch, delivered: Delivered) -> None:
+    def _record_call(self, batch: Batch, delivered: Delivered) -> None:
         """Report the call to the circuit breaker, and log a change of its state."""
         before = self._breaker.state
         if delivered.succeeded is None:

@@ -22,7 +22,7 @@ from seapost.runtime.draining import Drain
 from seapost.runtime.event_loop import Loop, run_worker
 from seapost.runtime.monitor import monitoring
 from seapost.runtime.settings import AddressSettings, Settings, resolve_settings
-from seapost.runtime.signals import stop_orders
+from seapost.runtime.signals import stop_signals
 from seapost.runtime.sockets import base_url
 from seapost.runtime.transports import Endpoint, factories_of, read_receipt
 from seapost.runtime.user_code import classify
@@ -140,7 +140,7 @@ class Consumer:
         metrics.worker("receiver", region=settings.monitor.region)
 
     async def _run(self) -> None:
-        with stop_orders() as orders:  # the first signal cancels `_watch`, the second the drain
+        with stop_signals() as orders:  # the first signal cancels `_watch`, the second the drain
             try:
                 async with self:
                     gc.freeze()

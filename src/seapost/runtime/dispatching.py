@@ -26,7 +26,7 @@ from seapost.runtime.databases import direct_dsn_of
 from seapost.runtime.draining import has_abandoned
 from seapost.runtime.monitor import monitoring, outbox_sampler
 from seapost.runtime.settings import DatabaseSettings, DestinationEntry, Settings
-from seapost.runtime.signals import StopOrders, stop_orders
+from seapost.runtime.signals import StopSignals, stop_signals
 from seapost.runtime.sockets import base_url
 from seapost.runtime.user_code import Loaded
 from seapost.runtime.web_process import shared_monitoring
@@ -68,9 +68,9 @@ def plan_work(settings: Settings, *, names: Sequence[str], loaded: Sequence[Load
     )
 
 
-async def run(work: Work, control: Callable[[StopOrders], None] | None = None) -> tuple[dict[str, object], ExitCode]:
+async def run(work: Work, control: Callable[[StopSignals], None] | None = None) -> tuple[dict[str, object], ExitCode]:
     """Work until told to stop; the report and the exit code. `control` lets a supervisor stop it too."""
-    with stop_orders() as orders:
+    with stop_signals() as orders:
         if control is not None:
             control(orders)
         try:
@@ -187,7 +187,7 @@ async def opened_dispatcher(
         yield dispatcher, receivings
 
 
-async def _work(work: Work, orders: StopOrders) -> tuple[dict[str, object], ExitCode]:
+async def _work(work: Work, orders: StopSignals) -> tuple[dict[str, object], ExitCode]:
     async with opened_dispatcher(work) as (dispatcher, receivings):
         gc.freeze()  # what is loaded stays to the end; each look through it would stop the process for about 50 ms
         orders.passed_to(dispatcher.stop)

@@ -18,7 +18,7 @@ from seapost.runtime.draining import Drain
 from seapost.runtime.event_loop import Loop, run_worker
 from seapost.runtime.http import HttpServer, listen, url_of
 from seapost.runtime.settings import ReceiverSettings, Settings, resolve_settings
-from seapost.runtime.signals import StopOrders, stop_orders
+from seapost.runtime.signals import StopSignals, stop_signals
 from seapost.runtime.user_code import classify
 from seapost.server import receiver
 from seapost.server.problems import problem
@@ -130,7 +130,7 @@ async def run(settings: Settings, inboxes: Sequence[Inbox], *, wait_seconds: flo
     consumers = sorted(inbox.name for inbox in inboxes)
     report: dict[str, object] = {"consumers": consumers, "stopped": True}
     app = Receiver(*inboxes, settings=settings, wait_seconds=wait_seconds)
-    with stop_orders() as orders:
+    with stop_signals() as orders:
         try:
             report["address"] = await _serve(app, settings.receiver, consumers, orders)
         except asyncio.CancelledError:
@@ -139,7 +139,7 @@ async def run(settings: Settings, inboxes: Sequence[Inbox], *, wait_seconds: flo
     return {**report, "drained": app.is_drained}
 
 
-async def _serve(app: Receiver, settings: ReceiverSettings, consumers: list[str], orders: StopOrders) -> str:
+async def _serve(app: Receiver, settings: ReceiverSettings, consumers: list[str], orders: StopSignals) -> str:
     log = logging.get_logger("seapost.server")
     async with app:
         with listen(settings.host, settings.port, setting="receiver.port") as listener:

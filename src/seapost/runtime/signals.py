@@ -22,7 +22,7 @@ URGENT_ORDERS: Final = 2
 BLOCKED_SECONDS: Final = 20.0
 
 
-class StopOrders:
+class StopSignals:
     """Counts stop signals and forwards them to a callback."""
 
     def __init__(self, task: asyncio.Task[object]) -> None:
@@ -48,12 +48,12 @@ class StopOrders:
 
 
 @contextmanager
-def stop_orders() -> Generator[StopOrders]:
+def stop_signals() -> Generator[StopSignals]:
     """Handle stop signals in the running event loop while the block runs."""
     task = asyncio.current_task()
     assert task is not None  # noqa: S101 - always called from a task
     loop = asyncio.get_running_loop()
-    orders = StopOrders(task)
+    orders = StopSignals(task)
 
     def watch_loop(_number: int, _frame: FrameType | None) -> None:
         """Runs even while a handler blocks the loop. The loop receives the signal through its wakeup descriptor."""

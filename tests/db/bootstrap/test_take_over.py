@@ -9,7 +9,7 @@ import psycopg
 import pytest
 
 from seapost.model.errors import InvalidSetting
-from seapost.upkeep.bootstrap.take_over import TakeOver, TakeOverSettings
+from seapost.upkeep.bootstrap.backfill import Backfill, BackfillSettings
 from tests.bootstrap import legacy, oracle, scene
 from tests.bootstrap.scene import GOOD, MOMENT, finish, take_over, write
 from tests.kit.builders import BILLING, SEARCH
@@ -151,7 +151,7 @@ def test_history_leaves_room_for_new_events(database: TestDatabase) -> None:
     write(kernel, *(replace(GOOD, id=place, revision=place) for place in range(1, 5)))
     waited: list[int] = []
     with scene.reading(database) as reading:
-        work = TakeOver(reading, actor=scene.ACTOR, settings=scene.small_batches())
+        work = Backfill(reading, actor=scene.ACTOR, settings=scene.small_batches())
 
         def look(progress: object) -> None:
             if getattr(progress, "is_waiting", False):
@@ -171,7 +171,7 @@ def test_a_wrong_declaration_does_not_set_everything_aside(database: TestDatabas
     write(kernel, *(replace(GOOD, id=place, revision=place, body="[]") for place in range(1, 6)))
     for _ in range(2):
         with scene.reading(database) as reading:
-            settings = TakeOverSettings(batch=1, set_aside_max=3)
+            settings = BackfillSettings(batch=1, set_aside_max=3)
             with pytest.raises(InvalidSetting, match="4 rows would be quarantined permanently"):
-                _ = TakeOver(reading, actor=scene.ACTOR, settings=settings).run()
+                _ = Backfill(reading, actor=scene.ACTOR, settings=settings).run()
         assert kernel.count("outbox_bootstrap_quarantine") == 3

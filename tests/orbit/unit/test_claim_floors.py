@@ -45,12 +45,12 @@ def test_an_empty_bounded_claim_is_repeated_without_bound_once_per_second() -> N
     clock = Clock()
     floors = ClaimFloors(clock)
     floors.note(KEY, bounded=False, first=MOMENT)
-    assert not floors.may_look_again(KEY)
+    assert not floors.may_rescan(KEY)
     clock.now += 1.0
     floors.note(KEY, bounded=True, first=None)
-    assert floors.may_look_again(KEY)
+    assert floors.may_rescan(KEY)
     floors.note(KEY, bounded=False, first=None)
-    assert not floors.may_look_again(KEY)
+    assert not floors.may_rescan(KEY)
     assert floors.bound(KEY) == MOMENT
 
 

@@ -10,8 +10,8 @@ from typing import Final
 
 import pytest
 
-from orbit.demo.chaos import BLOWS_SECONDS, SERVER, WORKERS, make_plan
-from orbit.demo.evidence import Evidence, expected_end, judge_deliveries, judge_inbox, judge_tasks
+from orbit.demo.chaos import FAULTS_SECONDS, SERVER, WORKERS, make_plan
+from orbit.demo.evidence import Evidence, audit_deliveries, audit_inbox, audit_tasks, expected_end
 from orbit.demo.flights import Fate, Flight, fate_of, read_flights, result_text_of
 from orbit.demo.inbox import Contents, Entry
 from orbit.demo.platform import KILLED, PAUSED
@@ -49,7 +49,7 @@ CONTENTS: Final = Contents(dict(JOURNAL), 3, 3, 1, {"task_4": "failed", "task_1"
 
 def _inbox(contents: Contents) -> Evidence:
     evidence = Evidence(deliveries=3)
-    judge_inbox(evidence, ROLE, contents, JOURNAL)
+    audit_inbox(evidence, ROLE, contents, JOURNAL)
     return evidence
 
 
@@ -80,9 +80,9 @@ def test_a_result_has_digits_that_no_float_has() -> None:
 def test_a_run_in_which_all_is_right_is_evidence() -> None:
     """Tasks with their ends, an inbox that is the journal, deliveries acknowledged."""
     evidence = Evidence()
-    judge_tasks(evidence, FLIGHTS, _tasks())
-    judge_deliveries(evidence, [("ACKED", 1, 2), ("ACKED", 3, 1)])
-    judge_inbox(evidence, ROLE, CONTENTS, JOURNAL)
+    audit_tasks(evidence, FLIGHTS, _tasks())
+    audit_deliveries(evidence, [("ACKED", 1, 2), ("ACKED", 3, 1)])
+    audit_inbox(evidence, ROLE, CONTENTS, JOURNAL)
     assert evidence.holds
     assert evidence.line() == (
         "evidence: tasks=5 results=0 deliveries=3 acked=3 redelivered=2 lost=0 applied_twice=0 kills=0"
@@ -116,7 +116,7 @@ def test_an_inbox_that_is_not_the_journal_is_lost_or_doubled(contents: Contents,
 def test_a_delivery_that_is_not_acknowledged_is_lost() -> None:
     """Whatever its state is called."""
     evidence = Evidence()
-    judge_deliveries(evidence, [("ACKED", 1, 4), ("PENDING", 2, 3), ("EXPIRED", 20, 1)])
+    audit_deliveries(evidence, [("ACKED", 1, 4), ("PENDING", 2, 3), ("EXPIRED", 20, 1)])
     assert (evidence.deliveries, evidence.acked, evidence.lost) == (8, 4, 4)
 
 
@@ -137,7 +137,7 @@ _FIRST: Final = _tasks()[0]
 def test_a_flight_without_its_right_end_is_lost(tasks: list[Task], lost: int, twice: int) -> None:
     """The flights decide, not the tasks that happen to be there."""
     evidence = Evidence()
-    judge_tasks(evidence, FLIGHTS, tasks)
+    audit_tasks(evidence, FLIGHTS, tasks)
     assert (evidence.lost, evidence.applied_twice) == (lost, twice)
 
 
@@ -173,7 +173,7 @@ def test_a_seed_makes_one_plan_in_which_everybody_is_struck(seed: int) -> None:
     kills = Counter(act.target for act in plan if act.what == "SIGKILL")
     assert kills == {KILLED.name: 8, SERVER: 1} | dict.fromkeys(WORKERS, 1)
     assert [act.what for act in plan if act.target == PAUSED.name] == ["pause", "resume"]
-    assert 0 < plan[0].at_seconds <= plan[-1].at_seconds <= BLOWS_SECONDS
+    assert 0 < plan[0].at_seconds <= plan[-1].at_seconds <= FAULTS_SECONDS
 
 
 def test_a_plan_without_kills_only_does_maintenance() -> None:

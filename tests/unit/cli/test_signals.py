@@ -8,7 +8,7 @@ import signal
 
 import pytest
 
-from seapost.runtime.signals import interruptible, stop_orders
+from seapost.runtime.signals import interruptible, stop_signals
 
 
 async def _cancelled() -> None:
@@ -24,7 +24,7 @@ async def _cancelled() -> None:
 async def test_two_signals_are_passed_on_and_the_third_cancels() -> None:
     """The worker hears the order twice; who signals a third time does not wait any longer."""
     heard: asyncio.Queue[str] = asyncio.Queue()
-    with stop_orders() as orders:
+    with stop_signals() as orders:
         orders.passed_to(lambda: heard.put_nowait("stop"))
         for number in (signal.SIGTERM, signal.SIGINT):
             os.kill(os.getpid(), number)
@@ -38,7 +38,7 @@ async def test_two_signals_are_passed_on_and_the_third_cancels() -> None:
 @pytest.mark.req("F16")
 async def test_a_signal_before_there_is_work_ends_at_once() -> None:
     """Before anything can be held, the first signal simply ends the start."""
-    with stop_orders() as orders:
+    with stop_signals() as orders:
         os.kill(os.getpid(), signal.SIGTERM)
         await _cancelled()
     assert orders.count == 1

@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from seapost.database import SyncPool
 
 _log = get_logger("oceanway.billing.finalization.worker")
-_POSTPONED: Final = metrics.PROCESS.counter(
+_RETRIED: Final = metrics.PROCESS.counter(
     Metric("oceanway_finalizations_postponed_total", Kind.COUNTER, "Finalizations scheduled for a retry.", ("reason",))
 )
 _REASONS: Final = (CONFLICT_GATE_CLOSED, "owner_unreadable", "other")
@@ -77,7 +77,7 @@ class FinalizationRunner(LeaseWorker[ClaimedWork, Outcome]):
         self._prices: dict[PriceKey, Decimal] = {}
         self._evaluator = Evaluator(reader, self._price, is_gate_open=is_gate_open or self._read_gate)
         for reason in _REASONS:
-            _POSTPONED.labels(reason)
+            _RETRIED.labels(reason)
 
     def claim(self, limit: int) -> list[ClaimedWork]:
         """Lease the due finalizations."""
@@ -116,7 +116,7 @@ class FinalizationRunner(LeaseWorker[ClaimedWork, Outcome]):
         """Release the leases with a backoff, and store the reasons."""
         for reason, count in Counter(one.reason for one in later).items():
             _log.warning("finalization_waits", reason=reason, works=count)
-            _POSTPONED.labels(reason if reason in _REASONS else "other").inc(count)
+            _RETRIED.labels(reason if reason in _REASONS else "other").inc(count)
         with self._pool.connection() as connection:
             _ = store.retry_works(
                 connection,

@@ -25,7 +25,7 @@ from seapost import console as shell
 from seapost.database import EmbeddedServer, is_reachable
 from seapost.errors import InvalidSetting
 from seapost.runtime.cli import Output
-from seapost.runtime.signals import interruptible, stop_orders
+from seapost.runtime.signals import interruptible, stop_signals
 from seapost.telemetry import adopt_library_logs, logging
 
 
@@ -97,7 +97,7 @@ async def _serve(dsn: str, port: int, token: str, link: str | None, output: Outp
     from orbit.server.run import OrbitServer, ServerSettings  # noqa: PLC0415 - needs the extra `server`
 
     server = OrbitServer(ServerSettings(dsn=dsn, port=port, role="orbit_server"))
-    with stop_orders() as orders:
+    with stop_signals() as orders:
         orders.passed_to(server.stop)
         async with asyncio.TaskGroup() as group:
             group.create_task(server.run())

@@ -12,7 +12,7 @@ from orbit.cli.extras import require
 from orbit.cli.options import AuditDirectoryOption, DsnOption, JsonOption, dsn_of
 from orbit.tasks.fence import CommitMode
 from seapost.runtime.cli import LogLevelOption, Output
-from seapost.runtime.signals import stop_orders
+from seapost.runtime.signals import stop_signals
 from seapost.telemetry import adopt_library_logs, logging
 
 POOL_SIZE_DEFAULT = 8
@@ -101,7 +101,7 @@ def serve(
 
     async def run() -> str:
         server = OrbitServer(settings)
-        with stop_orders() as orders:
+        with stop_signals() as orders:
             orders.passed_to(server.stop)
             await server.run()
         return server.address

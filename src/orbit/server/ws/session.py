@@ -69,7 +69,7 @@ class Session:
             ending = ended.ending
         except Exception as error:  # noqa: BLE001 - any error must close the connection cleanly
             ending = noted_defect(error, self._connection_id)
-        await self._take_leave(ending)
+        await self._close_gracefully(ending)
 
     async def _greet(self) -> Ending:
         hello = await self._hello()
@@ -169,7 +169,7 @@ class Session:
                     raise
             connection.confirmed()  # also after a transient error, to delay the next try
 
-    async def _take_leave(self, ending: Ending) -> None:
+    async def _close_gracefully(self, ending: Ending) -> None:
         if ending.code is None:
             return
         try:

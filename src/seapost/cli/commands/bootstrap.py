@@ -27,9 +27,9 @@ from seapost.runtime.signals import stopping
 from seapost.runtime.user_code import load_legacy_outbox
 from seapost.store import bootstrap as store
 from seapost.upkeep.bootstrap import golden
+from seapost.upkeep.bootstrap.backfill import QUARANTINE_MAX_DEFAULT, Backfill, BackfillSettings, Progress
 from seapost.upkeep.bootstrap.plan import Plan, plan
 from seapost.upkeep.bootstrap.reading import BATCH_DEFAULT, Reading
-from seapost.upkeep.bootstrap.take_over import SET_ASIDE_DEFAULT, Progress, TakeOver, TakeOverSettings
 
 app = typer.Typer(help="Import events from an existing outbox table.", no_args_is_help=True)
 
@@ -73,7 +73,7 @@ def run(
             "--set-aside-max",
             help="Maximum total number of invalid rows to quarantine. Quarantining cannot be undone.",
         ),
-    ] = SET_ASIDE_DEFAULT,
+    ] = QUARANTINE_MAX_DEFAULT,
     release: Annotated[
         str, typer.Option("--release", help="Your application's version, recorded with the import.")
     ] = "",
@@ -85,10 +85,10 @@ def run(
     """Import the remaining rows, resuming any earlier run."""
     source = load_legacy_outbox(outbox)
     output = Output(as_json=as_json)
-    settings = TakeOverSettings(batch=batch, rate=rate, set_aside_max=set_aside_max)
+    settings = BackfillSettings(batch=batch, rate=rate, set_aside_max=set_aside_max)
     with _connected(dsn, config) as connection, stopping() as stop:
         reading = Reading(source, connection)
-        work = TakeOver(reading, actor=actor_name(actor), source_release=release, settings=settings, stop=stop)
+        work = Backfill(reading, actor=actor_name(actor), source_release=release, settings=settings, stop=stop)
         with output.progress(f"importing {source.table}", 0) as advance:
             report = work.run(_ProgressDisplay(advance, output))
         document: dict[str, object] = {"source": source.name, **asdict(report)}

@@ -245,6 +245,6 @@ def _describe(preview: RedeliveryPreview) -> list[str | Table]:
         *([Table(("destination", "event type", "state", "deliveries"), rows)] if rows else []),
         *(f"{count} left alone: {state}" for state, count in preview.skipped.items() if state not in preview.problems),
         *problem_lines(preview.to_json()),
-        *(["The destination is marked as having lost receipts."] if preview.receipts_lost else []),
+        *(["The consumer has lost receipts."] if preview.receipts_lost else []),
         f"{preview.total} deliveries to {action}{archived}.",
     ]

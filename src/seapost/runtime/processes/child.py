@@ -18,7 +18,7 @@ from seapost.runtime.cli.failures import Failure, debugging, failure_of
 from seapost.runtime.event_loop import exit_after, run_worker
 from seapost.runtime.logs import configure_logging
 from seapost.runtime.processes.job import LOOPBACK, Job, Started, Stopped, share
-from seapost.runtime.signals import STOP_SIGNALS, StopOrders
+from seapost.runtime.signals import STOP_SIGNALS, StopSignals
 from seapost.runtime.user_code import load
 
 
@@ -36,7 +36,7 @@ class _Parent:
         with suppress(OSError):  # `_listen` handles a dead supervisor
             self._connection.send(message)
 
-    def control(self, orders: StopOrders) -> None:
+    def control(self, orders: StopSignals) -> None:
         loop = asyncio.get_running_loop()
 
         def catch_up() -> None:

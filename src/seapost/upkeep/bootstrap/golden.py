@@ -14,7 +14,7 @@ from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.envelope import read_exactly
 from seapost.model.errors import ContractError
 from seapost.store import bootstrap as store
-from seapost.upkeep.bootstrap.judgement import Historical
+from seapost.upkeep.bootstrap.validation import Historical
 
 if TYPE_CHECKING:
     from seapost.store.bootstrap import Migration

@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from seapost.upkeep.bootstrap.judgement import Classification, Fault, Historical, conflict
+from seapost.upkeep.bootstrap.validation import Classification, Fault, Historical, conflict
 
 if TYPE_CHECKING:
     from seapost.contracts.delivery_set import DeliverySetDefinition

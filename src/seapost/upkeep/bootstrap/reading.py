@@ -10,8 +10,8 @@ from seapost.model.errors import InvalidSetting
 from seapost.store import bootstrap as store
 from seapost.store.bootstrap import Migration
 from seapost.store.legacy import LegacyTable
-from seapost.upkeep.bootstrap.judgement import Fault, Historical, LegacyRow, named, validate
 from seapost.upkeep.bootstrap.legacy import LegacyOutbox
+from seapost.upkeep.bootstrap.validation import Fault, Historical, LegacyRow, named, validate
 
 if TYPE_CHECKING:
     import psycopg

@@ -15,9 +15,9 @@ from typing_extensions import override
 
 from seapost.contracts.envelope import read_envelope
 from seapost.model.errors import InvalidSetting
-from seapost.upkeep.bootstrap.judgement import Fault, Historical, LegacyRow, identity, validate
+from seapost.upkeep.bootstrap.backfill import without_conflicts
 from seapost.upkeep.bootstrap.legacy import LegacyFields, LegacyOutbox
-from seapost.upkeep.bootstrap.take_over import without_conflicts
+from seapost.upkeep.bootstrap.validation import Fault, Historical, LegacyRow, identity, validate
 from tests.bootstrap import legacy, scene
 
 MOMENTS = st.datetimes(datetime(1970, 1, 1), datetime(9999, 1, 1), timezones=st.just(UTC))  # noqa: DTZ001 - bounds

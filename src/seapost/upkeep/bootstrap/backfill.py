@@ -20,16 +20,16 @@ import psycopg
 from seapost.model.errors import BackPressure, InvalidSetting
 from seapost.store import bootstrap as store
 from seapost.store.legacy import Outside
-from seapost.upkeep.bootstrap.judgement import Classification, Fault, Historical, conflict
 from seapost.upkeep.bootstrap.reading import BATCH_DEFAULT, BATCH_MAX, Reading
+from seapost.upkeep.bootstrap.validation import Classification, Fault, Historical, conflict
 
 if TYPE_CHECKING:
     from seapost.store.bootstrap import Migration
 
-SET_ASIDE_DEFAULT: Final = 100
+QUARANTINE_MAX_DEFAULT: Final = 100
 ATTEMPTS_MAX: Final = 8
 BACKOFF_SECONDS: Final = 0.05
-ROOM_SECONDS: Final = 1.0
+BACKPRESSURE_POLL_SECONDS: Final = 1.0
 RATE_SLICE_SECONDS: Final = 0.25
 TRANSIENT: Final = (
     psycopg.errors.SerializationFailure,
@@ -49,7 +49,7 @@ class Progress(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class TakeOverSettings:
+class BackfillSettings:
     """The limits of a backfill.
 
     Attributes:
@@ -61,7 +61,7 @@ class TakeOverSettings:
 
     batch: int = BATCH_DEFAULT
     rate: float | None = None
-    set_aside_max: int = SET_ASIDE_DEFAULT
+    set_aside_max: int = QUARANTINE_MAX_DEFAULT
 
     def __post_init__(self) -> None:
         if not 1 <= self.batch <= BATCH_MAX:
@@ -71,7 +71,7 @@ class TakeOverSettings:
 
 
 @dataclass(frozen=True, slots=True)
-class TakeOverReport:
+class BackfillReport:
     """The number of rows that a run processed, and how many of them it quarantined."""
 
     rows: int
@@ -79,7 +79,7 @@ class TakeOverReport:
     seconds: float
 
 
-class TakeOver:
+class Backfill:
     """One run of a backfill.
 
     Args:
@@ -94,19 +94,19 @@ class TakeOver:
         *,
         actor: str,
         source_release: str = "",
-        settings: TakeOverSettings | None = None,
+        settings: BackfillSettings | None = None,
         stop: Event | None = None,
     ) -> None:
         self._reading = reading
         self._connection = reading.connection
-        self._settings = TakeOverSettings() if settings is None else settings
+        self._settings = BackfillSettings() if settings is None else settings
         self._stop = Event() if stop is None else stop
         self._rows = self._set_aside = 0
         self.migration = self._begin(actor, source_release)
         known = store.counts(self._connection, self.migration)
         self._aside_before = sum(number for kind, number in known.items() if kind in {*Classification})
 
-    def run(self, progress: Callable[[Progress], None] | None = None) -> TakeOverReport:
+    def run(self, progress: Callable[[Progress], None] | None = None) -> BackfillReport:
         """Process all remaining rows.
 
         Raises:
@@ -127,7 +127,7 @@ class TakeOver:
                 break
             else:
                 after, is_whole_pass, found = None, True, 0
-        return TakeOverReport(self._rows, self._set_aside, time.monotonic() - started)
+        return BackfillReport(self._rows, self._set_aside, time.monotonic() - started)
 
     def _begin(self, actor: str, source_release: str) -> Migration:
         """Return the existing backfill, or start one with the event types and versions now in the table."""
@@ -161,7 +161,7 @@ class TakeOver:
                 return self._batch(after)
             except BackPressure:
                 wait()
-                if self._stop.wait(ROOM_SECONDS):
+                if self._stop.wait(BACKPRESSURE_POLL_SECONDS):
                     return after
             except TRANSIENT:
                 attempt += 1
