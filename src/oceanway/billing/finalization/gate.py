@@ -28,8 +28,8 @@ class CommandChain:
     command_handler: bool
 
 
-def open_gate(connection: Connection[Any], _chain: CommandChain | None = None, *, actor: str) -> None:
-    """Enable case creation."""
+def open_gate(connection: Connection[Any], chain: CommandChain | None = None, *, actor: str) -> None:  # noqa: ARG001
+    """Enable case creation. `chain` is accepted for released callers, and ignored."""
     store.set_gate(connection, enabled=True, command_chain=COMMAND_CHAIN, actor=actor)
 
 
