@@ -1,0 +1,1 @@
+"""Readers of the `usage` objects of model providers."""
