@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import io
+import logging
 import os
 import sys
 import traceback
@@ -39,6 +40,7 @@ def main() -> int:
 def _play_all(options: argparse.Namespace, seeds: range) -> list[int]:
     skip_public_roots()
     warnings.filterwarnings("ignore", "Do not use the `random` module")  # connection pools do, in their threads
+    logging.getLogger("psycopg.pool").setLevel(logging.ERROR)  # it warns of each connection that a freeze replaces
     failed = []
     with serve_databases() as server:
         for number in seeds:
