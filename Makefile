@@ -34,7 +34,7 @@ PYTEST = $(TEST_ENV) $(BIN)/python -m pytest -n $(WORKERS)
 
 # $(call list,FILE,TAG): the targets whose description follows `##TAG`, each under the name that WHAT takes.
 list = awk 'BEGIN {FS = ":.*$(HASH)$(HASH)$(2) "} /^[a-z-]+:.*$(HASH)$(HASH)$(2) / \
-	{if ("$(2)") sub(/^(test|bench)-/, "", $$1); printf "  %-16s %s\n", $$1, $$2}' $(1)
+	{if ("$(2)") sub(/^(test|bench)-/, "", $$1); printf "  %-18s %s\n", $$1, $$2}' $(1)
 HASH := \#
 
 # $(call choose,TAG): the target of tasks.mk that WHAT names.

@@ -169,6 +169,9 @@ bench-orbit: venv rivals ##bench Benchmark Orbit into build/bench/orbit.md; abou
 bench-oceanway: venv ##bench Benchmark OceanWay (RUNS=n)
 	@$(BIN)/python -c 'from oceanway.cli.main import main; main()' bench --runs $(RUNS)
 
+bench-restore-detection: venv ##bench Measure the CPU cost of detecting a restored consumer; 75 s
+	@$(BIN)/python -m benchmarks.restore_detection
+
 bench-counters: venv ##bench Compare per-delivery WAL and round trips with benchmarks/baseline.json; fail if 10 % worse
 	@$(BIN)/python -m benchmarks.gate
 

@@ -45,11 +45,13 @@ MODULES: Final[dict[str, tuple[str, ...] | None]] = {
 INTERNAL: Final = frozenset(
     {
         "ActionsOption",
+        "Drain",
         "AllowHostOption",
         "HostOption",
         "PayloadsOption",
         "PortOption",
         "PrefixOption",
+        "assemble_dispatcher",
         "audit_findings",
         "maintaining",
         "require_extra",

@@ -32,7 +32,22 @@ PAGES = sorted(
 FENCE = re.compile(r"^ *```(\w*)[^\n]*\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
 COMMAND = re.compile(r"(?:[A-Z_]+=\S+ )*((?:seapost|orbit|oceanway|make) [a-z].*)")
 FOREIGN_FLAGS = {"--no-deps", "--no-owner", "--seapost-dsn"}  # of pip, pg_restore and pytest
-each_page = pytest.mark.parametrize("page", PAGES, ids=relative)
+
+
+def each_page(check):
+    """Turn a check of one page into one test that reports every page that fails it."""
+
+    def test():
+        faults = []
+        for page in PAGES:
+            try:
+                check(page)
+            except (AssertionError, AttributeError, ImportError, SyntaxError) as error:
+                faults.append(f"{relative(page)}: {error}")
+        assert not faults, "\n".join(faults)
+
+    test.__doc__ = check.__doc__
+    return test
 
 
 def test_the_manual_has_at_most_60_pages():
@@ -174,12 +189,12 @@ def _is_public(module):
     return not fnmatch(module, "seapost.*.*") or any(fnmatch(module, line.split()[-1]) for line in allowed)
 
 
-@pytest.mark.parametrize("stub", sorted(ROOT.glob("src/**/__init__.pyi")), ids=relative)
-def test_declared_names_load(stub):
+def test_declared_names_load():
     """A lazily loaded name exists, and no submodule hides it."""
-    package = pkgutil.resolve_name(".".join(stub.relative_to(ROOT / "src").parent.parts))
-    assert all(hasattr(package, name) for name in package.__all__)
-    assert set(package.__all__) & {path.stem for path in stub.parent.iterdir()} == set()
+    for stub in ROOT.glob("src/**/__init__.pyi"):
+        package = pkgutil.resolve_name(".".join(stub.relative_to(ROOT / "src").parent.parts))
+        assert [name for name in package.__all__ if not hasattr(package, name)] == []
+        assert set(package.__all__) & {path.stem for path in stub.parent.iterdir()} == set()
 
 
 @each_page

@@ -44,11 +44,11 @@ def reference() -> ModuleType:
     return module
 
 
-@pytest.mark.parametrize("name", PAGES)
-def test_a_reference_page_is_current(name: str, reference: ModuleType) -> None:
-    """The committed page is what the code would write now; `make docs` writes it anew."""
-    page = ROOT / "docs" / "reference" / name
-    assert page.read_text(encoding="utf-8") == reference.pages()[name], f"{name} is not current; run `make docs`"
+def test_the_reference_pages_are_current(reference: ModuleType) -> None:
+    """The committed pages are what the code would write now."""
+    folder = ROOT / "docs" / "reference"
+    stale = [name for name, text in reference.pages().items() if (folder / name).read_text(encoding="utf-8") != text]
+    assert not stale, "run `make generate`"
 
 
 def test_the_pages_name_everything(reference: ModuleType) -> None:
@@ -96,9 +96,11 @@ def _settings_files() -> Iterator[tuple[str, str]]:
                 yield f"{relative(page)}-{position}", block
 
 
-@pytest.mark.parametrize(("name", "block"), list(_settings_files()))
-def test_a_documented_settings_file_is_valid(name: str, block: str, tmp_path: Path) -> None:
+def test_documented_settings_files_are_valid(tmp_path: Path) -> None:
     """What a reader copies from a page is accepted by this release."""
-    file = tmp_path / "seapost.toml"
-    file.write_text(block, encoding="utf-8")
-    assert load_settings(file=file, environment={}).file == file, name
+    blocks = dict(_settings_files())
+    assert blocks
+    for name, block in blocks.items():
+        file = tmp_path / f"{name.replace('/', '-')}.toml"  # so that an error names the page
+        file.write_text(block, encoding="utf-8")
+        assert load_settings(file=file, environment={}).file == file

@@ -222,7 +222,7 @@ class _Table:
 
 
 def reference_page() -> str:
-    """The page `docs/reference/orbit-events-v1.md`."""
+    """The page `docs/orbit/websocket.md`."""
     frames = [(frame, "client") for frame in CLIENT_FRAMES] + [(frame, "server") for frame in SERVER_FRAMES]
     refusals = _Table(("Status", "Code"), tuple((str(CODES[code].status), f"`{code}`") for code in HANDSHAKE_CODES))
     bounds = _Table(("Limit", "Value"), tuple((text, f"{int(value):,}") for _, text, value in LIMITS))
