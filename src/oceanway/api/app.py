@@ -10,6 +10,7 @@ from starlette.exceptions import HTTPException
 from oceanway.api.keys import find_key
 from oceanway.api.problems import REJECTIONS, problem, problem_of
 from oceanway.api.routes import router
+from oceanway.api.store import OUTAGES
 from seapost.database import SyncPool, is_read_only
 from seapost.server import TITLES, Refusal, problem_response
 
@@ -19,8 +20,7 @@ def create_app(pool: SyncPool) -> FastAPI:
     app = FastAPI(title="OceanWay", version="1", docs_url=None, redoc_url=None, redirect_slashes=False)
     app.state.pool = pool
     app.include_router(router)
-    outages = (psycopg.OperationalError, psycopg.errors.ReadOnlySqlTransaction)
-    for kind in (*REJECTIONS, HTTPException, RequestValidationError, Refusal, *outages, Exception):
+    for kind in (*REJECTIONS, HTTPException, RequestValidationError, Refusal, *OUTAGES, Exception):
         app.add_exception_handler(kind, _respond)
 
     @app.get("/livez", include_in_schema=False)

@@ -1,4 +1,4 @@
-"""Passes accepted runs to core, gateway and execution, in batches.
+"""Expires calls, posts spending windows, and passes runs to core, gateway and execution in batches.
 
 Each step is idempotent and follows from the stored run alone. After a crash the lease expires, and any forwarder
 repeats the steps from the start.
@@ -17,7 +17,8 @@ from typing import Any, Final
 import psycopg
 
 from oceanway.api.runs import STEP, fingerprint
-from oceanway.api.store import call
+from oceanway.api.store import OUTAGES, call
+from oceanway.api.windows import Poster
 from oceanway.contracts import money
 from oceanway.contracts.errors import Stale
 from oceanway.contracts.facts.admission import RunAdmissionManifest
@@ -49,7 +50,12 @@ _log = get_logger(__name__)
 
 @dataclass(frozen=True)
 class _Run:
-    """A leased run and its documents. Its single attempt has the run's ID."""
+    """A leased run and its documents. Its single attempt has the run's ID.
+
+    Attributes:
+        charges: price book, version and unit by charge key.
+        reports: quantities by charge key. A window's also have the digest of its calls.
+    """
 
     route: GatewayRouteSnapshot
     now: str
@@ -58,9 +64,7 @@ class _Run:
     manifest: bytes
     reserved: Decimal
     currency: str
-    price_book: str
-    version: str
-    units: list[str]
+    charges: dict[str, list[str]]
     reports: list[dict[str, str]]
     outcome: str | None
     closed_at: datetime | None
@@ -79,14 +83,14 @@ class _Run:
     def attempt(self) -> AttemptExecutionManifest:
         charges = [
             ChargeDimension(
-                charge_dimension_key=unit,
-                usage_dimension_key=unit,
+                charge_dimension_key=key,
+                usage_dimension_key=key,
                 quantity_unit=unit,
                 currency=self.currency,
-                price_book_ref=self.price_book,
-                price_book_version=self.version,
+                price_book_ref=price_book,
+                price_book_version=version,
             )
-            for unit in self.units
+            for key, (price_book, version, unit) in sorted(self.charges.items())
         ]
         return attempts.attempt_manifest(
             self.admission,
@@ -97,21 +101,21 @@ class _Run:
             created_at=self.now,
         )
 
-    def statements(self, unit: str, *, after: int) -> list[tuple[int, evidence.Statement]]:
-        """The reports that follow a version of the unit's chain. A run that closed without any used nothing."""
+    def statements(self, key: str, *, after: int) -> list[tuple[int, evidence.Statement]]:
+        """The reports that follow a version of the charge's chain. A run that closed without any used nothing."""
         reports: list[dict[str, str]] = self.reports or ([{}] if self.outcome else [])
         found: list[tuple[int, evidence.Statement]] = []
         for version, report in enumerate(reports[after:], start=after + 1):
             value = evidence.evidence(
                 self.binding,
                 "provider_usage",
-                unit,
-                value=report.get(unit, "0"),
-                measure=unit,
+                key,
+                value=report.get(key, "0"),
+                measure=self.charges[key][2],
                 provider_record_digest=fingerprint(version, report).hex(),
                 observed_at=self.now,
             )
-            found.append((version, evidence.Statement(self.attempt, self.binding, "provider_usage", unit, value)))
+            found.append((version, evidence.Statement(self.attempt, self.binding, "provider_usage", key, value)))
         return found
 
     def result(self, closed_at: datetime) -> ExecutionEligibilityFact:
@@ -123,17 +127,37 @@ class _Run:
 
 
 class Forwarder(LeaseWorker[_Run, _Run]):
-    """The API's background work. Any number of forwarders can run at once."""
+    """The API's background work. Any number of forwarders can run at once.
 
-    def __init__(self, pools: Mapping[Database, SyncPool], *, lease: timedelta) -> None:
+    Args:
+        window_age: how long a spending window stays open.
+        keep: how long the calls of a posted window are kept; None keeps them forever.
+    """
+
+    def __init__(
+        self,
+        pools: Mapping[Database, SyncPool],
+        *,
+        lease: timedelta,
+        window_age: timedelta = timedelta(days=1),
+        keep: timedelta | None = None,
+    ) -> None:
         super().__init__()
         self._pools = pools
         self._lease = lease
+        self._keep = keep
+        self.poster = Poster(lambda: self._transaction(Database.BILLING), lease=lease, window_age=window_age)
+
+    def step(self, limit: int) -> int:
+        """Expire, post and forward up to `limit` items each, and return the largest of the three counts."""
+        with self._transaction(Database.BILLING) as connection:
+            expired: int = call(connection, "call_expire_v1", limit)[0]["value"]
+        return max(expired, self.poster.step(limit), super().step(limit))
 
     def claim(self, limit: int) -> list[_Run]:
         """Lease the runs that are due."""
         with self._transaction(Database.BILLING) as connection:
-            rows = call(connection, "forward_claim_v1", limit, self._lease)
+            rows = call(connection, "forward_claim_v2", limit, self._lease)
         now = write_timestamp(datetime.now(UTC))
         route = evidence.route_snapshot(DEPLOYMENT, DEPLOYMENT, [], captured_at=now)
         return [_Run(route, now, **row) for row in rows]
@@ -160,12 +184,15 @@ class Forwarder(LeaseWorker[_Run, _Run]):
 
     def is_outage(self, error: Exception) -> bool:
         """Timeouts and deadlocks count too, because clients can see the error of a run."""
-        return isinstance(error, psycopg.OperationalError | psycopg.errors.ReadOnlySqlTransaction)
+        return isinstance(error, OUTAGES)
 
     def purge(self, limit: int) -> int:
-        """Delete up to `limit` expired idempotency keys."""
+        """Delete up to `limit` expired idempotency keys, and the calls of one old window. Returns their sum."""
         with self._transaction(Database.BILLING) as connection:
-            return call(connection, "request_purge_v1", limit)[0]["value"]
+            count: int = call(connection, "request_purge_v1", limit)[0]["value"]
+            if self._keep is not None:
+                count += call(connection, "window_purge_v1", self._keep)[0]["value"]
+        return count
 
     def _finish(self, runs: Sequence[_Run], failure: str | None) -> None:
         with self._transaction(Database.BILLING) as connection:
@@ -195,12 +222,12 @@ class Forwarder(LeaseWorker[_Run, _Run]):
 
 def _report(connection: psycopg.Connection[Any], runs: Sequence[_Run]) -> None:
     """Report n becomes version n of each chain, so a forwarder that lost its lease cannot undo a correction."""
-    chains = [(run, unit) for run in runs for unit in run.units]
-    heads = gateway.current_availability(connection, [(run.id, DEPLOYMENT, "provider_usage", u) for run, u in chains])
+    chains = [(run, key) for run in runs for key in sorted(run.charges)]
+    heads = gateway.current_availability(connection, [(run.id, DEPLOYMENT, "provider_usage", k) for run, k in chains])
     due = [
         statement
-        for (run, unit), head in zip(chains, heads, strict=True)
-        for statement in run.statements(unit, after=0 if head is None else head.state_version)
+        for (run, key), head in zip(chains, heads, strict=True)
+        for statement in run.statements(key, after=0 if head is None else head.state_version)
     ]
     if due:
         written = gateway.advance_availability(connection, [one for _, one in due], recorded_at=runs[0].now)

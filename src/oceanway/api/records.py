@@ -10,8 +10,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from decimal import Decimal
-from functools import cache, partial
 from uuid import uuid4
+
+from psycopg.types.json import Jsonb
 
 from oceanway.api import runs
 from oceanway.api.problems import REJECTIONS, problem_of
@@ -39,21 +40,22 @@ _Group = tuple[str, list[_Item]]
 
 def record(session: Session, batch: UsageBatch) -> list[RecordResult]:
     """Bill the records that are new. Records that share a run are rejected together if funds do not cover it."""
-    book_for = cache(partial(runs.price_book_for, session))
+    books = runs.PriceBooks(session)
     now = datetime.now(UTC)
     results: dict[int, RecordResult] = {}
     first: dict[str, _Item] = {}
     repeats: list[_Item] = []
     for index, one in enumerate(batch.records):
         try:
-            item = _price(index, one, book_for(one.account, one.price_book, one.price_book_version), now)
+            item = _price(index, one, books.find(one), now)
         except REJECTIONS as error:
             results[index] = _rejected(one.id, error)
             continue
         if first.setdefault(one.id, item) is not item:
             repeats.append(item)
     if first:
-        results |= _store_or_split(session, _groups(list(first.values()), combine=batch.combine))
+        groups = _groups(list(first.values()), combine=batch.combine)
+        results |= _store_or_split(session, groups, own_run=batch.own_run)
     for item in repeats:
         original = first[item.id]
         result = results[original.index]
@@ -83,22 +85,33 @@ def _groups(items: list[_Item], *, combine: bool) -> list[_Group]:
     return [(f"combined-{uuid4()}", group) for group in groups.values()]
 
 
-def _store_or_split(session: Session, groups: Sequence[_Group]) -> dict[int, RecordResult]:
+def _store_or_split(session: Session, groups: Sequence[_Group], *, own_run: bool) -> dict[int, RecordResult]:
     try:
         with session.connection.transaction():
-            return _store(session, groups)
+            return _store(session, groups, own_run=own_run)
     except REJECTIONS as error:
         if len(groups) > 1:
-            return {index: result for group in groups for index, result in _store_or_split(session, [group]).items()}
+            parts = [_store_or_split(session, [group], own_run=own_run) for group in groups]
+            return {index: result for part in parts for index, result in part.items()}
         with session.connection.transaction(force_rollback=True):
             results = _claim(session, groups)  # records that were billed earlier are still duplicates
         return {index: _rejected(one.id, error) if one.status == "accepted" else one for index, one in results.items()}
 
 
-def _store(session: Session, groups: Sequence[_Group]) -> dict[int, RecordResult]:
+def _store(session: Session, groups: Sequence[_Group], *, own_run: bool) -> dict[int, RecordResult]:
     results = _claim(session, groups)
-    new = [(run_id, [item for item in items if results[item.index].status == "accepted"]) for run_id, items in groups]
-    runs.create(session, [_run(run_id, items) for run_id, items in new if items])
+    accepted = ((run, [item for item in items if results[item.index].status == "accepted"]) for run, items in groups)
+    new = {session.stored(run_id): (_run(run_id, items), items) for run_id, items in accepted if items}
+    if own_run:
+        runs.create(session, [run for run, _ in new.values()])
+        return results
+    calls = [
+        runs.to_row(session, run) | {"records": [session.stored(item.id) for item in items]}
+        for run, items in new.values()
+    ]
+    for refused in session.call("call_record_v1", Jsonb(calls)):
+        run, items = new[refused["value"]]
+        results |= {item.index: _rejected(item.id, runs.not_covered([run])) for item in items}
     return results
 
 

@@ -91,8 +91,14 @@ def _authenticate(request: Request) -> Caller:
     scheme, _, secret = request.headers.get("authorization", "").partition(" ")
     if scheme.lower() == "bearer":
         with pool.connection() as connection:
-            if key := find_key(connection, secret.strip()):
-                return Caller(pool, key)
+            connection.autocommit = True  # saves two round trips
+            try:
+                key = find_key(connection, secret.strip())
+            finally:
+                if not connection.closed:
+                    connection.autocommit = False
+        if key:
+            return Caller(pool, key)
     raise HTTPException(401, "The API key is missing, unknown or revoked.", {"www-authenticate": "Bearer"})
 
 

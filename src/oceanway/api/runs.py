@@ -1,4 +1,8 @@
-"""Admits, reports, corrects, closes and reads runs."""
+"""Admits, reports, corrects, closes and reads runs.
+
+What clients know as a run is stored as a call, which shares the run of a spending window, or on request as a whole run.
+The SQL functions for reports, closing and reading accept both.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from decimal import Decimal
+from functools import cache, partial
 from hashlib import sha256
 from typing import Final
 
@@ -15,9 +20,10 @@ from psycopg.types.json import Jsonb
 from oceanway.api.accounts import read_price_book
 from oceanway.api.store import Row, Session
 from oceanway.billing import admission as billing
-from oceanway.client.models import Admission, Closure, PriceBook, Run, Usage
+from oceanway.client.models import Admission, Closure, PriceBook, Priced, Run, Usage
 from oceanway.contracts import money, usage
 from oceanway.contracts.errors import InvalidValue, NotCovered, NotFound, OwnerConflict
+from oceanway.contracts.facts.admission import RunAdmissionManifest
 from oceanway.contracts.subject import RunFields
 from oceanway.core.transactions import admission_manifest
 from seapost.contracts import write_timestamp
@@ -50,44 +56,63 @@ def fingerprint(*content: object) -> bytes:
     return sha256(json.dumps(content, sort_keys=True).encode()).digest()
 
 
-def price_book_for(session: Session, account: str, name: str, version: str | None) -> PriceBook:
-    """The price book, after checking that the account exists and has its currency."""
-    found = billing.read_account(session.connection, session.stored(account))
-    if found is None:
-        raise NotFound(f"account: {account} does not exist")
-    book = read_price_book(session, name, version)
-    if book.currency != found.currency:
-        raise InvalidValue("price_book", f"is in {book.currency}, but the account is in {found.currency}")
-    return book
+class PriceBooks:
+    """Finds the price books of one request, reading each account and book once."""
+
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        self._account = cache(partial(billing.read_account, session.connection))
+        self._book = cache(partial(read_price_book, session))
+
+    def find(self, priced: Priced) -> PriceBook:
+        """The price book, after checking that the account exists and has its currency."""
+        account = self._account(self._session.stored(priced.account))
+        if account is None:
+            raise NotFound(f"account: {priced.account} does not exist")
+        book = self._book(priced.price_book, priced.price_book_version)
+        if book.currency != account.currency:
+            raise InvalidValue("price_book", f"is in {book.currency}, but the account is in {account.currency}")
+        return book
 
 
 def admit(session: Session, new: Admission) -> Run:
     """Reserve funds for a run, or return the run that an identical request created."""
     run_id = session.stored(new.id)
     content = fingerprint("run", new.account, new.price_book, new.price_book_version, money.text(new.reserve))
+    if not new.own_run:
+        names = session.stored(new.account), session.stored(new.price_book), new.price_book_version
+        for row in session.call("call_admit_v1", run_id, content, *names, new.reserve, new.expires_in_seconds):
+            return _shown(session, row)
+    # Without `own_run`, this is a repeat, or one of the following checks names the mistake.
     (claim,) = session.call("record_claim_v1", [run_id], [content], [run_id], [new.reserve])
     if claim["fingerprint"] != content:
         raise OwnerConflict(ID_REUSED)
     if claim["is_new"]:
-        book = price_book_for(session, new.account, new.price_book, new.price_book_version)
+        book = PriceBooks(session).find(new)
         now = datetime.now(UTC)
         create(session, [NewRun(new.id, new.account, book, new.reserve, now, None, new.expires_in_seconds)])
     return read_run(session, new.id)
 
 
+def not_covered(runs: Sequence[NewRun]) -> NotCovered:
+    """The error for runs that the balance does not cover."""
+    needed = money.text(money.total(run.reserve for run in runs))
+    return NotCovered(f"account: insufficient funds for {needed} {runs[0].book.currency}")
+
+
 def create(session: Session, runs: Sequence[NewRun]) -> None:
-    """Store runs and reserve their funds. Reserving comes last, because it locks the accounts."""
+    """Store whole runs and reserve their funds. Reserving comes last, because it locks the accounts."""
     now = write_timestamp(datetime.now(UTC))
     reservations = [_reservation(session, run, now) for run in runs]
-    session.call("run_create_v1", session.tenant, Jsonb([_row(session, run) for run in runs]))
+    session.call("run_create_v1", session.tenant, Jsonb([to_row(session, run) for run in runs]))
     try:
         billing.admit_many(session.connection, reservations)
     except NotCovered:
-        needed = money.text(money.total(run.reserve for run in runs))
-        raise NotCovered(f"account: insufficient funds for {needed} {runs[0].book.currency}") from None
+        raise not_covered(runs) from None
 
 
-def _row(session: Session, run: NewRun) -> Row:
+def to_row(session: Session, run: NewRun) -> Row:
+    """A run as the SQL functions take it."""
     return {
         "id": session.stored(run.id),
         "account": session.stored(run.account),
@@ -102,53 +127,73 @@ def _row(session: Session, run: NewRun) -> Row:
 
 
 def _reservation(session: Session, run: NewRun, now: str) -> billing.ReservationAdmission:
+    manifest = run_manifest(session.tenant, session.stored(run.account), session.stored(run.id), run.units, now)
+    return billing.ReservationAdmission(manifest, run.reserve, run.book.currency)
+
+
+def run_manifest(tenant: str, account: str, run_id: str, charge_keys: Sequence[str], now: str) -> RunAdmissionManifest:
+    """The admission manifest of a run with one step. The names are the stored ones."""
     subject = RunFields(
         tenant_kind="organization",
-        tenant_id=session.tenant,
+        tenant_id=tenant,
         workspace_id=WORKSPACE,
-        billing_account_id=session.stored(run.account),
-        billing_reservation_id=session.stored(run.id),
-        run_id=session.stored(run.id),
+        billing_account_id=account,
+        billing_reservation_id=run_id,
+        run_id=run_id,
     )
-    manifest = admission_manifest(subject, steps={STEP: run.units}, created_at=now)
-    return billing.ReservationAdmission(manifest, run.reserve, run.book.currency)
+    return admission_manifest(subject, steps={STEP: charge_keys}, created_at=now)
 
 
 def report(session: Session, run_id: str, reported: Usage, *, is_correction: bool = False) -> Run:
     """Store a run's usage, or a correction of it."""
-    _store_usage(session, read_run(session, run_id), reported, is_correction=is_correction)
+    stored = _stored_usage(_read_prices(session, run_id), reported)
+    session.call("run_report_v1", session.stored(run_id), stored, is_correction)
     return read_run(session, run_id)
 
 
 def close(session: Session, run_id: str, closure: Closure) -> Run:
     """End a run."""
-    run = read_run(session, run_id)
-    if closure.usage is not None:
-        _store_usage(session, run, closure.usage, is_correction=False)
-    session.call("run_close_v1", session.stored(run_id), closure.outcome)
-    return read_run(session, run_id)
+    terms = _read_prices(session, run_id)
+    stored = None if closure.usage is None else _stored_usage(terms, closure.usage)
+    (row,) = session.call("run_close_v2", session.stored(run_id), closure.outcome, stored)
+    return _shown(session, row)
 
 
-def _store_usage(session: Session, run: Run, reported: Usage, *, is_correction: bool) -> None:
-    prices = read_price_book(session, run.price_book, run.price_book_version).prices
+def _read_prices(session: Session, run_id: str) -> Row:
+    for row in session.call("run_prices_v1", session.stored(run_id)):
+        return row
+    raise _missing(session, run_id)
+
+
+def _stored_usage(terms: Row, reported: Usage) -> Jsonb:
+    prices = {unit: Decimal(price) for unit, price in terms["prices"].items()}
     quantities = usage.priced(usage.parse(reported, prices), prices)
     usage.cost(quantities, prices)
     stored = usage.canonical(quantities)
-    if added := stored.keys() - run.units:
+    if added := stored.keys() - (terms["units"] or prices):
         raise InvalidValue(f"usage.{min(added)}", "was not in the original record; record it under a new ID")
-    session.call("run_report_v1", session.stored(run.id), Jsonb(stored), is_correction)
+    return Jsonb(stored)
 
 
 def read_run(session: Session, run_id: str) -> Run:
     """A run with its bill."""
     for run in read_runs(session, [run_id]):
         return run
-    raise NotFound(f"run: {run_id} does not exist")
+    raise _missing(session, run_id)
 
 
 def read_runs(session: Session, run_ids: Sequence[str]) -> list[Run]:
     """The runs that exist, with their bills."""
-    rows = session.call("run_read_v1", [session.stored(run_id) for run_id in run_ids])
-    for row in rows:
-        row["lines"] = [session.shown(line, "price_book") for line in row["lines"]]
-    return [Run(**session.shown(row, "id", "account", "price_book")) for row in rows]
+    return [_shown(session, row) for row in session.call("run_read_v2", [session.stored(one) for one in run_ids])]
+
+
+def _shown(session: Session, row: Row) -> Run:
+    row["lines"] = [session.shown(line, "price_book") for line in row["lines"]]
+    window = row.pop("window_run")
+    return Run(**session.shown(row, "id", "account", "price_book"), window=window)
+
+
+def _missing(session: Session, run_id: str) -> Exception:
+    if session.call("record_is_known_v1", session.stored(run_id))[0]["value"]:
+        return OwnerConflict(f"run: {run_id} is settled and purged; only the statement has its amount")
+    return NotFound(f"run: {run_id} does not exist")

@@ -10,4 +10,6 @@ from seapost.database import SqlTree
 
 def api_tree() -> SqlTree:
     """The packaged SQL of the API."""
-    return SqlTree(files("oceanway").joinpath("api/sql"), "api", OWNER)
+    package = files("oceanway")
+    shared = ("views/schema_versions.sql",)
+    return SqlTree(package.joinpath("api/sql"), "api", OWNER, shared_root=package / "sql", shared_files=shared)

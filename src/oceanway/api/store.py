@@ -5,12 +5,15 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any, Final, LiteralString
 
-from psycopg import Connection
+from psycopg import Connection, OperationalError
+from psycopg.errors import ReadOnlySqlTransaction
 from psycopg.rows import dict_row
 
 from oceanway.contracts.errors import translating
 
 DEFAULT_TENANT: Final = "default"
+OUTAGES: Final = (OperationalError, ReadOnlySqlTransaction)
+"""Errors that say nothing about a request or run. They include deadlocks and timeouts."""
 
 Row = dict[str, Any]
 

@@ -1,5 +1,6 @@
 """The Python client of OceanWay's HTTP API."""
 
+from oceanway.client.async_client import AsyncClient, AsyncMeteredCall
 from oceanway.client.client import Client, MeteredCall
 from oceanway.client.errors import ApiError, Conflict, InsufficientFunds, InvalidRequest, NotFound, Unavailable
 from oceanway.client.models import Account, Case, Line, PriceBook, RecordResult, Run, Statement, UsageRecord
@@ -7,6 +8,8 @@ from oceanway.client.models import Account, Case, Line, PriceBook, RecordResult,
 __all__ = [
     "Account",
     "ApiError",
+    "AsyncClient",
+    "AsyncMeteredCall",
     "Case",
     "Client",
     "Conflict",

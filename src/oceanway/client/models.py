@@ -63,6 +63,9 @@ Usage = Annotated[
         examples=[{"input_tokens": 1200, "output_tokens": 80}],
     ),
 ]
+OwnRun = Annotated[
+    bool, Field(description="Give each run its own events and ledger entries instead of sharing a spending window's.")
+]
 Outcome = Literal["succeeded", "failed"]
 
 
@@ -112,6 +115,7 @@ class Admission(Priced):
 
     reserve: PositiveAmount
     expires_in_seconds: int = Field(default=3_600, ge=1, le=7 * 86_400, strict=True)
+    own_run: OwnRun = False
 
 
 class UsageRecord(Priced):
@@ -126,6 +130,7 @@ class UsageBatch(_Request):
 
     records: list[UsageRecord] = Field(min_length=1, max_length=BATCH_MAX)
     combine: bool = Field(default=False, description="Bill records of one account, price book and minute as one run.")
+    own_run: OwnRun = False
 
 
 class Report(_Request):
@@ -199,6 +204,7 @@ class Run(_Response):
     occurred_at: datetime
     expires_at: datetime
     error: str | None = Field(description="Why the last attempt to process the run failed. It will be retried.")
+    window: str | None = Field(default=None, description="The spending window's run ID, for operator commands.")
 
 
 class Problem(_Response):

@@ -2,23 +2,20 @@
 
 from __future__ import annotations
 
-import dataclasses
+import asyncio
 import json
 import os
 import random
 import time
-from collections.abc import Mapping
-from datetime import date
-from decimal import Decimal
 from pathlib import Path
-from types import SimpleNamespace
-from typing import Any, Final, cast
+from typing import Any, Final
 
 import httpx
-from pydantic import BaseModel, ValidationError
+from pydantic import ValidationError
 
-from oceanway.client.errors import BY_STATUS, ApiError, InvalidRequest, Unavailable
+from oceanway.client.errors import BY_STATUS, ApiError, Unavailable
 from oceanway.client.models import Problem
+from oceanway.client.operations import Operation, ResultT
 from seapost.errors import InvalidSetting
 
 CREDENTIALS_FILE: Final = Path(".oceanway/client.json")
@@ -30,48 +27,92 @@ class Transport:
     """An authenticated connection pool. Every request of the API is safe to retry."""
 
     def __init__(self, url: str | None, key: str | None, *, timeout_seconds: float, retry_seconds: float) -> None:
-        url, key = _credentials(url, key)
         self._retry_seconds = retry_seconds
-        self._http = httpx.Client(
-            base_url=f"{url.rstrip('/')}/v1/",
-            headers={"authorization": f"Bearer {key}", "content-type": "application/json"},
-            timeout=timeout_seconds,
-            trust_env=httpx.URL(url).host not in {"127.0.0.1", "::1", "localhost"},
-        )
+        self._http = httpx.Client(**_options(url, key, timeout_seconds))
 
     def close(self) -> None:
         """Close the connections."""
         self._http.close()
 
-    def get(self, path: str, **query: str | int | None) -> httpx.Response:
-        """Read a resource."""
-        given = {name: value for name, value in query.items() if value is not None}
-        return self._send(self._http.build_request("GET", path, params=given))
-
-    def post(self, path: str, /, *, idempotency_key: str | None = None, **body: object) -> httpx.Response:
-        """Send the keyword arguments as a JSON object."""
-        headers = {} if idempotency_key is None else {"idempotency-key": idempotency_key}
-        content = json.dumps(body, default=_plain, separators=(",", ":"))
-        return self._send(self._http.build_request("POST", path, content=content, headers=headers))
-
-    def _send(self, request: httpx.Request) -> httpx.Response:
-        deadline, delay = time.monotonic() + self._retry_seconds, 0.05
+    def send(self, operation: Operation[ResultT]) -> ResultT:
+        """Send a request until the API accepts or rejects it, or the time for retries is over."""
+        request, retries = _request(self._http, operation), _Retries(self._retry_seconds)
         while True:
             try:
                 response = self._http.send(request)
             except httpx.TransportError as error:
-                failure = Unavailable(f"Cannot reach OceanWay at {request.url.netloc.decode()}: {error}")
-            else:
-                status = response.status_code
-                if response.is_success:
-                    return response
-                if status not in RETRIED_STATUSES:
-                    raise BY_STATUS.get(status, ApiError)(_message(response), status=status)
-                failure = Unavailable(_message(response), status=status)
-            if time.monotonic() + delay > deadline:
-                raise failure
-            time.sleep(random.uniform(delay / 2, delay))
-            delay = min(2.0, delay * 2)
+                time.sleep(retries.delay(_unreachable(request, error)))
+                continue
+            if response.is_success:
+                return operation.parse(response.content)
+            time.sleep(retries.delay(_rejection(response)))
+
+
+class AsyncTransport:
+    """`Transport` for asyncio."""
+
+    def __init__(self, url: str | None, key: str | None, *, timeout_seconds: float, retry_seconds: float) -> None:
+        self._retry_seconds = retry_seconds
+        self._http = httpx.AsyncClient(**_options(url, key, timeout_seconds))
+
+    async def close(self) -> None:
+        """Close the connections."""
+        await self._http.aclose()
+
+    async def send(self, operation: Operation[ResultT]) -> ResultT:
+        """Send a request until the API accepts or rejects it, or the time for retries is over."""
+        request, retries = _request(self._http, operation), _Retries(self._retry_seconds)
+        while True:
+            try:
+                response = await self._http.send(request)
+            except httpx.TransportError as error:
+                await asyncio.sleep(retries.delay(_unreachable(request, error)))
+                continue
+            if response.is_success:
+                return operation.parse(response.content)
+            await asyncio.sleep(retries.delay(_rejection(response)))
+
+
+class _Retries:
+    """Exponential backoff for one request."""
+
+    def __init__(self, seconds: float) -> None:
+        self._deadline = time.monotonic() + seconds
+        self._delay = 0.05
+
+    def delay(self, failure: ApiError) -> float:
+        """Seconds until the next attempt. Raises the failure if it is final or there is no time left."""
+        if not isinstance(failure, Unavailable) or time.monotonic() + self._delay > self._deadline:
+            raise failure from None
+        delay, self._delay = self._delay, min(2.0, self._delay * 2)
+        return random.uniform(delay / 2, delay)
+
+
+def _options(url: str | None, key: str | None, timeout_seconds: float) -> dict[str, Any]:
+    url, key = _credentials(url, key)
+    return {
+        "base_url": f"{url.rstrip('/')}/v1/",
+        "headers": {"authorization": f"Bearer {key}", "content-type": "application/json"},
+        "timeout": timeout_seconds,
+        "trust_env": httpx.URL(url).host not in {"127.0.0.1", "::1", "localhost"},
+    }
+
+
+def _request(http: httpx.Client | httpx.AsyncClient, operation: Operation[Any]) -> httpx.Request:
+    method = "GET" if operation.content is None else "POST"
+    return http.build_request(
+        method, operation.path, content=operation.content, params=operation.query, headers=operation.headers
+    )
+
+
+def _unreachable(request: httpx.Request, error: httpx.TransportError) -> Unavailable:
+    return Unavailable(f"Cannot reach OceanWay at {request.url.netloc.decode()}: {error}")
+
+
+def _rejection(response: httpx.Response) -> ApiError:
+    status = response.status_code
+    kind = Unavailable if status in RETRIED_STATUSES else BY_STATUS.get(status, ApiError)
+    return kind(_message(response), status=status)
 
 
 def _credentials(url: str | None, key: str | None) -> tuple[str, str]:
@@ -98,21 +139,3 @@ def _message(response: httpx.Response) -> str:
     except ValidationError:
         return f"Unexpected HTTP status {response.status_code}."
     return problem.detail or problem.title
-
-
-def _plain(value: object) -> object:
-    match value:
-        case Decimal():
-            return str(value)
-        case date():
-            return value.isoformat()
-        case BaseModel():
-            return value.model_dump(exclude_none=True)
-        case Mapping():
-            return dict(cast("Mapping[str, Any]", value))
-        case SimpleNamespace():
-            return vars(value)
-        case _ if dataclasses.is_dataclass(value) and not isinstance(value, type):
-            return dataclasses.asdict(value)
-        case _:
-            raise InvalidRequest(f"Cannot send a {type(value).__name__}; pass a mapping, dataclass or Pydantic model.")

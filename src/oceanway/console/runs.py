@@ -7,6 +7,7 @@ from typing import Final
 
 from starlette.responses import Response
 
+from oceanway.console import store
 from oceanway.console.sessions import reading
 from oceanway.console.spend import exact
 from oceanway.contracts.errors import InvalidArgument
@@ -25,7 +26,7 @@ def timeline(audience: Audience, settings: Settings, visit: Visit) -> Response:
     kind, value = visit.get("kind") or "run", visit.get("id")
     if kind not in KINDS:
         raise InvalidSetting(f"kind: must be one of {', '.join(KINDS)}.")
-    found = None
+    found = call = None
     if value is not None:
         # The auditor's login must not read the key of the pseudonyms.
         login = Kind.DRIVE if audience is Audience.SUPPORT else Kind.AUDIT
@@ -34,9 +35,13 @@ def timeline(audience: Audience, settings: Settings, visit: Visit) -> Response:
                 found = find(core, IdentifierKind(kind), value.strip(), audience)
             except InvalidArgument as error:
                 raise InvalidSetting(f"id: {error}") from None
+        if kind == "run" and audience is Audience.OPERATOR:
+            with reading(settings, Database.BILLING) as billing:
+                call = store.call(billing, value.strip())
     return visit.render(
         "oceanway/runs.html",
         found=found,
+        call=call,
         kinds=KINDS,
         audience=audience.value,
         money=exact,

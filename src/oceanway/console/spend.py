@@ -1,4 +1,4 @@
-"""Charts of the charges posted to the ledger. Only the bars' heights and the axis use floating point."""
+"""Charts of the charges for calls and runs. Only the bars' heights and the axis use floating point."""
 
 from __future__ import annotations
 

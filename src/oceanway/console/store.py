@@ -9,25 +9,29 @@ from typing import Any, Final, NamedTuple
 from psycopg import Connection
 
 _BALANCES: Final = """
-with page as (select * from billing.account where billing_account_id >= %s order by billing_account_id limit %s)
-select a.billing_account_id, a.currency, a.available, coalesce(h.amount, 0),
-    a.deposited - a.available - coalesce(h.amount, 0), coalesce(d.amount, 0), a.deposited
-from page as a
-left join (
-    select billing_account_id, sum(reserved_amount) as amount from billing.reservation
-    where state = 'open' group by billing_account_id) as h using (billing_account_id)
-cross join lateral (
-    select sum(r.exposure_open) as amount from billing.reservation as r
-    where r.billing_account_id = a.billing_account_id and r.exposure_open > 0) as d
+with page as (
+    select billing_account_id from billing.account where billing_account_id >= %s order by billing_account_id limit %s)
+select a.billing_account_id, b.currency, b.available, b.reserved, b.charged, b.debt, b.deposited
+from page as a cross join api.account_read_v1(a.billing_account_id) as b
 order by a.billing_account_id"""
 _SPEND: Final = """
 select a.currency, date_bin(%(step)s, e.booked_at, %(start)s), sum(e.amount), count(*)
-from (select billing_account_id, booked_at, amount from billing.ledger_entry
-      where kind = 'settle' and booked_at >= %(start)s
-        and (%(account)s::text is null or billing_account_id = %(account)s)
-      order by booked_at desc limit %(limit)s) as e
+from (
+    select e.billing_account_id, e.booked_at, e.amount from billing.ledger_entry as e
+    where e.kind = 'settle' and e.booked_at >= %(start)s
+      and (%(account)s::text is null or e.billing_account_id = %(account)s)
+      and not exists (
+        select from api.spending_window as w where w.run_id = e.billing_reservation_id and w.state <> 'purged')
+    union all
+    select c.account, c.closed_at, c.amount from api.spending_window as w join api.call as c using (window_id)
+    where (w.state in ('open', 'closed') or (w.state = 'posted' and w.posted_at >= %(start)s))
+      and (%(account)s::text is null or w.account = %(account)s) and c.closed_at >= %(start)s and c.amount > 0
+    order by booked_at desc limit %(limit)s) as e
 join billing.account as a using (billing_account_id)
 group by 1, 2"""
+_WINDOW: Final = """
+select w.run_id, w.state in ('open', 'closed') from api.call as c left join api.spending_window as w using (window_id)
+where c.call_id = %s"""
 _CHARGES: Final = """
 select e.entry_id, e.booked_at, e.amount,
     (select r.run_id from billing.reservation as r where r.billing_reservation_id = e.billing_reservation_id),
@@ -83,6 +87,13 @@ class Charge(NamedTuple):
     dimension: str | None
 
 
+class Call(NamedTuple):
+    """A call's spending window. Both fields are None while the call is open."""
+
+    window: str | None
+    is_window_open: bool | None
+
+
 class Case(NamedTuple):
     """An open case."""
 
@@ -101,7 +112,7 @@ def balances(billing: Connection[Any], start: str, limit: int) -> list[Balance]:
 
 
 def spend(billing: Connection[Any], account: str | None, start: datetime, step: timedelta, limit: int) -> list[Bucket]:
-    """Sums of the newest `limit` charges since `start`, of one account or of all."""
+    """Sums of the newest `limit` charges since `start`, of one account or of all. A call counts when it closes."""
     arguments = {"account": account, "start": start, "step": step, "limit": limit}
     # A generic plan could not choose the index by whether there is an account.
     rows = billing.execute(_SPEND, arguments, prepare=False)
@@ -111,6 +122,11 @@ def spend(billing: Connection[Any], account: str | None, start: datetime, step: 
 def charges(billing: Connection[Any], account: str, before: int, limit: int) -> list[Charge]:
     """An account's charges before an entry, newest first; 0 starts at the newest."""
     return [Charge(*row) for row in billing.execute(_CHARGES, {"account": account, "before": before, "limit": limit})]
+
+
+def call(billing: Connection[Any], call_id: str) -> Call | None:
+    """Where a call is billed; None if the ID is not that of a call."""
+    return next((Call(*row) for row in billing.execute(_WINDOW, (call_id,))), None)
 
 
 def cases(billing: Connection[Any], after: str, limit: int) -> list[Case]:

@@ -17,6 +17,7 @@ from uuid import UUID
 
 import psycopg
 
+from oceanway.demo import audit_calls
 from oceanway.demo import store_audit as store
 from oceanway.demo.fold import Fold
 from oceanway.demo.ledger import Ledger
@@ -24,7 +25,7 @@ from oceanway.demo.plan import EXACT
 from oceanway.installation.layout import DATABASE_OF, DESTINATIONS, Database
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Collection, Mapping
     from pathlib import Path
 
 KINDS: Final = ("reserve", "settle", "release", "exposure")
@@ -74,8 +75,9 @@ def audit(dsns: Mapping[str, str], ledger: Path) -> Audit:
         fold = _flow(found, sessions)
         _beliefs(found, sessions)
         billing = sessions[Database.BILLING]
-        _reservations(found, billing, expected)
-        _dimensions(found, billing, expected)
+        posted = _calls(found, billing, expected)
+        _reservations(found, billing, expected, posted)
+        _dimensions(found, billing, expected, posted)
         _view(found, sessions[Database.CORE], fold)
     return found
 
@@ -127,19 +129,31 @@ def _beliefs(found: Audit, sessions: Mapping[Database, psycopg.Connection[Any]])
         found.double(f"{len(told - seen)} receipts have no matching delivery")
 
 
-def _reservations(found: Audit, billing: psycopg.Connection[Any], expected: Ledger) -> None:
+def _calls(found: Audit, billing: psycopg.Connection[Any], expected: Ledger) -> Collection[str]:
+    """Check the calls that went through the API, and return the IDs of the runs that bill them."""
+    if not expected.calls:
+        return frozenset()
+    posted = audit_calls.api_runs(billing)
+    report = {"lost": found.lose, "unbalanced": found.tip, "doubled": found.double}
+    for kind, text in audit_calls.defects(billing, expected.calls, posted):
+        report[kind](text)
+    return posted.keys()
+
+
+def _reservations(found: Audit, billing: psycopg.Connection[Any], expected: Ledger, posted: Collection[str]) -> None:
     """Every planned run ended, and every reservation and account adds up."""
     reservations = {one.run_id: one for one in store.reservations(billing)}
     entries = store.ledger(billing)
-    found.runs = len(reservations)
+    found.runs = len(reservations) - len(posted) + len(expected.calls)
     moved: dict[str, Decimal] = {}
-    for run in expected.runs:
-        one = reservations.get(f"run-{run.name}")
+    planned = {f"run-{run.name}": run.reserved for run in expected.runs}
+    for run_id, reserved in (planned | {one: reservations[one].reserved for one in posted}).items():
+        one = reservations.get(run_id)
         if one is None:
-            found.lose(f"run {run.name} was never admitted")
+            found.lose(f"{run_id} was never admitted")
             continue
         booked = {kind: entries.get(one.reservation_id, {}).get(kind, Decimal(0)) for kind in KINDS}
-        _reservation(found, one, booked, run.reserved)
+        _reservation(found, one, booked, reserved)
         change = booked["release"] + booked["exposure"] - booked["reserve"]
         moved[one.account_id] = moved.get(one.account_id, Decimal(0)) + change
     for account, deposited, available, booked_in in store.accounts(billing):
@@ -165,10 +179,12 @@ def _reservation(found: Audit, one: store.Reservation, booked: Mapping[str, Deci
         found.tip(f"{one.run_id}: the summary is not the sum of its entries")
 
 
-def _dimensions(found: Audit, billing: psycopg.Connection[Any], expected: Ledger) -> None:
+def _dimensions(found: Audit, billing: psycopg.Connection[Any], expected: Ledger, posted: Collection[str]) -> None:
     """Every dimension came to what the last word about it costs; nobody commanded but the operator."""
     targets = dict(expected.targets)
     for one in store.dimensions(billing):
+        if one.attempt in posted:  # the only attempt of such a run has its ID
+            continue
         target = targets.pop((one.attempt, one.charge), None)
         if target is None:
             found.double(f"unexpected dimension {one.charge} of {one.attempt}")

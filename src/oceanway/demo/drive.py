@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     Session = psycopg.Connection[Any]
 
 BATCH: Final = 100
+WINDOW_TURNS: Final = 5
 LOOK_SECONDS: Final = 0.5
 QUIET_SECONDS: Final = 3.0
 DISPUTE_SECONDS: Final = 1.0
@@ -85,6 +86,7 @@ class Driver:
         self._operator = Operator(self._sessions, watch[Database.CORE], ledger)
         self._held: list[StagedRun] = []
         self._disputed: list[tuple[float, StagedRun]] = []
+        self._misreported: dict[int, PlannedRun] = {}
         self._pause = Event()
 
     def run(self) -> None:
@@ -95,8 +97,13 @@ class Driver:
         if self._client is None:
             self._open_books(day)
         else:
+            self._ledger.api()
             seller.open_books(self._client, day)
+            self._misreported = {run.number: run for run in seller.misreported(day)}
         revised = self._play(day)
+        if self._client is not None:
+            for run in self._misreported.values():
+                seller.rectify(self._client, run)
         self._finish(revised)
 
     def _open_books(self, day: Day) -> None:
@@ -130,6 +137,8 @@ class Driver:
                     self._held += [run for run in ready[place] if run.plan.is_held]
                 wave(self._sessions, ready[place])
             self._held = waves.contradict(self._sessions, self._held)
+            if turn % WINDOW_TURNS == 1:
+                store_day.close_windows(self._sessions.billing)
             _ = self._operator.step()
             rest = began + self._arguments.seconds * (turn + 1) / turns - time.monotonic()
             if rest > 0:
@@ -142,7 +151,7 @@ class Driver:
             return runs
         for run in runs:
             if run.is_ordinary:
-                seller.sell(self._client, run)
+                seller.sell(self._client, run, misreport=run.number in self._misreported)
         return [run for run in runs if not run.is_ordinary]
 
     def _finish(self, waiting: list[StagedRun]) -> None:
@@ -153,11 +162,12 @@ class Driver:
         billing = self._watch[Database.BILLING]
         quiet_since, before = time.monotonic(), (-1, -1)
         while True:
+            store_day.close_windows(self._sessions.billing)
             waiting = self._revise(waiting)
             self._held = waves.contradict(self._sessions, self._held)
             self._concede()
             acted = self._operator.step()
-            is_said = not (waiting or self._held or self._disputed)
+            is_said = not (waiting or self._held or self._disputed or store_day.unforwarded(billing))
             is_quiet = is_said and store_platform.is_quiet(self._watch)
             standing = store_day.catching_up(billing)
             is_done = is_said and not store_day.unfinished(billing) and not self._operator.waits()

@@ -41,6 +41,10 @@ class LedgerWriter:
         """The plan follows from these."""
         self._write([{"record": "day", "seed": seed, "runs": runs, "first": first}])
 
+    def api(self) -> None:
+        """The ordinary runs go through the API."""
+        self._write([{"record": "api"}])
+
     def revisions(self, items: Iterable[tuple[str, str, str]]) -> None:
         """Another last word about usage: attempt, charge dimension and quantity."""
         self._write(
@@ -65,12 +69,14 @@ class Ledger:
     Attributes:
         targets: of each place what its charges must come to in the end.
         commands: of each case what the operator commanded.
+        calls: the runs that went through the API. They are not in `runs` or `targets`.
     """
 
     runs: tuple[PlannedRun, ...]
     deposits: dict[int, Decimal]
     targets: dict[Place, Decimal] = field(default_factory=dict[Place, Decimal])
     commands: dict[str, str] = field(default_factory=dict[str, str])
+    calls: tuple[PlannedRun, ...] = ()
 
     @classmethod
     def read(cls, path: Path) -> Self:
@@ -81,8 +87,11 @@ class Ledger:
             raise ValueError(f"{path.name} has no workload definition")
         planned = plan(day["seed"], day["runs"], day["first"])
         ledger = cls(planned.runs, planned.deposits)
+        if {"record": "api"} in lines:
+            ledger.calls = tuple(run for run in planned.runs if run.is_ordinary)
+            ledger.runs = tuple(run for run in planned.runs if not run.is_ordinary)
         charges = {charge.key: charge for charge in CHARGES}
-        for run in planned.runs:
+        for run in ledger.runs:
             for attempt in run.attempts:
                 ledger.targets |= {(attempt.id, charge.key): attempt.target(charge) for charge in run.charges}
         for line in lines:

@@ -1,4 +1,4 @@
-"""What the driver and its operator look at between their deeds; they only look."""
+"""What the driver and its operator look at between their steps. Only `close_windows` writes."""
 
 from __future__ import annotations
 
@@ -8,6 +8,10 @@ if TYPE_CHECKING:
     from psycopg import Connection
 
 _OPEN: Final = "select count(*) from billing.reservation where state = 'open'"
+_UNFORWARDED: Final = """
+select (select count(*) from api.spending_window where due_at is not null)
+    + (select count(*) from api.call where outcome is null or run_due_at is not null)
+    + (select count(*) from api.run where forward_at is not null)"""
 _FINALIZED: Final = "select run_id from billing.reservation where state = 'finalized' and run_id = any(%s)"
 _BUSY: Final = """
 select count(*) filter (where active_work_ref is not null), coalesce(sum(fence_revision), 0)
@@ -23,6 +27,16 @@ where state = 'open' and projection_version = (select operations.view_current_v1
 def unfinished(billing: Connection[Any]) -> int:
     """Reservations that are not finalized."""
     return _one(billing, _OPEN)[0]
+
+
+def unforwarded(billing: Connection[Any]) -> int:
+    """Windows, calls and runs that the API has yet to post or forward."""
+    return _one(billing, _UNFORWARDED)[0]
+
+
+def close_windows(billing: Connection[Any]) -> None:
+    """Close all spending windows, which would otherwise stay open for a day. Needs the application's login."""
+    billing.execute("select api.window_close_v1()")
 
 
 def finalized(billing: Connection[Any], run_ids: list[str]) -> set[str]:

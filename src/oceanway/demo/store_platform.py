@@ -18,7 +18,11 @@ select (select count(*) from seapost.event),
        (select count(*) from seapost.delivery_ready),
        (select count(*) from seapost.delivery_lease),
        (select count(*) from seapost.delivery_quarantine)"""
-_FINALIZED: Final = "select count(*) from billing.reservation where state = 'finalized'"
+_FINALIZED: Final = """
+select (select count(*) from api.call where outcome is not null) + (
+    select count(*) from billing.reservation as r
+    where r.state = 'finalized' and not exists (select from api.call as c where c.call_id = r.run_id)
+      and not exists (select from api.spending_window as w where w.run_id = r.run_id))"""
 _LEASES: Final = "select count(*) from seapost.delivery_lease where destination = any(%s)"
 
 _METERING_WORKS: Final = """
@@ -103,7 +107,7 @@ def billing_works(connection: Connection[Any]) -> list[Works]:
 
 
 def finalized(connection: Connection[Any]) -> int:
-    """Reservations that are finalized, in Billing's database."""
+    """Runs and calls that have a bill, in Billing's database."""
     row = connection.execute(_FINALIZED).fetchone()
     return 0 if row is None else int(row[0])
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Final
@@ -18,7 +19,7 @@ from oceanway.imports.export import Row
 from oceanway.imports.files import BadRow
 
 RUNS_PER_REQUEST_MAX: Final = 100
-"""A request locks its accounts until it commits, and must not keep live admissions waiting for long."""
+"""For whole runs. A request locks its accounts until it commits, and must not keep live admissions waiting long."""
 REQUEST_BYTES_MAX: Final = 300_000
 """Under a third of the API's limit, because JSON escapes can triple the size of UTF-8."""
 
@@ -31,7 +32,7 @@ class Imported:
 
     Attributes:
         amounts: the cost of the accepted rows, by currency.
-        runs: the runs of the accepted and duplicate rows, as an ordered set.
+        runs: the runs that may not be settled yet, as an ordered set. A new call in a window is settled at once.
     """
 
     accepted: int = 0
@@ -42,12 +43,20 @@ class Imported:
 
 
 def send(
-    client: Client, rows: Iterable[Row | BadRow], *, version: str | None, combine: bool, progress: Progress
+    client: Client,
+    rows: Iterable[Row | BadRow],
+    *,
+    version: str | None,
+    combine: bool,
+    progress: Progress,
+    own_run: bool = False,
 ) -> Imported:
     """Bill the rows that the server has not seen."""
     imported, done = Imported(), 0
-    for batch in _batches(_records(rows, version, imported.rejected), combine=combine):
-        for line, result in zip(batch, client.record(list(batch.values()), combine=combine), strict=True):
+    bad: list[BadRow] = []
+    for batch in _read_ahead(_batches(_records(rows, version, bad), combine=combine, own_run=own_run)):
+        results = client.record(list(batch.values()), combine=combine, own_run=own_run)
+        for line, result in zip(batch, results, strict=True):
             if result.problem is not None:
                 imported.rejected.append(BadRow(line, result.problem.detail or result.problem.title))
             elif result.status == "duplicate":
@@ -56,12 +65,21 @@ def send(
                 imported.accepted += 1
                 before = imported.amounts.get(result.currency, Decimal(0))
                 imported.amounts[result.currency] = money.total([before, result.amount])
-            if result.run is not None:
+            if result.run is not None and (own_run or result.status == "duplicate"):
                 imported.runs[result.run] = None
-        previous, done = done, imported.accepted + imported.duplicates + len(imported.rejected)
+        previous, done = done, imported.accepted + imported.duplicates + len(imported.rejected) + len(bad)
         progress(done - previous)
-    imported.rejected.sort(key=lambda row: row.line)
+    imported.rejected = sorted(imported.rejected + bad, key=lambda row: row.line)
     return imported
+
+
+def _read_ahead(batches: Iterator[dict[int, UsageRecord]]) -> Iterator[dict[int, UsageRecord]]:
+    """Prepare the next batch while the server bills this one."""
+    with ThreadPoolExecutor(1) as thread:
+        upcoming = thread.submit(next, batches, None)
+        while (batch := upcoming.result()) is not None:
+            upcoming = thread.submit(next, batches, None)
+            yield batch
 
 
 def _records(
@@ -87,7 +105,9 @@ def _records(
             yield row.line, record
 
 
-def _batches(records: Iterable[tuple[int, UsageRecord]], *, combine: bool) -> Iterator[dict[int, UsageRecord]]:
+def _batches(
+    records: Iterable[tuple[int, UsageRecord]], *, combine: bool, own_run: bool
+) -> Iterator[dict[int, UsageRecord]]:
     batch: dict[int, UsageRecord] = {}
     runs: set[object] = set()
     size = 0
@@ -96,7 +116,7 @@ def _batches(records: Iterable[tuple[int, UsageRecord]], *, combine: bool) -> It
         size += len(record.model_dump_json().encode())
         minute = record.occurred_at and record.occurred_at.replace(second=0, microsecond=0)
         runs.add((record.account, record.price_book, minute) if combine else line)
-        if len(batch) == BATCH_MAX or len(runs) == RUNS_PER_REQUEST_MAX or size >= REQUEST_BYTES_MAX:
+        if len(batch) == BATCH_MAX or (own_run and len(runs) == RUNS_PER_REQUEST_MAX) or size >= REQUEST_BYTES_MAX:
             yield batch
             batch, runs, size = {}, set[object](), 0
     if batch:

@@ -16,6 +16,7 @@ from oceanway.api.keys import Scope, create_key
 from oceanway.api.schema import api_tree
 from oceanway.client import Client
 from oceanway.installation.layout import Database
+from oceanway.upkeep.windows import check_windows
 from seapost.database.installer import migrate
 from seapost.database.pool import open_sync_pool
 from seapost.runtime.http import HttpServer, listen, url_of
@@ -29,6 +30,7 @@ class Api:
     url: str
     pipeline: Pipeline
     forwarder: Forwarder
+    pools: dict
 
     def key(self, tenant=None, scopes=Scope):
         """Create a key, by default for a new tenant."""
@@ -41,9 +43,16 @@ class Api:
             connection.execute(statement, arguments)
 
     def settle(self):
-        """Forward and bill everything that is due."""
-        self.forwarder.step(1000)
-        self.pipeline.settle()
+        """Close all windows, and forward and bill everything that is due."""
+        for _ in range(2):  # a call's own run gets its usage after its finalization
+            self.forwarder.step(1000)
+            self.pipeline.settle()
+
+    def prove(self):
+        """Check calls and windows with the auditor's rights."""
+        with self.pipeline.connect(Database.BILLING) as connection:
+            connection.execute("set role oceanway_auditor")
+            return check_windows(connection)
 
 
 @pytest.fixture(scope="module")
@@ -65,7 +74,7 @@ def api(database_server):
         thread.start()
         stack.callback(thread.join)
         stack.callback(server.stop)
-        yield Api(url_of(listener), pipeline, Forwarder(pools, lease=timedelta(0)))
+        yield Api(url_of(listener), pipeline, Forwarder(pools, lease=timedelta(0), window_age=timedelta(0)), pools)
 
 
 @pytest.fixture

@@ -25,7 +25,23 @@ def record(name, usage=USAGE, **fields):
     return UsageRecord(id=name, usage=usage, **{"account": "acme", "price_book": "mini"} | fields)
 
 
-def test_provider_usage_is_billed_at_the_admitted_prices(api, client):
+@pytest.fixture(params=[False, True], ids=["window", "own_run"])
+def own_run(request, client, monkeypatch):
+    """Run the test with calls in windows, and again with a whole run per call."""
+    for name in ("admit", "record"):
+        method = getattr(client, name)
+
+        def forced(*arguments, method=method, **options):
+            return method(*arguments, **options | {"own_run": request.param})
+
+        monkeypatch.setattr(client, name, forced)
+    return request.param
+
+
+BOTH = pytest.mark.usefixtures("own_run")
+
+
+def test_provider_usage_is_billed_at_the_admitted_prices(api, client, own_run):
     """OpenAI's input count includes cached tokens, and Anthropic's does not. A new version affects only new runs."""
     openai = SimpleNamespace(prompt_tokens=1000, completion_tokens=10, prompt_tokens_details={"cached_tokens": 600})
     responses = {"input_tokens": 1000, "output_tokens": 10, "input_tokens_details": {"cached_tokens": 600}}
@@ -36,7 +52,7 @@ def test_provider_usage_is_billed_at_the_admitted_prices(api, client):
     client.close_run("old", openai)
     for name, usage in {"a": openai, "b": responses, "c": anthropic | {"cache_creation_input_tokens": 100}}.items():
         with client.meter("acme", "mini", reserve="0.01", run_id=name) as call:
-            assert call.report(usage).state == "pending"
+            assert call.report(usage).state == ("pending" if own_run else "settled")
     api.settle()
     totals = {name: str(client.bill(name, wait_seconds=0).total) for name in ("old", "a", "b", "c")}
     assert totals == {"old": "0.000156", "a": "0.00153", "b": "0.00153", "c": "0.001605"}
@@ -45,6 +61,7 @@ def test_provider_usage_is_billed_at_the_admitted_prices(api, client):
         client.publish_prices("mini", prices | {"images": 1}, per=1_000_000, version="2")
 
 
+@BOTH
 def test_retries_never_undo_a_correction(api, client):
     """The first report and an earlier correction can both arrive again. An uncovered correction becomes a case."""
     run = client.admit("acme", "mini", reserve="0.01").id
@@ -70,6 +87,7 @@ def test_retries_never_undo_a_correction(api, client):
     assert (client.bill(run, wait_seconds=0).total, client.cases()) == (COST, [])
 
 
+@BOTH
 def test_concurrent_admissions_never_exceed_the_balance(client):
     """Of 200 admissions, exactly those that fit succeed, and a refusal leaves nothing behind."""
 
@@ -117,6 +135,7 @@ def test_a_closed_run_admits_no_second_call(api, client):
         pytest.fail("the model was called")
 
 
+@BOTH
 def test_unfinished_runs_release_their_funds(api, client, tenant):
     """A failed call, a forgotten report and an expired run cost nothing, but reported usage is billed at expiry."""
     with pytest.raises(TimeoutError), client.meter("acme", "mini", reserve="0.1", run_id="failed"):
@@ -130,6 +149,7 @@ def test_unfinished_runs_release_their_funds(api, client, tenant):
     api.settle()
     assert client.account("acme").reserved == Decimal("0.2")
     api.sql("update api.run set forward_at = forward_at - interval '1h', expires_at = now() where tenant = %s", tenant)
+    api.sql("update api.call set expires_at = now() where account = %s", f"ow.api/{tenant}|acme")
     api.settle()
     assert [client.run(name).outcome for name in ("failed", "silent", "reported")] == ["failed", "expired", "succeeded"]
     assert client.account("acme").available == 1 - COST
@@ -137,10 +157,10 @@ def test_unfinished_runs_release_their_funds(api, client, tenant):
         client.close_run("silent", USAGE)
 
 
-def test_forwarding_resumes_after_a_crash_at_every_step(api, client, monkeypatch):
+def test_forwarding_resumes_after_a_crash_at_every_step(api, client, own_run, monkeypatch):
     """The forwarder loses its connection before each of its transactions in turn, and every run is billed once."""
     transaction = api.forwarder._transaction
-    for survived in range(1, 6):
+    for survived in range(1, 8 if own_run else 9):
         client.record([record(f"r{survived}")])
         lives = iter(range(survived))
 
@@ -155,12 +175,12 @@ def test_forwarding_resumes_after_a_crash_at_every_step(api, client, monkeypatch
                 api.forwarder.step(100)
         api.forwarder.step(100)
     api.settle()
-    assert (client.account("acme").charged, client.account("acme").reserved) == (5 * COST, 0)
+    assert (client.account("acme").charged, client.account("acme").reserved) == (survived * COST, 0)
 
 
 def test_a_slow_forwarder_cannot_undo_a_correction(api, client, monkeypatch):
     """A second forwarder overtakes one that has lost its lease. A correction during a lease is not dropped."""
-    client.record([record("r")])
+    client.record([record("r")], own_run=True)
     admit = forwarder.core.admit_many
 
     def overtaken(*arguments):
@@ -171,7 +191,8 @@ def test_a_slow_forwarder_cannot_undo_a_correction(api, client, monkeypatch):
         return admit(*arguments)
 
     monkeypatch.setattr(forwarder.core, "admit_many", overtaken)
-    api.settle()
+    api.forwarder.step(100)
+    api.pipeline.settle()
     assert client.run("r").total == Decimal("0.0003")
     api.settle()
     assert client.run("r").total == Decimal("0.00045")
@@ -179,7 +200,7 @@ def test_a_slow_forwarder_cannot_undo_a_correction(api, client, monkeypatch):
 
 def test_a_bad_run_does_not_hold_up_its_batch(api, client, tenant):
     """The run shows its error, and is billed after the repair."""
-    client.record([record("bad"), record("good")])
+    client.record([record("bad"), record("good")], own_run=True)
     api.sql("update api.run set units = '{other}' where run_id = %s", f"ow.api/{tenant}|bad")
     api.settle()
     assert (client.run("good").state, client.run("bad").error) == ("settled", "InvalidArgument")
@@ -189,6 +210,7 @@ def test_a_bad_run_does_not_hold_up_its_batch(api, client, tenant):
 
 
 @pytest.mark.parametrize("combine", [False, True])
+@BOTH
 def test_records_are_accepted_or_rejected_separately(api, client, combine):
     """Bad records leave the others alone, an ID is billed once in either mode, and a refused ID stays free."""
     client.create_account("empty")
@@ -214,6 +236,7 @@ def test_records_are_accepted_or_rejected_separately(api, client, combine):
     assert (statement.total, statement.pending_runs) == (2 * COST, 0)
 
 
+@BOTH
 def test_a_statement_rounds_once_and_exports_no_formula(api, client):
     """Two charges of 0.004 make a cent. The period excludes its end."""
     client.publish_prices("=1+1;@x", {"images": "0.004", "seconds": "0.004"})
@@ -235,6 +258,7 @@ def test_a_statement_rounds_once_and_exports_no_formula(api, client):
     ]
 
 
+@BOTH
 def test_every_statement_format_includes_debt(api, client, tenant, monkeypatch, capfd):
     """Usage of 1.515 USD is owed in full, although the balance did not cover the correction."""
     monkeypatch.setenv("OCEANWAY_API_URL", api.url)

@@ -9,11 +9,13 @@ import pytest
 from psycopg import sql
 from psycopg.conninfo import make_conninfo
 
+from oceanway.api.schema import api_tree
 from oceanway.console import create_console, pages, spend, store
 from oceanway.installation.layout import Database
 from oceanway.installation.logins import ensure_logins, processes_of
 from oceanway.installation.settings import Settings
 from seapost.console import Access
+from seapost.database.installer import migrate
 from seapost.errors import InvalidSetting
 from tests.kit.html_pages import all_rows, mounted, read
 from tests.oceanway.kit.billing_finalization import running_billing
@@ -27,6 +29,7 @@ pytestmark = pytest.mark.req("OPS-17", "SEC-18")
 def settings(database_server, tmp_path_factory):
     """At 0.02 a token: a partly refunded run, two with uncovered late charges, and two that stay open."""
     pipeline = Pipeline.open(database_server)
+    migrate(pipeline.databases[Database.BILLING].dsn, tree=api_tree())
     lives = [
         Life(pipeline, "paid", deposit=Decimal("123456789012345678.000000000000000000000000001")),
         *(Life(pipeline, name, deposit=Decimal(10)) for name in ("debt1", "debt2")),

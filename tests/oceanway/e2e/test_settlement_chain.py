@@ -10,6 +10,7 @@ from typing import Any, LiteralString, TypeVar
 import pytest
 from psycopg import Connection
 
+from oceanway.api.schema import api_tree
 from oceanway.billing import store_chain as billing_chain
 from oceanway.billing.store_chain import BillingChain
 from oceanway.cli.exit_codes import ExitCode
@@ -19,6 +20,7 @@ from oceanway.installation.layout import Database
 from oceanway.metering import store_chain as metering_chain
 from oceanway.metering.store_chain import MeteringChain
 from oceanway.operations.projector import new_projection
+from seapost.database.installer import migrate
 from seapost.projections.completeness import Proof, prove
 from seapost.testing.databases import DatabaseServer
 from tests.oceanway.kit.lives import Attempt, Life
@@ -195,6 +197,7 @@ def test_the_command_says_how_each_owner_stands(
 ) -> None:
     """Complete: exit code 0. With one half open: a failed check, and the document says which."""
     _ = settled
+    migrate(pipeline.databases[Database.BILLING].dsn, tree=api_tree())
     config = tmp_path / "oceanway.toml"
     lines = [f'{one.value} = "{database.dsn}"' for one, database in pipeline.databases.items()]
     _ = config.write_text("[databases]\n" + "\n".join(lines) + "\n[trust]\nown_logins = false\n")

@@ -23,7 +23,7 @@ SEED = 1
 def test_an_import_is_exact_although_both_processes_are_killed(tmp_path, monkeypatch):
     """The restarted server keeps its data, its key and the user's settings, and refuses a second `up`."""
     rng, file = random.Random(SEED), tmp_path / "usage.csv"
-    rows = [f"{1_768_573_800 + number // 4},{rng.randrange(8000)},{rng.randrange(900)}\n" for number in range(1200)]
+    rows = [f"{1_768_573_800 + number // 4},{rng.randrange(8000)},{rng.randrange(900)}\n" for number in range(4000)]
     file.write_text("time,in,out\n" + "".join(rows))
     options = Namespace(files=[file], input="in", output="out", kills=2, run_per_row=False)
     monkeypatch.setattr(usage_import, "SHORT_LEASES", dict.fromkeys(usage_import.SHORT_LEASES, "2"))

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from oceanway.billing.store_chain import BillingChain
     from oceanway.metering.store_chain import MeteringChain
     from oceanway.upkeep.receipts import ReceiptCheck
+    from oceanway.upkeep.windows import WindowCheck
 
 PROVING: Final = RoleTimeouts(60.0, 5.0, 60.0)
 """A proof reads every delivery and receipt once."""
@@ -33,15 +34,18 @@ def prove(
     """Verify that billing has received and processed all metered usage.
 
     Checks deliveries in metering, and receipts, settlement state and work items in billing. The two databases are
-    checked independently, each at its own point in time. Exits with 7 if either is incomplete.
+    checked independently, each at its own point in time. Also checks every call against its spending window, and every
+    window against the ledger. Exits with 7 if anything is incomplete or wrong.
     """
     from oceanway.billing.store_chain import settlement_chain as of_billing  # noqa: PLC0415 - for this command alone
     from oceanway.metering.store_chain import settlement_chain as of_metering  # noqa: PLC0415 - as above
+    from oceanway.upkeep.windows import check_windows  # noqa: PLC0415 - as above
 
     settings = load_settings(config)
-    found: dict[str, MeteringChain | BillingChain] = {
+    found: dict[str, MeteringChain | BillingChain | WindowCheck] = {
         "metering": _looked(settings, "metering", of_metering),
         "billing": _looked(settings, "billing", of_billing),
+        "api": _looked(settings, "billing", check_windows),
     }
     document: dict[str, dict[str, Any]] = {
         owner: {**proof._asdict(), "complete": proof.is_complete} for owner, proof in found.items()
@@ -78,6 +82,6 @@ def _looked(settings: Settings, owner: str, look: Any) -> Any:  # noqa: ANN401 -
         return look(connection)
 
 
-def _counts(proof: MeteringChain | BillingChain) -> list[tuple[str, object]]:
+def _counts(proof: MeteringChain | BillingChain | WindowCheck) -> list[tuple[str, object]]:
     named = [(name.replace("_", " "), count) for name, count in proof._asdict().items()]
     return [*named, ("complete", "yes" if proof.is_complete else "no")]

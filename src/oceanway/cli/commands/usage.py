@@ -39,7 +39,10 @@ def import_file(
     timezone: Annotated[str, typer.Option(help="Time zone of times without an offset.")] = "UTC",
     encoding: Annotated[str | None, typer.Option(help="Default: UTF-8, or UTF-16 with a byte order mark.")] = None,
     run_per_row: Annotated[
-        bool, typer.Option("--run-per-row", help="Give each row its own run, which can be corrected. Much slower.")
+        bool, typer.Option("--run-per-row", help="Give each row its own run, which can be corrected.")
+    ] = False,
+    own_run: Annotated[
+        bool, typer.Option("--own-run", help="Post each run to the ledger separately, not in a window. Much slower.")
     ] = False,
     wait: StallOption = 120.0,
     as_json: JsonOption = False,
@@ -71,7 +74,9 @@ def import_file(
         with output.progress("checking the file"):
             export = Export(file, options, {unit for book in books for unit in book.prices})
         with output.progress("importing rows", export.row_count) as bar:
-            imported = importer.send(client, export, version=price_version, combine=not run_per_row, progress=bar)
+            imported = importer.send(
+                client, export, version=price_version, combine=not run_per_row, progress=bar, own_run=own_run
+            )
         with output.progress("settling runs", len(imported.runs)) as bar:
             pending = importer.wait(client, imported.runs, stall_seconds=wait, progress=bar)
     _report(output, imported, pending, sorted(export.columns.ignored))

@@ -1,4 +1,4 @@
--- Purpose: an account's balances.
+-- Purpose: an account's balances. The cost of a closed call counts as charged even before its window is in the ledger.
 -- Locks: none.
 -- Errors: none.
 create or replace function api.account_read_v1(p_account text)
@@ -8,12 +8,15 @@ stable
 security definer
 set search_path = pg_catalog, pg_temp
 as $$
-    select a.currency, a.deposited, a.available, o.reserved, a.deposited - a.available - o.reserved, o.debt
+    select a.currency, a.deposited, a.available, h.reserved, a.deposited - a.available - h.reserved, o.debt
     from billing.account as a
     cross join lateral (
-        select coalesce(sum(r.reserved_amount) filter (where r.state = 'open'), 0) as reserved,
+        select coalesce(sum(r.reserved_amount) filter (where r.state = 'open' and w.run_id is null), 0) as reserved,
             coalesce(sum(r.exposure_open), 0) as debt
-        from billing.reservation as r
+        from billing.reservation as r left join api.spending_window as w using (run_id)
         where r.billing_account_id = p_account and (r.state = 'open' or r.exposure_open > 0)) as o
+    cross join lateral (
+        select o.reserved + a.held - coalesce(sum(w.amount), 0) as reserved from api.spending_window as w
+        where w.account = p_account and w.state in ('open', 'closed')) as h
     where a.billing_account_id = p_account
 $$;

@@ -1,6 +1,5 @@
--- Purpose: leases runs that the other services must learn about, and closes the expired ones among them. An expired
---   run with reported usage counts as succeeded.
--- Locks: the runs, skipping locked ones.
+-- Purpose: forward_claim for release 0.2.0, which cannot forward the run of a window.
+-- Locks: as forward_claim.
 -- Errors: none.
 create or replace function api.forward_claim_v1(p_limit integer, p_lease interval)
 returns table (
@@ -11,17 +10,7 @@ language sql
 security definer
 set search_path = pg_catalog, pg_temp
 as $$
-    with due as materialized (
-        select a.run_id, a.outcome is null and a.expires_at <= now() as expires from api.run as a
-        where a.forward_at <= now() and a.leased_until <= now()
-        order by a.forward_at limit p_limit for no key update skip locked
-    )
-    update api.run as a
-    set leased_until = now() + p_lease, revision = a.revision + d.expires::integer,
-        closed_at = case when d.expires then now() else a.closed_at end,
-        outcome = case when not d.expires then a.outcome when a.reports = '[]' then 'expired' else 'succeeded' end
-    from due as d join billing.reservation as r using (run_id)
-    where a.run_id = d.run_id
-    returning a.run_id, a.revision, r.run_admission_manifest, r.reserved_amount, r.currency, a.price_book,
+    select a.run_id, a.revision, r.run_admission_manifest, r.reserved_amount, r.currency, a.price_book,
         a.price_book_version, a.units, a.reports, a.outcome, a.closed_at
+    from api.forward_claim(p_limit, p_lease, false) as a join billing.reservation as r using (run_id)
 $$;

@@ -1,6 +1,6 @@
--- Purpose: closes a run, or confirms its outcome.
--- Locks: the run.
--- Errors: OW001 the run has another outcome; OW003 a successful run without usage.
+-- Purpose: closes a call or run, or confirms its outcome.
+-- Locks: the call or run; then as call_close.
+-- Errors: OW001 the run has another outcome, or is purged; OW003 a successful run without usage.
 create or replace function api.run_close_v1(p_run text, p_outcome text)
 returns void
 language plpgsql
@@ -8,17 +8,30 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
 declare
-    v_run api.run;
+    v_call api.call;
+    v_outcome text;
+    v_reports jsonb;
 begin
-    select * into strict v_run from api.run as r where r.run_id = p_run for no key update;
-    if v_run.outcome = p_outcome or (v_run.outcome = 'expired' and p_outcome = 'failed') then
-        perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
-        return;
-    elsif v_run.outcome is not null then
-        raise exception using errcode = 'OW001', message = format('outcome: the run has already %s', v_run.outcome);
-    elsif p_outcome = 'succeeded' and v_run.reports = '[]' then
-        raise exception using errcode = 'OW003', message = 'usage: required to close a run as succeeded';
+    select * into v_call from api.call as c where c.call_id = p_run for no key update;
+    if found then
+        v_outcome := v_call.outcome;
+        v_reports := v_call.reports;
+    else
+        select r.outcome, r.reports into v_outcome, v_reports from api.run as r
+        where r.run_id = p_run for no key update;
     end if;
-    update api.run as r set outcome = p_outcome, closed_at = now(), revision = r.revision + 1, forward_at = now()
-    where r.run_id = p_run;
+    if v_reports is null then
+        raise exception using errcode = 'OW001', message = 'outcome: the run is already closed and purged';
+    elsif v_outcome = p_outcome or (v_outcome = 'expired' and p_outcome = 'failed') then
+        perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
+    elsif v_outcome is not null then
+        raise exception using errcode = 'OW001', message = format('outcome: the run has already %s', v_outcome);
+    elsif p_outcome = 'succeeded' and v_reports = '[]' then
+        raise exception using errcode = 'OW003', message = 'usage: required to close a run as succeeded';
+    elsif v_call.call_id is not null then
+        perform api.call_close(v_call, p_outcome);
+    else
+        update api.run as r set outcome = p_outcome, closed_at = now(), revision = r.revision + 1, forward_at = now()
+        where r.run_id = p_run;
+    end if;
 end $$;

@@ -1,5 +1,6 @@
--- Purpose: stores the first usage report or a correction. Repeating the first report never undoes a correction.
--- Locks: the run.
+-- Purpose: stores the first usage report or a correction of a call or run. Repeating the first report never undoes a
+--   correction.
+-- Locks: the call or run; then as call_correct.
 -- Errors: OW001 the report contradicts the state of the run; OW003 too many corrections.
 create or replace function api.run_report_v1(p_run text, p_usage jsonb, p_is_correction boolean)
 returns void
@@ -8,17 +9,28 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
 declare
-    v_run api.run;
+    v_call api.call;
+    v_outcome text;
+    v_reports jsonb;
     v_count integer;
 begin
-    select * into strict v_run from api.run as r where r.run_id = p_run for no key update;
-    v_count := jsonb_array_length(v_run.reports);
-    if p_usage = v_run.reports -> (case when p_is_correction then -1 else 0 end) then
+    select * into v_call from api.call as c where c.call_id = p_run for no key update;
+    if found then
+        v_outcome := v_call.outcome;
+        v_reports := v_call.reports;
+    else
+        select r.outcome, r.reports into v_outcome, v_reports from api.run as r
+        where r.run_id = p_run for no key update;
+    end if;
+    v_count := jsonb_array_length(v_reports);
+    if v_reports is null then
+        raise exception using errcode = 'OW001', message = 'usage: the run is purged and can no longer be corrected';
+    elsif p_usage = v_reports -> (case when p_is_correction then -1 else 0 end) then
         perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
         return;
-    elsif v_run.outcome in ('failed', 'expired') then
+    elsif v_outcome in ('failed', 'expired') then
         raise exception using errcode = 'OW001',
-            message = format('usage: the run has %s; record the usage under a new ID', v_run.outcome);
+            message = format('usage: the run has %s; record the usage under a new ID', v_outcome);
     elsif p_is_correction and v_count = 0 then
         raise exception using errcode = 'OW001', message = 'usage: the run has no report to correct';
     elsif not p_is_correction and v_count > 0 then
@@ -26,8 +38,12 @@ begin
     elsif v_count > 100 then
         raise exception using errcode = 'OW003', message = 'usage: a run can have at most 100 corrections';
     end if;
-    update api.run as r
-    set reports = r.reports || jsonb_build_array(p_usage), revision = r.revision + 1,
-        forward_at = coalesce(r.forward_at, now())
-    where r.run_id = p_run;
+    if v_call.call_id is null then
+        perform api.run_append(p_run, p_usage);
+        return;
+    end if;
+    update api.call as c set reports = c.reports || jsonb_build_array(p_usage) where c.call_id = p_run;
+    if v_outcome is not null then
+        perform api.call_correct(v_call, p_usage);
+    end if;
 end $$;

@@ -1,0 +1,41 @@
+-- Purpose: claims a new ID, stores an open call and holds its reservation. Uses the last version published if p_version
+--   is null.
+-- Locks: the ID, so a concurrent duplicate waits; then the account.
+-- Errors: OW001 a run that bypassed the API has the ID; OW008 the balance, less open debt, does not cover the amount.
+-- Returns: the call; no row, with nothing changed, if the ID is taken, or account and price book do not exist or match.
+create or replace function api.call_admit_v1(
+    p_call text, p_fingerprint bytea, p_account text, p_price_book text, p_version text, p_reserve numeric,
+    p_expires_in_seconds integer
+)
+returns table (
+    id text, account text, price_book text, price_book_version text, units text[], currency text, state text,
+    outcome text, usage jsonb, reserved numeric, total numeric, lines jsonb, occurred_at timestamptz,
+    expires_at timestamptz, error text, window_run text
+)
+language plpgsql
+security definer
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+    v_book api.price_book;
+begin
+    select * into v_book from api.price_book as b
+    where b.name = p_price_book and (p_version is null or b.version = p_version) order by b.ordinal desc limit 1;
+    insert into api.record (record_id, fingerprint, run_id, amount)
+    select p_call, p_fingerprint, p_call, p_reserve from billing.account as a
+    where a.billing_account_id = p_account and a.currency = v_book.currency
+    on conflict do nothing;
+    if not found then
+        return;
+    end if;
+    if exists (select from billing.reservation as r where p_call in (r.run_id, r.billing_reservation_id)) then
+        raise exception using errcode = 'OW001', message = 'id: already used with different content';
+    end if;
+    insert into api.call (call_id, account, price_book, reserved, occurred_at, expires_at)
+    values (p_call, p_account, v_book.ordinal, p_reserve, now(), now() + make_interval(secs => p_expires_in_seconds));
+    if not billing.account_hold(p_account, p_reserve, true) then
+        raise exception using errcode = 'OW008',
+            message = format('account: insufficient funds for %s %s', trim_scale(p_reserve), v_book.currency);
+    end if;
+    return query select * from api.call_read(p_call);
+end $$;

@@ -1,0 +1,20 @@
+-- Purpose: stores the first usage report, if there is one, closes the call or run, and returns it.
+-- Locks: as run_report_v1 and run_close_v1.
+-- Errors: as run_report_v1 and run_close_v1.
+create or replace function api.run_close_v2(p_run text, p_outcome text, p_usage jsonb)
+returns table (
+    id text, account text, price_book text, price_book_version text, units text[], currency text, state text,
+    outcome text, usage jsonb, reserved numeric, total numeric, lines jsonb, occurred_at timestamptz,
+    expires_at timestamptz, error text, window_run text
+)
+language plpgsql
+security definer
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+    if p_usage is not null then
+        perform api.run_report_v1(p_run, p_usage, false);
+    end if;
+    perform api.run_close_v1(p_run, p_outcome);
+    return query select * from api.run_read_v2(array[p_run]);
+end $$;

@@ -1,0 +1,21 @@
+-- Purpose: the prices of a call or run, and the units that it can be charged for; null means all.
+-- Locks: none.
+-- Errors: none; no row for an unknown run.
+create or replace function api.run_prices_v1(p_run text)
+returns table (prices jsonb, units text[])
+language plpgsql
+stable
+security definer
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+    return query
+    select b.prices, c.units from api.call as c join api.price_book as b on b.ordinal = c.price_book
+    where c.call_id = p_run;
+    if not found then
+        return query
+        select b.prices, a.units from api.run as a
+        join api.price_book as b on b.name = a.price_book and b.version = a.price_book_version
+        where a.run_id = p_run;
+    end if;
+end $$;

@@ -1,0 +1,218 @@
+"""The client for asyncio, with the methods of `Client`."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager
+from datetime import date
+from typing import Any, Self
+
+from oceanway.client import calls, operations
+from oceanway.client.errors import ApiError
+from oceanway.client.models import (
+    PAGE_MAX,
+    Account,
+    Case,
+    Outcome,
+    PriceBook,
+    RecordResult,
+    Run,
+    Statement,
+    UsageRecord,
+)
+from oceanway.client.operations import Amount, Operation, ResultT
+from oceanway.client.transport import AsyncTransport
+
+
+class AsyncClient:
+    """A client for one asyncio event loop. Use it as an async context manager to close its connections.
+
+    The arguments and methods are those of `Client`.
+    """
+
+    def __init__(
+        self, url: str | None = None, key: str | None = None, *, timeout_seconds: float = 30, retry_seconds: float = 30
+    ) -> None:
+        self._api = AsyncTransport(url, key, timeout_seconds=timeout_seconds, retry_seconds=retry_seconds)
+        self._unfinished: set[asyncio.Future[Any]] = set()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_exception: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """Wait for the reports of cancelled tasks, and close the connections."""
+        await asyncio.gather(*self._unfinished, return_exceptions=True)
+        await self._api.close()
+
+    async def _complete(self, request: Awaitable[ResultT]) -> ResultT:
+        """Await a request that continues if the caller is cancelled."""
+        task = asyncio.ensure_future(request)
+        self._unfinished.add(task)
+        task.add_done_callback(self._unfinished.discard)
+        return await asyncio.shield(task)
+
+    async def create_account(self, account: str, currency: str = "USD") -> Account:
+        """Create an account unless it exists."""
+        return await self._api.send(operations.create_account(account, currency))
+
+    async def account(self, account: str) -> Account:
+        """Read an account's balances."""
+        return await self._api.send(operations.account(account))
+
+    async def top_up(self, account: str, amount: Amount, *, reference: str) -> Account:
+        """Credit a payment, once per `reference`."""
+        return await self._api.send(operations.top_up(account, amount, reference))
+
+    async def publish_prices(
+        self, name: str, prices: Mapping[str, Amount], *, per: int = 1, version: str = "1", currency: str = "USD"
+    ) -> PriceBook:
+        """Publish a version of a price book, with prices for `per` units. New runs use the last version published."""
+        return await self._api.send(operations.publish_prices(name, prices, per, version, currency))
+
+    async def price_books(self) -> list[PriceBook]:
+        """List every version of every price book, oldest first."""
+        return await self._pages(operations.price_books)
+
+    async def admit(
+        self,
+        account: str,
+        price_book: str,
+        *,
+        reserve: Amount,
+        run_id: str | None = None,
+        version: str | None = None,
+        expires_in_seconds: int = 3_600,
+        own_run: bool = False,
+    ) -> Run:
+        """Reserve funds for a run, or raise `InsufficientFunds`. With `own_run` it does not join a spending window."""
+        return await self._api.send(
+            operations.admit(
+                account,
+                price_book,
+                reserve=reserve,
+                run_id=run_id,
+                version=version,
+                expires_in_seconds=expires_in_seconds,
+                own_run=own_run,
+            )
+        )
+
+    async def report(self, run_id: str, usage: object) -> Run:
+        """Report a run's usage: quantities by unit, or the `usage` of an OpenAI or Anthropic response."""
+        return await self._api.send(operations.report(run_id, usage))
+
+    async def correct(self, run_id: str, usage: object, *, idempotency_key: str | None = None) -> Run:
+        """Replace a run's usage, before or after it is billed."""
+        return await self._api.send(operations.correct(run_id, usage, idempotency_key))
+
+    async def close_run(self, run_id: str, usage: object = None, *, outcome: Outcome = "succeeded") -> Run:
+        """End a run, so that it is billed and the rest of its reservation is released."""
+        return await self._api.send(operations.close_run(run_id, usage, outcome))
+
+    @asynccontextmanager
+    async def meter(
+        self,
+        account: str,
+        price_book: str,
+        *,
+        reserve: Amount,
+        run_id: str | None = None,
+        version: str | None = None,
+        expires_in_seconds: int = 3_600,
+        own_run: bool = False,
+    ) -> AsyncGenerator[AsyncMeteredCall]:
+        """Admit a run for the block, as `Client.meter` does. The run is closed even if the task is cancelled."""
+        run = await self.admit(
+            account,
+            price_book,
+            reserve=reserve,
+            run_id=run_id,
+            version=version,
+            expires_in_seconds=expires_in_seconds,
+            own_run=own_run,
+        )
+        call = AsyncMeteredCall(run.id, lambda usage: self._complete(self.close_run(run.id, usage)))
+        calls.require_open(run)
+        try:
+            yield call
+            calls.require_report(call)
+        except BaseException as error:
+            try:
+                await self._complete(self._abandon(call))
+            except ApiError as failure:
+                calls.note_not_closed(error, call, failure)
+            raise
+        await self._complete(self._abandon(call))
+
+    async def _abandon(self, call: AsyncMeteredCall) -> None:
+        if call.is_refused:
+            run = await self.run(call.id)
+            await self.close_run(call.id, outcome=calls.outcome_after_refusal(run))
+        elif not call.has_usage:
+            await self.close_run(call.id, outcome="failed")
+
+    async def record(
+        self, records: Sequence[UsageRecord], *, combine: bool = False, own_run: bool = False
+    ) -> list[RecordResult]:
+        """Bill up to 1,000 records of past usage, and return their results in order."""
+        return await self._api.send(operations.record(records, combine=combine, own_run=own_run))
+
+    async def run(self, run_id: str) -> Run:
+        """Read a run as it is now."""
+        return await self._api.send(operations.run(run_id))
+
+    async def runs(self, run_ids: Sequence[str]) -> list[Run]:
+        """Read several runs, in no particular order. Unknown IDs are left out."""
+        return [run for batch in operations.runs(run_ids) for run in await self._api.send(batch)]
+
+    async def bill(self, run_id: str, *, wait_seconds: float = 60) -> Run:
+        """Wait until a run is settled and return it, or raise `Unavailable`."""
+        deadline = time.monotonic() + wait_seconds
+        while (run := await self.run(run_id)).state != "settled":
+            if time.monotonic() >= deadline:
+                raise calls.not_settled(run, wait_seconds)
+            await asyncio.sleep(calls.BILL_POLL_SECONDS)
+        return run
+
+    async def statement(self, account: str, start: date | None = None, end: date | None = None) -> Statement:
+        """Read the charges for usage from `start` up to, but excluding, `end`. Dates mean midnight UTC."""
+        return await self._api.send(operations.statement(account, start, end))
+
+    async def statement_csv(self, account: str, start: date | None = None, end: date | None = None) -> str:
+        """Read a statement as CSV."""
+        return await self._api.send(operations.statement_csv(account, start, end))
+
+    async def cases(self) -> list[Case]:
+        """List the open cases."""
+        return await self._pages(operations.cases)
+
+    async def _pages(self, page_at: Callable[[int], Operation[list[ResultT]]]) -> list[ResultT]:
+        items: list[ResultT] = []
+        while True:
+            page = await self._api.send(page_at(len(items)))
+            items += page
+            if len(page) < PAGE_MAX:
+                return items
+
+
+class AsyncMeteredCall(calls.CallState):
+    """The run of an `AsyncClient.meter` block.
+
+    Attributes:
+        id: the run's ID.
+        has_usage: whether `report` was called.
+    """
+
+    def __init__(self, run_id: str, close: Callable[[object], Awaitable[Run]]) -> None:
+        super().__init__(run_id)
+        self._close = close
+
+    async def report(self, usage: object) -> Run:
+        """Report the usage, close the run and return its bill. It is sent even if the task is cancelled."""
+        with calls.reporting(self):
+            return await self._close(usage)

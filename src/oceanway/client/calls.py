@@ -1,0 +1,66 @@
+"""The rules of a `meter` block, which both clients follow."""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from contextlib import contextmanager
+from typing import Final
+
+from oceanway.client.errors import ApiError, Conflict, InvalidRequest, Unavailable
+from oceanway.client.models import Outcome, Run
+
+BILL_POLL_SECONDS: Final = 0.1
+
+
+class CallState:
+    """What has become of a block's report.
+
+    Attributes:
+        id: the run's ID.
+        has_usage: whether `report` was called.
+        is_refused: whether every report was rejected for its content. A report that met an outage may have been stored.
+    """
+
+    def __init__(self, run_id: str) -> None:
+        self.id = run_id
+        self.has_usage = False
+        self.is_refused = False
+
+
+@contextmanager
+def reporting(call: CallState) -> Generator[None]:
+    """Note the result of the report that the block sends."""
+    is_first = call.is_refused or not call.has_usage
+    call.has_usage, call.is_refused = True, False
+    try:
+        yield
+    except (InvalidRequest, Conflict):
+        call.is_refused = is_first
+        raise
+
+
+def require_open(run: Run) -> None:
+    """Raise `Conflict` for a closed run, which reserves nothing."""
+    if run.outcome is not None:
+        raise Conflict(f"run_id: the run has already {run.outcome}; give each call its own ID")
+
+
+def require_report(call: CallState) -> None:
+    """Raise `InvalidRequest` if the block did not call `report`."""
+    if not call.has_usage:
+        raise InvalidRequest("usage: call report() before leaving the meter() block")
+
+
+def outcome_after_refusal(run: Run) -> Outcome:
+    """How to close a run whose report was refused: usage that was stored earlier is billed."""
+    return "failed" if run.usage is None or run.outcome == "failed" else "succeeded"
+
+
+def note_not_closed(error: BaseException, call: CallState, failure: ApiError) -> None:
+    """Add to the block's exception that its run is still open."""
+    error.add_note(f"OceanWay could not close run {call.id}: {failure}")
+
+
+def not_settled(run: Run, wait_seconds: float) -> Unavailable:
+    """The error of `bill` when its time is over."""
+    return Unavailable(f"Run {run.id} is still {run.state} after {wait_seconds:g} s.")

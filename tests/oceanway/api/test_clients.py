@@ -1,0 +1,100 @@
+"""`meter` blocks that end badly, and the client for asyncio."""
+
+import asyncio
+import inspect
+from contextlib import suppress
+from decimal import Decimal
+
+import pytest
+
+from oceanway.client import AsyncClient, Client, InsufficientFunds, InvalidRequest, Unavailable
+
+USAGE = {"input_tokens": 1000}
+COST = Decimal("0.00015")
+
+
+@pytest.fixture
+async def service(api, tenant, client):
+    """Give an async client of the same tenant."""
+    _ = client
+    async with AsyncClient(api.url, api.key(tenant), retry_seconds=0) as service:
+        yield service
+
+
+def test_a_refused_report_ends_the_hold_with_the_block(client):
+    """Usage stored earlier is billed, and a report that the block repairs counts."""
+    with pytest.raises(InvalidRequest, match="images"), client.meter("acme", "mini", reserve=1, run_id="a") as call:
+        call.report({"images": 1})
+    with client.meter("acme", "mini", reserve="0.5", run_id="b") as call, suppress(InvalidRequest):
+        client.report("b", USAGE)
+        call.report(object())
+    with client.meter("acme", "mini", reserve="0.5", run_id="c") as call:
+        with suppress(InvalidRequest):
+            call.report({"images": 1})
+        call.report(USAGE)
+    assert [client.run(name).outcome for name in "abc"] == ["failed", "succeeded", "succeeded"]
+    assert (client.account("acme").reserved, client.account("acme").charged) == (0, 2 * COST)
+
+
+def test_an_outage_leaves_the_run_open_for_its_report(client, monkeypatch):
+    """Closing it as failed would make the model call free."""
+
+    def unavailable(*_arguments):
+        monkeypatch.undo()
+        raise Unavailable("down")
+
+    monkeypatch.setattr(client, "close_run", unavailable)
+    with pytest.raises(Unavailable), client.meter("acme", "mini", reserve=1, run_id="a") as call:
+        call.report(USAGE)
+    assert client.close_run("a", USAGE).total == COST
+
+
+def test_both_clients_have_the_same_methods():
+    """With the same parameters."""
+
+    def methods(kind):
+        return {name: inspect.signature(one).parameters for name, one in vars(kind).items() if name[0] != "_"}
+
+    assert methods(AsyncClient) == methods(Client)
+
+
+async def test_the_async_client_meters_and_reads(service):
+    """A report returns the final bill, and a refused one releases the hold."""
+    async with service.meter("acme", "mini", reserve=1) as call:
+        with pytest.raises(InsufficientFunds):
+            await service.admit("acme", "mini", reserve=1)
+        bill = await call.report(USAGE)
+    assert (bill.state, bill.total) == ("settled", COST)
+    assert [await service.bill(call.id)] == await service.runs([call.id]) == [bill]
+    with pytest.raises(InvalidRequest):
+        async with service.meter("acme", "mini", reserve="0.5") as call:
+            await call.report({"images": 1})
+    assert (await service.account("acme")).available == 1 - COST
+    assert "0.00015" in await service.statement_csv("acme")
+    assert [book.name for book in await service.price_books()] == ["mini"]
+
+
+@pytest.mark.parametrize("chunks", [0, 2])
+async def test_a_cancelled_stream_is_billed_for_what_it_produced(service, client, chunks):
+    """The documented recipe. The task is cancelled at every await, as under anyio's cancel scopes."""
+    streaming = asyncio.Event()
+
+    async def stream():
+        async with service.meter("acme", "mini", reserve=1, run_id="a") as call:
+            usage = None
+            try:
+                for count in range(1, chunks + 1):
+                    usage = {"input_tokens": 500 * count}
+                streaming.set()
+                await asyncio.Event().wait()
+            finally:
+                if usage is not None:
+                    await call.report(usage)
+
+    task = asyncio.create_task(stream())
+    await streaming.wait()
+    while task.cancel():  # noqa: ASYNC110 - cancels at each turn of the loop
+        await asyncio.sleep(0)
+    await service.close()
+    run = client.bill("a", wait_seconds=0)
+    assert (run.outcome, run.total) == (("succeeded", COST) if chunks else ("failed", 0))
