@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
+from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 if TYPE_CHECKING:
@@ -73,3 +74,28 @@ def statements(connection: Connection[Any], databases: list[str]) -> int:
     """Statements that clients have sent to these databases: one round trip each."""
     row = connection.execute(_STATEMENTS, (databases,)).fetchone()
     return 0 if row is None else int(row[0])
+
+
+def is_billed(billing: Connection[Any]) -> bool:
+    """Whether every reservation is finalized."""
+    return billing.execute("select from billing.reservation where state = 'open' limit 1").fetchone() is None
+
+
+def close_windows(billing: Connection[Any]) -> int:
+    """Close the open spending windows, and return how many are not posted yet. Release 0.2.0 has none."""
+    if billing.execute("select to_regclass('api.spending_window')").fetchone() == (None,):
+        return 0
+    [(count,)] = billing.execute("select api.window_close_v1()")
+    return count
+
+
+def database_size(connection: Connection[Any]) -> int:
+    """Bytes on disk, including indexes and free space."""
+    [(size,)] = connection.execute("select pg_database_size(current_database())")
+    return size
+
+
+def settled_by_account(billing: Connection[Any]) -> dict[str, Decimal]:
+    """The ledger's charges."""
+    query = "select billing_account_id, sum(amount) from billing.ledger_entry where kind = 'settle' group by 1"
+    return dict(billing.execute(query).fetchall())

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
+from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import JsonOption
-from seapost.runtime.cli import Fields, Output
+from seapost.runtime.cli import Fields, Output, Table
 
 
 def bench(
     runs: Annotated[int, typer.Option("--runs", min=1, help="Number of runs in the throughput test.")] = 1_000,
     rate: Annotated[int, typer.Option("--rate", min=1, help="Runs per second in the latency test.")] = 20,
-    seconds: Annotated[int, typer.Option("--seconds", min=1, help="Duration of the latency test.")] = 30,
+    seconds: Annotated[int, typer.Option("--seconds", min=1, help="Duration of each timed test.")] = 30,
     growth: Annotated[
         int,
         typer.Option(
@@ -24,12 +26,29 @@ def bench(
         ),
     ] = 0,
     as_json: JsonOption = False,
+    trace: Annotated[
+        list[Path] | None,
+        typer.Option(
+            metavar="FILE",
+            help="Measure `oceanway up` instead, with this CSV file of the Azure LLM inference trace. Repeatable.",
+        ),
+    ] = None,
+    baseline: Annotated[
+        Path | None, typer.Option(metavar="DIR", help="With --trace, also measure the release in this `src` directory.")
+    ] = None,
 ) -> ExitCode:
     """Measure settlement throughput, latency and database cost per run.
 
     Latency is measured from the closing of a run to its settlement. Uses the demo's processes on temporary databases,
-    without fault injection.
+    without fault injection. With --trace, measures metered calls, imports and storage per call.
     """
+    if baseline is not None and not (trace and (baseline / "oceanway/api").is_dir()):
+        raise typer.BadParameter(
+            "needs --trace, and must be the src directory of 0.2.0 or later", param_hint="--baseline"
+        )
+    if trace:
+        _metered(trace, baseline, seconds, Output(as_json=as_json))
+        return ExitCode.DONE
     from rich.console import Console  # noqa: PLC0415 - for this command alone
 
     from oceanway.bench.measure import BenchSettings, run_bench  # noqa: PLC0415 - as above
@@ -50,3 +69,30 @@ def bench(
         told["pages of the last runs"] = f"{figures.growth_ratio_pages:.2f} × those of the first"
     Output(as_json=as_json).emit(figures.document(), Fields(told))
     return ExitCode.DONE
+
+
+def _metered(files: list[Path], baseline: Path | None, seconds: int, output: Output) -> None:
+    from oceanway.bench import metered  # noqa: PLC0415 - for this option alone
+    from seapost.runtime.signals import interruptible  # noqa: PLC0415 - as above
+
+    trace = metered.read_trace(files)
+    sources = {"current": None} | ({} if baseline is None else {"baseline": baseline})
+    found: dict[str, metered.Metered] = {}
+    with interruptible():
+        for name, source in sources.items():
+            with output.progress(f"measuring the {name} release"):
+                found[name] = metered.measure(trace, seconds, source)
+    measures = {
+        "metered calls per second": [one.calls_per_second for one in found.values()],
+        "admission p50 at half that rate, ms": [1_000 * one.admission[0] for one in found.values()],
+        "admission p99 at half that rate, ms": [1_000 * one.admission[1] for one in found.values()],
+        "imported rows per second": [one.rows_per_second for one in found.values()],
+        "the same, with windows posted": [one.rows_per_second_posted for one in found.values()],
+        "kB stored per call": [one.bytes_per_call / 1_000 for one in found.values()],
+    }
+    rows = [
+        (name, *(f"{value:,.1f}" for value in values), *(f"{values[0] / other:.3g}" for other in values[1:]))
+        for name, values in measures.items()
+    ]
+    headings = ("measure", *found, *(() if baseline is None else ("ratio",)))
+    output.emit({name: asdict(one) for name, one in found.items()}, Table(headings, rows))
