@@ -19,7 +19,7 @@ from oceanway.api.problems import REJECTIONS, problem_of
 from oceanway.api.store import Session
 from oceanway.client.models import PriceBook, RecordResult, UsageBatch, UsageRecord
 from oceanway.contracts import money, usage
-from oceanway.contracts.errors import OwnerConflict
+from oceanway.contracts.errors import InvalidValue, OwnerConflict
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +49,9 @@ def record(session: Session, batch: UsageBatch) -> list[RecordResult]:
         try:
             item = _price(index, one, books.find(one), now)
         except REJECTIONS as error:
-            results[index] = _rejected(one.id, error)
+            is_unreadable = isinstance(error, InvalidValue) and error.field.startswith("usage")
+            earlier = is_unreadable and _billed_by_0_2(session, one, books.find(one))
+            results[index] = earlier or _rejected(one.id, error)
             continue
         if first.setdefault(one.id, item) is not item:
             repeats.append(item)
@@ -66,12 +68,24 @@ def record(session: Session, batch: UsageBatch) -> list[RecordResult]:
 
 
 def _price(index: int, one: UsageRecord, book: PriceBook, now: datetime) -> _Item:
-    reported = usage.parse(one.usage, book.prices)
-    quantities = usage.priced(reported, book.prices)
-    time = one.occurred_at and one.occurred_at.isoformat()
-    content = runs.fingerprint("record", one.account, one.price_book, time, usage.canonical(reported))
+    quantities = usage.priced(usage.parse(one.usage, book.prices), book.prices)
     amount = usage.cost(quantities, book.prices)
-    return _Item(index, one.id, one.account, book, quantities, amount, one.occurred_at or now, content)
+    return _Item(index, one.id, one.account, book, quantities, amount, one.occurred_at or now, _fingerprint(one, book))
+
+
+def _fingerprint(one: UsageRecord, book: PriceBook) -> bytes:
+    time = one.occurred_at and one.occurred_at.isoformat()
+    return runs.fingerprint("record", one.account, one.price_book, time, usage.identity(one.usage, book.prices))
+
+
+def _billed_by_0_2(session: Session, one: UsageRecord, book: PriceBook) -> RecordResult | None:
+    """The result for a record that is refused now, if release 0.2.0 has billed it."""
+    if usage.billed_by_0_2(one.usage, book.prices) is None:
+        return None
+    item = _Item(0, one.id, one.account, book, {}, Decimal(0), datetime.now(UTC), _fingerprint(one, book))
+    with session.connection.transaction(force_rollback=True):
+        (result,) = _claim(session, [(one.id, [item])]).values()
+    return result if result.status == "duplicate" else None
 
 
 def _groups(items: list[_Item], *, combine: bool) -> list[_Group]:

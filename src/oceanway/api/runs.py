@@ -7,7 +7,7 @@ The SQL functions for reports, closing and reading accept both.
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -146,17 +146,42 @@ def run_manifest(tenant: str, account: str, run_id: str, charge_keys: Sequence[s
 
 def report(session: Session, run_id: str, reported: Usage, *, is_correction: bool = False) -> Run:
     """Store a run's usage, or a correction of it."""
-    stored = _stored_usage(_read_prices(session, run_id), reported)
-    session.call("run_report_v1", session.stored(run_id), stored, is_correction)
+
+    def store(stored: Jsonb) -> list[Row]:
+        return session.call("run_report_v1", session.stored(run_id), stored, is_correction)
+
+    if is_correction:
+        store(_stored_usage(_read_prices(session, run_id), reported))
+    else:
+        _first_report(session, run_id, reported, store)
     return read_run(session, run_id)
 
 
 def close(session: Session, run_id: str, closure: Closure) -> Run:
     """End a run."""
-    terms = _read_prices(session, run_id)
-    stored = None if closure.usage is None else _stored_usage(terms, closure.usage)
-    (row,) = session.call("run_close_v2", session.stored(run_id), closure.outcome, stored)
+
+    def store(stored: Jsonb | None) -> list[Row]:
+        return session.call("run_close_v2", session.stored(run_id), closure.outcome, stored)
+
+    if closure.usage is None:
+        _read_prices(session, run_id)  # raises for an unknown run
+    (row,) = store(None) if closure.usage is None else _first_report(session, run_id, closure.usage, store)
     return _shown(session, row)
+
+
+def _first_report(session: Session, run_id: str, reported: Usage, store: Callable[[Jsonb], list[Row]]) -> list[Row]:
+    """Store a first report, or accept the repetition of one that release 0.2.0 read differently."""
+    terms = _read_prices(session, run_id)
+    if terms["units"] is None:  # an admitted call, which that release did not have
+        return store(_stored_usage(terms, reported))
+    try:
+        with session.connection.transaction():
+            return store(_stored_usage(terms, reported))
+    except (InvalidValue, OwnerConflict):
+        earlier = usage.billed_by_0_2(reported, terms["prices"])
+        if earlier is None or read_run(session, run_id).usage is None:
+            raise
+    return store(Jsonb(earlier))  # the run has a report, so this is a repetition or a conflict
 
 
 def _read_prices(session: Session, run_id: str) -> Row:

@@ -103,7 +103,7 @@ class AsyncClient:
         )
 
     async def report(self, run_id: str, usage: object) -> Run:
-        """Report a run's usage: quantities by unit, or the `usage` of an OpenAI or Anthropic response."""
+        """Report a run's usage: quantities by unit, or a provider's `usage`, response or list of stream events."""
         return await self._api.send(operations.report(run_id, usage))
 
     async def correct(self, run_id: str, usage: object, *, idempotency_key: str | None = None) -> Run:

@@ -59,7 +59,7 @@ Usage = Annotated[
     Field(
         min_length=1,
         max_length=64,
-        description="Quantities by unit, or the `usage` object of an OpenAI or Anthropic response.",
+        description="Quantities by unit, or the `usage` object of a model provider's response.",
         examples=[{"input_tokens": 1200, "output_tokens": 80}],
     ),
 ]

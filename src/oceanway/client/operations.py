@@ -28,6 +28,8 @@ from oceanway.client.models import (
     Statement,
     UsageRecord,
 )
+from oceanway.contracts.errors import InvalidValue
+from oceanway.contracts.providers.responses import usage_of
 
 Amount = Decimal | str | int
 ResultT = TypeVar("ResultT")
@@ -108,18 +110,20 @@ def admit(
 
 def report(run_id: str, usage: object) -> Operation[Run]:
     """POST /runs/{run}/usage."""
-    return Operation(f"runs/{_segment(run_id)}/usage", Run.model_validate_json, _json(usage=usage))
+    return Operation(f"runs/{_segment(run_id)}/usage", Run.model_validate_json, _json(usage=_usage(usage)))
 
 
 def correct(run_id: str, usage: object, idempotency_key: str | None) -> Operation[Run]:
     """POST /runs/{run}/corrections."""
     path, headers = f"runs/{_segment(run_id)}/corrections", {"idempotency-key": idempotency_key or str(uuid4())}
-    return Operation(path, Run.model_validate_json, _json(usage=usage), headers=headers)
+    return Operation(path, Run.model_validate_json, _json(usage=_usage(usage)), headers=headers)
 
 
 def close_run(run_id: str, usage: object, outcome: Outcome) -> Operation[Run]:
     """POST /runs/{run}/close."""
-    return Operation(f"runs/{_segment(run_id)}/close", Run.model_validate_json, _json(usage=usage, outcome=outcome))
+    return Operation(
+        f"runs/{_segment(run_id)}/close", Run.model_validate_json, _json(usage=_usage(usage), outcome=outcome)
+    )
 
 
 def record(records: Sequence[UsageRecord], *, combine: bool, own_run: bool) -> Operation[list[RecordResult]]:
@@ -168,6 +172,13 @@ def _period(start: date | None, end: date | None) -> dict[str, str]:
         for name, value in (("start", start), ("end", end))
         if value is not None
     }
+
+
+def _usage(reported: object) -> object:
+    try:
+        return usage_of(reported)
+    except InvalidValue as error:
+        raise InvalidRequest(f"{error.field}: {error.reason}") from None
 
 
 def _json(**body: object) -> str:

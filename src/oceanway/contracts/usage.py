@@ -16,7 +16,18 @@ from oceanway.contracts.providers.counts import TOKEN_UNITS, Counts, Quantities,
 from oceanway.contracts.providers.fields import Fields, snake_case
 from oceanway.contracts.providers.top_level import DETAILS, SYNONYMS, require_input
 
-__all__ = ["DETAILS", "SYNONYMS", "Quantities", "canonical", "cost", "identity", "parse", "priced", "require_input"]
+__all__ = [
+    "DETAILS",
+    "SYNONYMS",
+    "Quantities",
+    "billed_by_0_2",
+    "canonical",
+    "cost",
+    "identity",
+    "parse",
+    "priced",
+    "require_input",
+]
 
 COST_MAX: Final = 10**15
 
@@ -26,15 +37,6 @@ _READERS: Final[tuple[tuple[frozenset[str], Callable[[Fields], Counts]], ...]] =
     (cohere.MARKERS, cohere.read),
     (chat.MARKERS | top_level.PROVIDER_FIELDS, chat.read),
 )
-
-
-class _Reading(Quantities):
-    """Quantities read from a provider's object. Their `canonical` form is the object's `identity`."""
-
-    def __init__(self, quantities: Quantities, usage: Mapping[str, Any], units: Collection[str]) -> None:
-        super().__init__(quantities)
-        self.usage = usage
-        self.units = units
 
 
 def parse(usage: Mapping[str, Any], units: Collection[str]) -> Quantities:
@@ -57,7 +59,7 @@ def parse(usage: Mapping[str, Any], units: Collection[str]) -> Quantities:
         found = in_units(counts, units, own)
     if not found:
         raise InvalidValue("usage", f"has no quantity; expected {', '.join(sorted(units))}")
-    return _Reading(found, usage, units)
+    return found
 
 
 def identity(usage: Mapping[str, Any], units: Collection[str]) -> dict[str, str]:
@@ -66,6 +68,14 @@ def identity(usage: Mapping[str, Any], units: Collection[str]) -> dict[str, str]
         return canonical(top_level.read(usage, units))
     except InvalidValue:
         return canonical({snake_case(count.field): count.value for count in Fields(usage, "usage").unread()})
+
+
+def billed_by_0_2(usage: Mapping[str, Any], units: Collection[str]) -> dict[str, str] | None:
+    """The report that release 0.2.0 stored for `usage`, or None if that release refused it."""
+    try:
+        return canonical(priced(top_level.read(usage, units), units))
+    except InvalidValue:
+        return None
 
 
 def priced(quantities: Quantities, units: Collection[str]) -> Quantities:
@@ -93,6 +103,4 @@ def cost(quantities: Quantities, prices: Mapping[str, Decimal]) -> Decimal:
 
 def canonical(quantities: Quantities) -> dict[str, str]:
     """The stored form, in which equal usage compares equal."""
-    if isinstance(quantities, _Reading):
-        return identity(quantities.usage, quantities.units)
     return {unit: money.text(quantity) for unit, quantity in sorted(quantities.items()) if quantity}

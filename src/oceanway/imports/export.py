@@ -23,6 +23,8 @@ from oceanway.imports.files import BadRow
 from oceanway.imports.options import DateOrder, Options, UnreadableFile
 
 CELL_LENGTH_MAX: Final = 200
+USAGE_LENGTH_MAX: Final = 50_000
+_SURROGATE: Final = re.compile(r"[\ud800-\udfff]")
 _SUMMARY: Final = re.compile(r"((grand |sub-?)?totals?|sum):?", re.IGNORECASE)
 _ROUNDED_ID: Final = re.compile(r"\d([.,]\d+)?E\+\d+")
 
@@ -31,14 +33,14 @@ ValueT = TypeVar("ValueT")
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """A row that can be sent for billing."""
+    """A row that can be sent for billing. `quantities` is the provider's object if the server must read it."""
 
     line: int
     id: str
     account: str
     price_book: str
     time: datetime | None
-    quantities: usage.Quantities
+    quantities: dict[str, Any]
 
 
 class Export:
@@ -85,16 +87,32 @@ class Export:
         time = None
         if "time" in cells or "id" not in cells:
             time = _cell(cells, "time", lambda text: values.instant(text, self._order, self._zone))
-        quantities = usage.parse(self._usage(cells), self._units)
+        quantities, identity = self._read(self._usage(cells))
         if "id" in cells:
             return Row(line, _cell(cells, "id", _given_id), account, book, time, quantities)
         # IDs are stored, so changing this format would bill old files again. --price-book is left out so that
         # importing a file again at other prices is a conflict instead of a second charge.
         own_book = None if self._options.price_book else book
-        content = [account, own_book, time and time.isoformat(), usage.canonical(quantities)]
+        content = [account, own_book, time and time.isoformat(), identity]
         digest = sha256(json.dumps(content).encode()).hexdigest()[:32]
         occurrences[digest] += 1
         return Row(line, f"row-{digest}-{occurrences[digest]}", account, book, time, quantities)
+
+    def _read(self, reported: dict[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
+        """What to send for a row's usage, and its identity."""
+        try:
+            quantities = usage.parse(reported, self._units)
+        except InvalidValue:
+            if usage.billed_by_0_2(reported, self._units) is None:
+                raise
+            quantities = None  # the server knows whether that release has billed the row
+        identity = usage.identity(reported, self._units)
+        if quantities is not None and usage.canonical(quantities) == identity:
+            return quantities, identity
+        text = json.dumps(reported, default=str, ensure_ascii=False)
+        if len(text) > USAGE_LENGTH_MAX or _SURROGATE.search(text):
+            raise InvalidValue(NESTED, f"must be valid Unicode of at most {USAGE_LENGTH_MAX:,} characters")
+        return reported, identity
 
     def _usage(self, cells: dict[str, Any]) -> dict[str, Any]:
         usage.require_input(cells)

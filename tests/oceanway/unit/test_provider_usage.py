@@ -303,7 +303,7 @@ def test_usage_keeps_the_identity_that_release_0_2_0_stored(reported):
     units = (*BASIC, AUDIO, "web_search_requests", "unitemized_tokens")
     assert billed(reported, *units) != {IN: 100, OUT: 20}
     assert usage.identity(reported, units) == {IN: "100", OUT: "20"}
-    assert usage.canonical(usage.parse(reported, units)) == {IN: "100", OUT: "20"}
+    assert usage.billed_by_0_2(reported, (IN, OUT)) == {IN: "100", OUT: "20"}
 
 
 def test_the_identity_of_other_usage_is_its_counts():
