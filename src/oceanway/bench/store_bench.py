@@ -1,4 +1,4 @@
-"""What is measured: moments that facts carry, and the counters of the server."""
+"""The benchmark's queries: stored timestamps and the server's counters."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _STATEMENTS: Final = """
 select coalesce(sum(s.calls), 0) from pg_stat_statements as s join pg_catalog.pg_database as d on d.oid = s.dbid
 join pg_catalog.pg_roles as r on r.oid = s.userid
 where d.datname = any(%s) and s.toplevel and r.rolcanlogin and not r.rolsuper"""
-"""The statements of triggers that fire at a commit stand at the top as well, but run as the owner of their table."""
+"""Deferred triggers' statements also count as top-level, but they run as the owner of their table."""
 
 
 def closed_at(execution: Connection[Any], runs: list[str]) -> dict[str, datetime]:
@@ -47,7 +47,7 @@ def admitted_at(billing: Connection[Any], runs: list[str]) -> datetime | None:
 
 
 class Counters(NamedTuple):
-    """Bytes of WAL that the server has written; transactions of some databases, and pages that were looked at there."""
+    """WAL bytes written by the server, and the transactions and buffer accesses of some databases."""
 
     wal: int
     transactions: int
@@ -55,7 +55,7 @@ class Counters(NamedTuple):
 
 
 def counters(connection: Connection[Any], databases: list[str]) -> Counters:
-    """How far the server's counters have come."""
+    """The current values of the server's counters."""
     row = connection.execute(_COUNTERS, (databases,)).fetchone()
     assert row is not None  # noqa: S101 - an aggregate has one row
     return Counters(int(row[0]), int(row[1] or 0), int(row[2] or 0))

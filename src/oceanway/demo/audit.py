@@ -1,8 +1,8 @@
-"""The auditor of a day: reads facts and the driver's ledger, recomputes everything, and believes nothing else.
+"""The demo's auditor: recomputes every result from the stored facts and the driver's log, and trusts nothing else.
 
-Lost: a planned run, dimension or delivery that has not come to its end, a belief without the consumer's receipt, a view
-that is not the fold of the events. Unbalanced: an amount that is not what the ledger of the day says, or a reservation
-or account whose entries do not add up. Doubled: one fact that had its effect twice.
+Lost: an unfinished run, dimension or delivery, an acknowledgement without the consumer's receipt, or a view that
+differs from the events. Unbalanced: an amount that differs from the driver's log, or a reservation or account whose
+entries do not add up. Doubled: a fact that took effect twice.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ ENDED: Final = frozenset({"ended", "resolved"})
 
 @dataclass(slots=True)
 class Audit:
-    """The figures of a day; each of the last three is a number of defects, described in `defects`."""
+    """The audit's figures. The last three count defects, which `defects` describes."""
 
     runs: int = 0
     events: int = 0
@@ -65,7 +65,7 @@ class Audit:
 
 
 def audit(dsns: Mapping[str, str], ledger: Path) -> Audit:
-    """Audit the five databases, by name, against the ledger of the day."""
+    """Audit the five databases, given by name, against the driver's log."""
     found = Audit()
     expected = Ledger.read(ledger)
     with localcontext(EXACT), ExitStack() as stack:
@@ -73,7 +73,7 @@ def audit(dsns: Mapping[str, str], ledger: Path) -> Audit:
             Database(name): stack.enter_context(psycopg.connect(dsn, autocommit=True)) for name, dsn in dsns.items()
         }
         fold = _flow(found, sessions)
-        _beliefs(found, sessions)
+        _acknowledgements(found, sessions)
         billing = sessions[Database.BILLING]
         posted = _calls(found, billing, expected)
         _reservations(found, billing, expected, posted)
@@ -83,7 +83,7 @@ def audit(dsns: Mapping[str, str], ledger: Path) -> Audit:
 
 
 def _flow(found: Audit, sessions: Mapping[Database, psycopg.Connection[Any]]) -> Fold:
-    """Count what moved, fold every event, and look for two events of one revision."""
+    """Count events and deliveries, apply every event to the model, and detect two events with the same revision."""
     fold = Fold()
     revisions: Counter[tuple[str, str, str, int]] = Counter()
     for database, session in sessions.items():
@@ -107,10 +107,10 @@ def _flow(found: Audit, sessions: Mapping[Database, psycopg.Connection[Any]]) ->
     return fold
 
 
-def _beliefs(found: Audit, sessions: Mapping[Database, psycopg.Connection[Any]]) -> None:
-    """Every acknowledgement names a receipt that the consumer holds, with the same digest, and there is no other one.
+def _acknowledgements(found: Audit, sessions: Mapping[Database, psycopg.Connection[Any]]) -> None:
+    """Check that acknowledgements and the consumers' receipts match one to one, with the same digests.
 
-    A version of a projection that was built beside another has receipts of events that were delivered to that one.
+    A rebuilt version of a projection also has receipts for events that were delivered to the previous version.
     """
     held: dict[Database, dict[tuple[UUID, str], tuple[bytes, str]]] = {
         database: {(event_id, ref): (bytes(digest), name) for event_id, ref, digest, name in store.receipts(session)}
@@ -180,7 +180,7 @@ def _reservation(found: Audit, one: store.Reservation, booked: Mapping[str, Deci
 
 
 def _dimensions(found: Audit, billing: psycopg.Connection[Any], expected: Ledger, posted: Collection[str]) -> None:
-    """Every dimension came to what the last word about it costs; nobody commanded but the operator."""
+    """Check that each dimension costs what its last report says, and that only the operator issued commands."""
     targets = dict(expected.targets)
     for one in store.dimensions(billing):
         if one.attempt in posted:  # the only attempt of such a run has its ID
@@ -199,7 +199,7 @@ def _dimensions(found: Audit, billing: psycopg.Connection[Any], expected: Ledger
 
 
 def _view(found: Audit, core: psycopg.Connection[Any], fold: Fold) -> None:
-    """What operations sees is the fold of all events."""
+    """Check that the operations view equals the model computed from all events."""
     summaries = {run: amounts for run, *amounts in store.summaries(core)}
     for run_id, run in fold.runs.items():
         if summaries.pop(run_id, None) != [run.reserved, run.settled, run.released]:

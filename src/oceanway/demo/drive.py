@@ -1,8 +1,8 @@
-"""The driver of the day, a process of its own: `python -m oceanway.demo.drive`.
+"""The demo's driver, a separate process: `python -m oceanway.demo.drive`.
 
-It stands for the applications of core, execution and gateway, and for an operator: batch after batch it plays the waves
-of the plan, waits for the bills, lets the providers change their word, and ends the cases that operations shows. It is
-over when every run is billed, every late word was said, and nothing that came of it is under way.
+It simulates the applications of core, execution and gateway, and an operator. For each batch it runs the planned waves,
+waits for the bills, sends the providers' corrections, and closes the cases that operations shows. It exits when every
+run is billed, every correction has been sent, and no resulting work is pending.
 """
 
 from __future__ import annotations
@@ -44,10 +44,10 @@ PROGRAM: Final = "oceanway-drive"
 
 @dataclass(frozen=True, slots=True)
 class Arguments:
-    """What the driver is told: how many runs of which seed, over how many seconds, and where to write its ledger.
+    """The driver's options: the number of runs, the seed, the duration, and the path of its log.
 
     Attributes:
-        first: number of the first run; other than 0 where days follow each other on one platform.
+        first: number of the first run; not 0 if several workloads run on one installation.
         batch: runs that begin together.
         api: send ordinary runs through the HTTP API that the environment names.
     """
@@ -63,10 +63,10 @@ class Arguments:
 
 
 class Driver:
-    """Plays one day.
+    """Runs one day's workload.
 
     Args:
-        watch: sessions that only look.
+        watch: connections for reading only.
         client: meters the ordinary runs. The others have steps or faults that the API cannot express.
     """
 
@@ -90,7 +90,7 @@ class Driver:
         self._pause = Event()
 
     def run(self) -> None:
-        """Play the day to its end."""
+        """Run the workload to completion."""
         arguments = self._arguments
         self._ledger.day(arguments.seed, arguments.runs, arguments.first)
         day = plan(arguments.seed, arguments.runs, arguments.first)
@@ -119,7 +119,7 @@ class Driver:
                     _ = billing.deposit(session, f"deposit-{account}", account, amount)
 
     def _play(self, day: Day) -> list[StagedRun]:
-        """Every wave of every batch, at an even pace; the runs whose usage is revised later."""
+        """Run every wave of every batch at a steady rate; return the runs whose usage is corrected later."""
         size = self._arguments.batch
         batches = [day.runs[start : start + size] for start in range(0, len(day.runs), size)]
         ready: dict[int, list[StagedRun]] = {}
@@ -155,9 +155,9 @@ class Driver:
         return [run for run in runs if not run.is_ordinary]
 
     def _finish(self, waiting: list[StagedRun]) -> None:
-        """Say the late words of each run once it is billed, end the cases, and leave when nothing is under way.
+        """Send each run's corrections once it is billed, close the cases, and return when nothing is pending.
 
-        Where a work waits for a person, it is over when billing has stood still for a while.
+        If a work item needs an operator, return once billing has made no progress for some time.
         """
         billing = self._watch[Database.BILLING]
         quiet_since, before = time.monotonic(), (-1, -1)
@@ -181,13 +181,13 @@ class Driver:
             _ = self._pause.wait(LOOK_SECONDS)
 
     def _concede(self) -> None:
-        """End the disputes that have lasted long enough for billing to meet them."""
+        """Resolve the conflicts that have lasted long enough for billing to encounter them."""
         now = time.monotonic()
         waves.concede(self._sessions, [run for until, run in self._disputed if until <= now])
         self._disputed = [(until, run) for until, run in self._disputed if until > now]
 
     def _revise(self, waiting: Sequence[StagedRun]) -> list[StagedRun]:
-        """Revise the usage of the runs that are billed; those that are not yet."""
+        """Correct the usage of the runs that are billed; return the others."""
         if not waiting:
             return []
         billed = store_day.finalized(self._watch[Database.BILLING], [run.run_id for run in waiting])
@@ -201,7 +201,7 @@ class Driver:
 
 
 def main() -> None:
-    """Read the arguments and play the day."""
+    """Parse the arguments and run the workload."""
     parser = argparse.ArgumentParser(prog="oceanway.demo.drive")
     _ = parser.add_argument("--config", type=Path, required=True)
     _ = parser.add_argument("--ledger", type=Path, required=True)

@@ -1,6 +1,6 @@
-"""What the driver writes down for the auditor: the plan, and every later word that changes what a dimension must cost.
+"""The driver's log for the auditor: the plan, and every later report that changes a dimension's expected cost.
 
-One JSON object in a line, written before the deed, so that a driver that dies has said at least what it did.
+Each line is a JSON object, written before the action, so that the log of a killed driver covers all that it did.
 The auditor recomputes every amount from these lines alone; it shares no code with billing.
 """
 
@@ -24,7 +24,7 @@ Place = tuple[str, str]
 
 
 class LedgerWriter:
-    """Appends to a ledger; a line that was written is on the disk."""
+    """Appends to the log, and flushes each line to disk."""
 
     def __init__(self, path: Path) -> None:
         self._file = path.open("a", encoding="utf-8")
@@ -38,21 +38,21 @@ class LedgerWriter:
         self._file.close()
 
     def day(self, seed: int, runs: int, first: int = 0) -> None:
-        """The plan follows from these."""
+        """Record the values that determine the plan."""
         self._write([{"record": "day", "seed": seed, "runs": runs, "first": first}])
 
     def api(self) -> None:
-        """The ordinary runs go through the API."""
+        """Record that the ordinary runs go through the API."""
         self._write([{"record": "api"}])
 
     def revisions(self, items: Iterable[tuple[str, str, str]]) -> None:
-        """Another last word about usage: attempt, charge dimension and quantity."""
+        """Record usage corrections: attempt, charge dimension and quantity."""
         self._write(
             [{"record": "revision", "attempt": one, "charge": key, "quantity": last} for one, key, last in items]
         )
 
     def command(self, case_ref: str, action: str) -> None:
-        """An operator closes an exposure by hand."""
+        """Record an operator's command that closes an exposure."""
         self._write([{"record": "command", "case": case_ref, "action": action}])
 
     def _write(self, records: list[dict[str, Any]]) -> None:
@@ -64,11 +64,11 @@ class LedgerWriter:
 
 @dataclass(slots=True)
 class Ledger:
-    """What must have become of the day.
+    """The expected results.
 
     Attributes:
-        targets: of each place what its charges must come to in the end.
-        commands: of each case what the operator commanded.
+        targets: the expected final charge for each attempt and charge dimension.
+        commands: the operator's command for each case.
         calls: the runs that went through the API. They are not in `runs` or `targets`.
     """
 

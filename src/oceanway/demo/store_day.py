@@ -1,4 +1,4 @@
-"""What the driver and its operator look at between their steps. Only `close_windows` writes."""
+"""The queries of the driver and its simulated operator. Only `close_windows` writes."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def finalized(billing: Connection[Any], run_ids: list[str]) -> set[str]:
 
 
 def catching_up(billing: Connection[Any]) -> tuple[int, int]:
-    """Catch-up works that are not finished, and a number that grows with every input."""
+    """The number of unfinished catch-up work items, and a counter that grows with every input."""
     busy, moved = _one(billing, _BUSY)
     return int(busy), int(moved)
 

@@ -1,4 +1,4 @@
-"""What the supervisor asks the databases while a day is settled; it only looks."""
+"""The read-only queries with which the demo monitors its progress."""
 
 from __future__ import annotations
 
@@ -51,13 +51,13 @@ _WAY_OF_THE_FACTS: Final[tuple[tuple[Database, LiteralString], ...]] = (
     (Database.BILLING, _QUIET_BILLING),
     (Database.CORE, _QUIET),
 )
-"""A delivery leaves its database only after its effect is committed in the next one, and a work ends with its event.
-Asked in this order, each with one snapshot, no database misses what is under way."""
+"""A delivery is settled only after its effect has committed in the next database, and a work item finishes with
+its event. Queried in this order, with one snapshot each, the databases therefore show all pending work."""
 
 
 @dataclass(frozen=True, slots=True)
 class Flow:
-    """How the events of one database stand.
+    """The event and delivery counts of one database.
 
     Attributes:
         ready, leased: deliveries that wait, and those that a dispatcher holds.
@@ -84,7 +84,7 @@ def flow(connection: Connection[Any]) -> Flow:
 
 @dataclass(frozen=True, slots=True)
 class Works:
-    """How the works of one loop stand: `process` runs them, `waiting` are not finished, `leased` of these are held."""
+    """The work items of one loop: `process` runs them, `waiting` are unfinished, and `leased` of those are claimed."""
 
     process: str
     waiting: int
@@ -92,7 +92,7 @@ class Works:
 
 
 def is_quiet(sessions: Mapping[Database, Connection[Any]]) -> bool:
-    """Whether no delivery and no work is under way anywhere; false as well while a work waits for a person."""
+    """Whether no delivery or work item is pending in any database; one that needs an operator counts as pending."""
     return all(sessions[database].execute(question).fetchone() == (True,) for database, question in _WAY_OF_THE_FACTS)
 
 
@@ -113,6 +113,6 @@ def finalized(connection: Connection[Any]) -> int:
 
 
 def leased(connection: Connection[Any], destinations: list[str]) -> int:
-    """Deliveries to these destinations that are in a dispatcher's hands."""
+    """The number of leased deliveries to these destinations."""
     row = connection.execute(_LEASES, (destinations,)).fetchone()
     return 0 if row is None else int(row[0])

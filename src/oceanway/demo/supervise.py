@@ -1,4 +1,4 @@
-"""The set-up of a run: a server, five databases, thirteen processes; and how they come up and end in order."""
+"""Sets up the demo's server, five databases and thirteen processes, and starts and stops them in order."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ import httpx
 import psycopg
 from psycopg import sql
 
-from oceanway.billing.finalization.gate import ROUTES, CommandChain, open_gate
+from oceanway.billing.finalization.gate import open_gate
 from oceanway.installation.databases import named_dsn
 from oceanway.installation.layout import PROCESSES, SERVED, Database, Kind
 from seapost.database import EmbeddedServer
@@ -36,7 +36,7 @@ INIT_SECONDS_MAX: Final = 120.0
 PAUSE_SECONDS: Final = 0.03
 WORKERS: Final = tuple(one for one in PROCESSES if one.kind in {Kind.SERVE, Kind.DISPATCH, Kind.WORK})
 OCEANWAY: Final = ("-c", "from oceanway.cli.main import main; main()")
-"""The `oceanway` program, wherever this Python finds it."""
+"""The command that runs `oceanway` with this interpreter."""
 PRELOAD: Final = ("oceanway.cli.preload",)
 
 _SETTINGS: Final = """\
@@ -57,9 +57,9 @@ failure_seconds_max = 1
 
 
 class Linger(NamedTuple):
-    """Seconds for which deliveries and works wait for company.
+    """Seconds for which deliveries and work items wait to fill a batch.
 
-    What goes together costs less, and each stage on the way to a bill takes that much longer.
+    Larger batches cost less, but each stage of billing takes that much longer.
     """
 
     delivery: float
@@ -68,7 +68,7 @@ class Linger(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Platform:
-    """Where a run happens.
+    """The demo's installation.
 
     Attributes:
         folder: settings, keys, logs and ledger; private.
@@ -84,7 +84,7 @@ class Platform:
 
     @property
     def ledger(self) -> Path:
-        """What the driver writes down, for the auditor."""
+        """The path of the driver's log."""
         return self.folder / "ledger.jsonl"
 
 
@@ -101,15 +101,15 @@ def open_platform(
     *,
     linger: Linger | None = None,
 ) -> Generator[Platform]:
-    """Make the databases, on the server named or on one made for the run; gone afterwards, with everything in them.
+    """Create temporary databases on the given server, or on a temporary one, and drop them on exit.
 
-    Without `linger` the processes linger as they do in any installation.
+    Without `linger`, the processes use their default batching delays.
     """
     with ExitStack() as stack:
         prefix = f"oceanway_demo_{secrets.token_hex(4)}"
         if server_dsn is None:
             server = stack.enter_context(EmbeddedServer(folder / "data", settings=server_settings))
-            _ = stack.callback(server.stop, immediate=True)  # its data goes as well: nothing needs to reach the disk
+            _ = stack.callback(server.stop, immediate=True)  # the data is deleted, so no checkpoint is needed
             server_dsn = server.dsn()
         else:
             _ = stack.callback(_drop_databases, server_dsn, prefix)
@@ -138,17 +138,16 @@ def _prepare(folder: Path, server_dsn: str, prefix: str, linger: Linger | None) 
 
 
 def _open_gate(dsn: str) -> None:
-    """Let finalization enter cases: this day has an operator with every step of the command chain (CASE-25)."""
-    chain = CommandChain(frozenset(ROUTES), decision_store=True, command_handler=True)
+    """Enable finalization cases, which the demo's operator resolves (CASE-25)."""
     with psycopg.connect(dsn) as connection:
-        open_gate(connection, chain, actor="oceanway.demo")
+        open_gate(connection, actor="oceanway.demo")
 
 
 def start(platform: Platform, processes: Supervisor) -> None:
-    """Start every worker, and return when the owners answer and the others live.
+    """Start every worker, and return when the servers are ready and the other processes are running.
 
     Raises:
-        DemoFailed: one does not come up; the message holds the end of its log.
+        DemoFailed: a process does not start; the message contains the end of its log.
     """
     for one in WORKERS:
         processes.start(one.workload, *OCEANWAY, one.kind.value, one.subject, "--config", str(platform.config))
@@ -167,7 +166,7 @@ def start(platform: Platform, processes: Supervisor) -> None:
 
 
 def stop(processes: Supervisor) -> dict[str, int]:
-    """End the workers in order: who makes work first, who serves last; the exit codes."""
+    """Stop the workers, producers of work first and servers last; return the exit codes."""
     codes: dict[str, int] = {}
     for kind in (Kind.WORK, Kind.DISPATCH, Kind.SERVE):
         codes |= processes.end([one.workload for one in WORKERS if one.kind is kind])

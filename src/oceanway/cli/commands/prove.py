@@ -1,4 +1,4 @@
-"""`oceanway prove`: whether the settlement inputs of metering have arrived in billing, each owner for itself."""
+"""`oceanway prove`: checks that metering's settlement inputs have reached billing, in each database separately."""
 
 from __future__ import annotations
 
