@@ -15,6 +15,7 @@ from seapost.telemetry import logging
 from tests.kit.broker import APPLIED, Deployment, Recorder, servers, until_reference
 from tests.kit.consumer import claim
 from tests.kit.tls import self_signed
+from tests.nats.permissions import documented_permissions
 
 pytestmark = pytest.mark.req("BRK-07")
 
@@ -82,10 +83,9 @@ async def test_creds_file_with_the_documented_permissions(tmp_path):
         system_account: {system.public}
         resolver: MEMORY
         resolver_preload: {json.dumps(accounts)}"""
-    stream, own = "seapost_billing_requests", ["seapost.billing.>", "_INBOX.>"]
-    api = [f"$JS.API.STREAM.*.{stream}", f"$JS.API.CONSUMER.*.{stream}.>", f"$JS.API.CONSUMER.*.*.{stream}.>"]
+    rights = documented_permissions("billing")
     jwt = account.issue(
-        user, type="user", pub={"allow": [*own, *api, f"$JS.ACK.{stream}.>"]}, sub={"allow": own}, **unlimited
+        user, type="user", pub={"allow": rights["publish"]}, sub={"allow": rights["subscribe"]}, **unlimited
     )
     blocks = {"NATS USER JWT": jwt, "USER NKEY SEED": user.seed}
     text = "".join(f"-----BEGIN {name}-----\n{value}\n------END {name}------\n\n" for name, value in blocks.items())

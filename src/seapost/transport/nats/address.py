@@ -52,6 +52,14 @@ class Address:
         return f"{self.settings.nats_prefix}.{self.destination.replace('.', '~')}.{rest}"
 
     @property
+    def inbox_prefix(self) -> str:
+        """The prefix of this destination's reply subjects, so that permissions can separate destinations (BRK-07).
+
+        It is under `_INBOX`, because 0.2.0 answers a probe only on such a subject.
+        """
+        return f"_INBOX.{self.subject('replies')}"
+
+    @property
     def stream(self) -> str:
         """The name of the destination's stream."""
         return self.subject("requests" if self.settings.nats_mode == "receipts" else "events").replace(".", "_")

@@ -114,6 +114,7 @@ class Connection:
         while True:
             options: dict[str, Any] = {
                 "name": f"seapost {self.address.destination}",
+                "inbox_prefix": self.address.inbox_prefix,
                 "error_cb": self._failed,
                 "disconnected_cb": self._interrupted,
                 "max_reconnect_attempts": -1,

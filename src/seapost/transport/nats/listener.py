@@ -95,7 +95,9 @@ class NatsListener:
     async def _pull(self) -> None:
         """Pull until the connection is interrupted."""
         connection, interruptions = self._connection, self._connection.interruptions
-        subscription = await connection.jetstream.pull_subscribe_bind(DURABLE, connection.address.stream)
+        # Pulled batches contain payloads, so they avoid `_INBOX.>`, which other users of the account can often read.
+        prefix = connection.address.subject("pulls.").encode()
+        subscription = await connection.jetstream.pull_subscribe_bind(DURABLE, connection.address.stream, prefix)
         self._is_bound, checked_at = True, time.monotonic()
         try:
             while connection.interruptions == interruptions:
