@@ -49,7 +49,7 @@ def _key(secret: str) -> bytes:
 
 
 def body_of(envelope: bytes, body_format: Format) -> bytes:
-    """The request body for a stored envelope; the same in every attempt."""
+    """The UTF-8 request body for a stored envelope; the same in every attempt."""
     event = json.loads(envelope)
     aggregate = event["aggregate"]
     document = {"id": event["eventId"], "type": event["eventType"], "data": event["payload"]}
@@ -74,4 +74,4 @@ def body_of(envelope: bytes, body_format: Format) -> bytes:
         }
         if traceparent := event["correlation"].get("traceparent"):
             document["traceparent"] = traceparent
-    return json.dumps(document, separators=(",", ":")).encode()
+    return json.dumps(document, ensure_ascii=False, separators=(",", ":")).encode()

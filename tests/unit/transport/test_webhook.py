@@ -54,6 +54,19 @@ async def test_the_reference_libraries_accept_a_request(body_format):
         assert event.get_data() == EVENT["payload"]
 
 
+@pytest.mark.req("WHK-01")
+@pytest.mark.parametrize("body_format", ["json", "cloudevents"])
+async def test_non_ascii_text_is_sent_and_signed_as_utf8(body_format):
+    """Characters of two, three and four bytes arrive unescaped."""
+    text = "Zürich 東京 \u2028 \U0001f30a"
+    envelope = json.dumps(EVENT | {"payload": {text: text}}, ensure_ascii=False).encode()
+    async with endpoint(status(204)) as (url, requests):
+        await _deliver(url, [replace(HOOK, envelope=envelope)], body_format=body_format)
+    [request] = requests
+    assert f'"data":{{"{text}":"{text}"}}'.encode() in request.body
+    assert Webhook(NEW).verify(request.body, request.headers)["data"] == {text: text}
+
+
 @pytest.mark.req("WHK-02")
 async def test_a_2xx_satisfies_only_a_webhook_route():
     """The receipt is no consumer acknowledgement, and neither transport sends the other's routes."""
