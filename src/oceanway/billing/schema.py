@@ -13,7 +13,12 @@ if TYPE_CHECKING:
 SCHEMA: Final = "billing"
 OWNER: Final = "oceanway_billing_owner"
 _SHARED: Final = (
+    "functions/guard/not_purged.sql",
     "functions/guard/reject_change.sql",
+    "functions/retention/export_v1.sql",
+    "functions/retention/lines.sql",
+    "functions/retention/purge_v1.sql",
+    "privileges/retention.sql",
     "roles/roles.sql",
     "views/schema_versions.sql",
 )

@@ -13,9 +13,15 @@ if TYPE_CHECKING:
 SCHEMA: Final = "gateway"
 OWNER: Final = "oceanway_gateway_owner"
 _SHARED: Final = (
+    "functions/contracts/receipt_subject.sql",
     "functions/event/bind.sql",
     "functions/guard/conflict.sql",
+    "functions/guard/not_purged.sql",
     "functions/guard/reject_change.sql",
+    "functions/retention/export_v1.sql",
+    "functions/retention/lines.sql",
+    "functions/retention/purge_v1.sql",
+    "privileges/retention.sql",
     "roles/roles.sql",
     "views/schema_versions.sql",
 )

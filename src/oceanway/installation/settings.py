@@ -1,7 +1,7 @@
-"""All settings of OceanWay's processes, as one immutable object that is validated once (REF-13).
+"""The settings of all OceanWay processes, as one immutable object that is validated once (REF-13).
 
 A setting comes from an environment variable `OCEANWAY_<SECTION>_<NAME>`, else from a TOML file, else from its default.
-The file is the one that OCEANWAY_CONFIG names, `oceanway.toml` otherwise. A refusal names the place, never the value.
+The file is the one that OCEANWAY_CONFIG names, `oceanway.toml` otherwise. Errors name the setting, never its value.
 """
 
 from __future__ import annotations
@@ -9,10 +9,10 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Annotated, Any, ClassVar, Final
+from typing import Annotated, Any, ClassVar, Final, Self
 
 from psycopg import conninfo
-from pydantic import BaseModel, ConfigDict, Field, SecretStr
+from pydantic import BaseModel, ConfigDict, Field, SecretStr, model_validator
 
 from oceanway.installation.layout import LOGIN_PREFIX, SERVED, Database, Process
 from seapost.database import check_dsn
@@ -56,7 +56,7 @@ class AddressesSettings(_Section):
 
 
 class TrustSettings(_Section):
-    """Keys, passwords and who vouches for them."""
+    """Signing keys, passwords and login roles."""
 
     issuer: str = Field(default="oceanway", min_length=1, max_length=200, description="Issuer of every workload token.")
     folder: Path = Field(
@@ -72,7 +72,7 @@ class TrustSettings(_Section):
 
 
 class DispatchSettings(_Section):
-    """How each database's dispatcher carries its events."""
+    """Settings of each database's dispatcher."""
 
     batch_size: int = Field(default=200, ge=1, le=1_000, description="Maximum deliveries per request.")
     lanes: int = Field(default=1, ge=1, le=16, description="Concurrent requests per destination.")
@@ -97,7 +97,7 @@ class DispatchSettings(_Section):
 
 
 class ServeSettings(_Section):
-    """How each owner's process receives and answers."""
+    """Settings of each service's HTTP server."""
 
     pool_size: int = Field(
         default=4, ge=2, le=64, description="Maximum database connections for consumers, and for reads."
@@ -109,7 +109,7 @@ class ServeSettings(_Section):
 
 
 class WorkSettings(_Section):
-    """The pace of every work loop, and the connections of its process."""
+    """Batch size, polling, leases and connections of the work loops."""
 
     batch: int = Field(default=50, ge=1, le=1_000, description="Maximum work items per batch.")
     linger_seconds: float = Field(
@@ -138,13 +138,38 @@ class PolicySettings(_Section):
     abandon_after_seconds: float = Field(
         default=86_400.0, gt=0, le=1e9, description="Time after admission at which an unfinished run is closed."
     )
+    window_seconds: float = Field(
+        default=86_400.0, gt=0, le=1e9, description="Time after which a spending window is posted to the ledger."
+    )
     stuck_after_seconds: float = Field(
         default=900.0, ge=0, le=1e9, description="Time after admission at which `status` lists an unbilled run."
     )
 
 
+class RetentionSettings(_Section):
+    """When `oceanway up` archives and purges events and settled runs. Off unless `keep_days` is set."""
+
+    keep_days: int | None = Field(
+        default=None, ge=1, le=18_300, description="Days to keep events, and to accept corrections. Forever, if unset."
+    )
+    archive_to: str | None = Field(
+        default=None, min_length=1, description="`s3://` URL, or directory relative to the settings file, for archives."
+    )
+    partition_days: int = Field(default=7, ge=1, le=366, description="Days of events that are purged together.")
+    drill_dsn: SecretStr | None = Field(
+        default=None, description="A server on which archives are test-restored. If unset, an embedded one."
+    )
+    every_seconds: float = Field(default=3_600.0, ge=1, le=604_800, description="Interval between passes.")
+
+    @model_validator(mode="after")
+    def _is_complete(self) -> Self:
+        if (self.keep_days is None) != (self.archive_to is None):
+            raise ValueError("keep_days and archive_to must be set together")
+        return self
+
+
 class Settings(_Section):
-    """Everything that an installation is told."""
+    """All settings of an installation."""
 
     databases: DatabasesSettings = DatabasesSettings()
     addresses: AddressesSettings = AddressesSettings()
@@ -154,6 +179,7 @@ class Settings(_Section):
     work: WorkSettings = WorkSettings()
     monitor: MonitorSettings = MonitorSettings()
     policy: PolicySettings = PolicySettings()
+    retention: RetentionSettings = RetentionSettings()
 
     def dsn(self, database: Database) -> str:
         """The connection string of a database as the settings have it; raise InvalidSetting when there is none."""
@@ -197,11 +223,14 @@ def load_settings(file: Path | None = None, environment: Mapping[str, str] | Non
         file: the TOML file; absent, the one that OCEANWAY_CONFIG names, else `oceanway.toml` where it exists.
 
     Raises:
-        InvalidSetting: with the place of the first mistake.
+        InvalidSetting: names the first invalid setting.
     """
     variables = os.environ if environment is None else environment
     path = find_file(file, variables.get(FILE_VARIABLE), DEFAULT_FILE)
     own = {name: value for name, value in variables.items() if name not in NOT_SETTINGS}
     settings = load_model(Settings, prefix=PREFIX, file=path, environment=own)
-    folder = (path or DEFAULT_FILE).absolute().parent / settings.trust.folder
-    return settings.model_copy(update={"trust": settings.trust.model_copy(update={"folder": folder})})
+    base, retention = (path or DEFAULT_FILE).absolute().parent, settings.retention
+    if retention.archive_to is not None and "://" not in retention.archive_to:
+        retention = retention.model_copy(update={"archive_to": str(base / retention.archive_to)})
+    trust = settings.trust.model_copy(update={"folder": base / settings.trust.folder})
+    return settings.model_copy(update={"trust": trust, "retention": retention})

@@ -13,8 +13,14 @@ if TYPE_CHECKING:
 SCHEMA: Final = "metering"
 OWNER: Final = "oceanway_metering_owner"
 _SHARED: Final = (
+    "functions/contracts/receipt_subject.sql",
     "functions/guard/conflict.sql",
+    "functions/guard/not_purged.sql",
     "functions/guard/reject_change.sql",
+    "functions/retention/export_v1.sql",
+    "functions/retention/lines.sql",
+    "functions/retention/purge_v1.sql",
+    "privileges/retention.sql",
     "roles/roles.sql",
     "views/schema_versions.sql",
 )

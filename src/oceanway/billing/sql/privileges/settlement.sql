@@ -14,5 +14,7 @@ grant execute on function billing.late_command_read_v1, billing.late_command_com
 
 grant execute on function billing.exposure_chain_read_v1 to oceanway_billing_reader;
 
+grant execute on function billing.retention_due_v1 to seapost_keeper;
+
 -- The settlement_chain view runs with the auditor's privileges (ORD-08).
 grant execute on function billing.settlement_quint to oceanway_auditor;

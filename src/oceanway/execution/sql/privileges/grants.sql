@@ -20,4 +20,6 @@ grant execute on function
 grant execute on function execution.attempt_read_v1, execution.eligibility_read_v1, execution.run_finalization_v1
     to oceanway_execution_reader;
 
+grant execute on function execution.retention_attempts_v1 to seapost_keeper;
+
 grant select on all tables in schema execution to oceanway_auditor;
