@@ -131,7 +131,6 @@ class Forwarder(LeaseWorker[_Run, _Run]):
 
     Args:
         window_age: how long a spending window stays open.
-        keep: how long the calls of a posted window are kept; None keeps them forever.
     """
 
     def __init__(
@@ -140,12 +139,10 @@ class Forwarder(LeaseWorker[_Run, _Run]):
         *,
         lease: timedelta,
         window_age: timedelta = timedelta(days=1),
-        keep: timedelta | None = None,
     ) -> None:
         super().__init__()
         self._pools = pools
         self._lease = lease
-        self._keep = keep
         self.poster = Poster(lambda: self._transaction(Database.BILLING), lease=lease, window_age=window_age)
 
     def step(self, limit: int) -> int:
@@ -187,11 +184,9 @@ class Forwarder(LeaseWorker[_Run, _Run]):
         return isinstance(error, OUTAGES)
 
     def purge(self, limit: int) -> int:
-        """Delete up to `limit` expired idempotency keys, and the calls of one old window. Returns their sum."""
+        """Delete up to `limit` expired idempotency keys, and return how many."""
         with self._transaction(Database.BILLING) as connection:
             count: int = call(connection, "request_purge_v1", limit)[0]["value"]
-            if self._keep is not None:
-                count += call(connection, "window_purge_v1", self._keep)[0]["value"]
         return count
 
     def _finish(self, runs: Sequence[_Run], failure: str | None) -> None:

@@ -27,6 +27,7 @@ from oceanway.cli.monitoring import exported
 from oceanway.cli.starting import wait_for_release
 from oceanway.installation.layout import WORKS, Database, Kind, process_of
 from oceanway.installation.settings import Settings
+from oceanway.upkeep import retention
 from oceanway.works.loop import Pace, WorkLoop, run_loops
 from seapost.database import SyncPool, open_sync_pool
 from seapost.dispatcher import Dispatcher
@@ -109,6 +110,7 @@ async def _start_pipeline(
         dispatcher, _ = await stack.enter_async_context(dispatching.dispatcher(settings, database))
         pipeline.dispatchers.append(dispatcher)
         await stack.enter_async_context(_background(dispatcher.run(), dispatcher.stop, stopped))
+    await stack.enter_async_context(retention.running(settings))
     return [loop for name in (*WORKS, working.EXPIRY) for loop in stack.enter_context(working.loops(settings, name))]
 
 
@@ -126,7 +128,8 @@ def _open_api(settings: Settings) -> Generator[tuple[FastAPI, list[WorkLoop]]]:
         with requests.connection() as connection:
             find_key(connection, "")  # fails at startup if `oceanway init` has not installed the schema
         pools = {database: pool(database, "api-forward", 1) for database in DATABASES}
-        forwarder = Forwarder(pools, lease=timedelta(seconds=settings.work.lease_seconds))
+        lease, age = settings.work.lease_seconds, settings.policy.window_seconds
+        forwarder = Forwarder(pools, lease=timedelta(seconds=lease), window_age=timedelta(seconds=age))
         pace = Pace(batch=settings.work.batch, linger_seconds=settings.work.linger_seconds, idle_seconds_max=0.2)
         yield (
             create_app(requests),

@@ -83,7 +83,7 @@ def maintenance_settings(settings: Settings, database: Database) -> runtime.Sett
 
 
 class RunPurge:
-    """Archives and purges the facts of settled runs. An interrupted purge resumes in the next pass."""
+    """Archives and purges old calls and the facts of settled runs. An interrupted purge resumes in the next pass."""
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
@@ -91,13 +91,21 @@ class RunPurge:
         self._after = _START
 
     def step(self, limit: int) -> int:
-        """Examine the next `limit` old runs and purge those that are not in use. Return 0 at the end of a pass."""
+        """Examine the next `limit` old runs and purge those that are not in use. Return 0 at the end of a pass.
+
+        Old spending windows come first, one per step, because a window's run stays until its calls are purged.
+        """
         with ExitStack() as stack:
             sessions = {one: stack.enter_context(store.session(self._settings, one)) for one in Database}
-            due = store.due(sessions[Database.BILLING], self._after, limit)
-            if held := [one.value for one in Database if due and store.has_legal_hold(sessions[one])]:
+            billing = sessions[Database.BILLING]
+            window = store.export_window(billing, self._settings.retention.keep_days)
+            due = [] if window else store.due(billing, self._after, limit)
+            if held := [one.value for one in Database if (window or due) and store.has_legal_hold(sessions[one])]:
                 _log.warning("runs_not_purged", reason="legal_hold", databases=held)
                 due = []
+            elif window:
+                store.purge_window(billing, window[0], self._archive(Database.BILLING, window[1]))
+                return 1
             # Advanced first, so that a batch that keeps failing does not block later ones.
             self._after = due[-1][1] if due else _START
             if due:

@@ -46,6 +46,18 @@ def seal(billing: Connection[Any], runs: list[str]) -> set[str]:
     return {run for (run,) in billing.execute("select * from api.run_seal_v1(%s)", (runs,))}
 
 
+def export_window(billing: Connection[Any], keep_days: int | None) -> tuple[int, bytes] | None:
+    """The oldest settled window past that age, with its calls as JSON Lines."""
+    query = "select * from api.window_export_v1(make_interval(days => %s::integer))"
+    return billing.execute(query, (keep_days,)).fetchone()
+
+
+def purge_window(billing: Connection[Any], window: int, digest: bytes) -> None:
+    """Replace a window's calls by daily totals. Raise `Stale` if the calls do not have this digest."""
+    with translating():
+        _ = billing.execute("select api.window_purge_v1(%s, %s)", (window, digest))
+
+
 def in_use(connection: Connection[Any], database: Database, keys: list[str]) -> list[str]:
     """The keys that cannot be purged yet."""
     return [key for (key,) in _call(connection, database, "retention_in_use_v1", keys)]

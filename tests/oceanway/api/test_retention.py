@@ -1,11 +1,9 @@
 """After a purge, the API answers as before and bills nothing twice."""
 
-from datetime import timedelta
 from decimal import Decimal
 
 import pytest
 
-from oceanway.api.forwarder import Forwarder
 from oceanway.client import Conflict, UsageRecord
 from oceanway.installation.layout import Database
 from tests.oceanway.kit.retention import simulated
@@ -42,7 +40,7 @@ def test_statements_and_idempotency_survive_a_purge(api, client, tmp_path):
             client.correct("corrected", {"input_tokens": 1})
         api.settle()
         statement = client.statement("acme")
-        assert Forwarder(api.pools, lease=timedelta(0), keep=timedelta(0)).purge(1) == 1
+        api.sql("update api.spending_window set posted_at = posted_at - interval '1000 days'")
         site.purge()
         assert {key.rpartition("|")[2].partition("/")[0] for key in site.purged()} == {*names, "call", "window"} - {
             "late"

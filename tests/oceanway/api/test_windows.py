@@ -1,16 +1,24 @@
 """Calls that share the run of a spending window: bills, corrections, limits, the proof and the purge."""
 
+import gzip
+import json
 import random
 import secrets
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
+from hashlib import sha256
+from unittest.mock import patch
 
 import pytest
 
 from oceanway.api.forwarder import Forwarder
 from oceanway.client import Conflict, InsufficientFunds, InvalidRequest, UsageRecord
+from oceanway.contracts.errors import Stale
 from oceanway.installation.layout import Database
+from oceanway.installation.settings import Settings
+from oceanway.upkeep import store_retention
+from oceanway.upkeep.retention import RunPurge
 from oceanway.upkeep.windows import check_windows
 
 pytestmark = pytest.mark.req("REF-59", "REF-37")
@@ -204,7 +212,50 @@ def test_the_proof_finds_damage(api, client, tenant, damage, found):
     assert not check.is_complete
 
 
-def test_statements_and_ids_survive_the_purge(api, client, tenant):
+@pytest.fixture
+def purge(api, tmp_path):
+    """Give a function that runs one pass of a retention policy."""
+    dsns = {name: one.dsn for name, one in api.pipeline.databases.items()}
+    policy = {"keep_days": 30, "archive_to": str(tmp_path)}
+    step = RunPurge(Settings.model_validate({"databases": dsns, "retention": policy})).step
+    return lambda: sum(iter(lambda: step(10), 0))
+
+
+def age_windows(api, tenant):
+    """Make the tenant's posted windows older than the policy."""
+    api.sql("update api.spending_window set posted_at = posted_at - interval '1000 days' where tenant = %s", tenant)
+
+
+def test_calls_are_purged_only_with_an_exact_archive_and_without_a_hold(api, client, tenant, purge, tmp_path):
+    """A legal hold or a correction after the export keeps the rows. The file then has each purged call."""
+    client.record([record(name, 2) for name in "ab"])
+    api.settle()
+    age_windows(api, tenant)
+    calls = "select call_id from api.call where account = %s order by 1", f"ow.api/{tenant}|acme"
+    stored = rows(api, *calls)
+    assert len(stored) == 2
+    with patch.object(store_retention, "has_legal_hold", return_value=True):
+        purge()
+    with api.pipeline.connect(Database.BILLING) as billing:
+        window, lines = store_retention.export_window(billing, 1)
+    client.correct("a", {"images": 1})
+    api.settle()
+    with pytest.raises(Stale, match="differs from its archive"), api.pipeline.connect(Database.BILLING) as billing:
+        store_retention.purge_window(billing, window, sha256(lines).digest())
+    assert rows(api, *calls) == stored
+    age_windows(api, tenant)
+    purge()
+    assert rows(api, *calls) == []
+    [(digest,)] = rows(api, "select archive_digest from api.spending_window where window_id = %s", window)
+    [file] = tmp_path.rglob(f"{digest.hex()}.jsonl.gz")
+    archived = [json.loads(line)["row"] for line in gzip.decompress(file.read_bytes()).splitlines()]
+    assert [(one["call_id"], one["share"]) for one in archived] == [
+        (stored[0][0], {"images": "1"}),
+        (stored[1][0], {"images": "2"}),
+    ]
+
+
+def test_statements_and_ids_survive_the_purge(api, client, tenant, purge):
     """Only a settled window is purged. A call with its own run stays readable, but none can be corrected."""
     times = {"a": "2026-01-05T08:00:00Z", "b": "2026-01-05T20:00:00Z", "c": "2026-01-06T00:00:00Z"}
     records = [record(name, 2, occurred_at=at) for name, at in times.items()]
@@ -213,10 +264,9 @@ def test_statements_and_ids_survive_the_purge(api, client, tenant):
     api.settle()
     client.correct("d", {"images": 5})
     client.correct("a", {"images": 1})
-    purging = Forwarder(api.pools, lease=timedelta(0), keep=timedelta(0))
     api.forwarder.poster.step(1000)
-    while purging.purge(1):
-        pass
+    age_windows(api, tenant)
+    purge()
     assert client.run("a").state == "pending"
     api.settle()
 
@@ -224,9 +274,8 @@ def test_statements_and_ids_survive_the_purge(api, client, tenant):
         return [client.statement("acme", start) for start in (None, date(2026, 1, 6), date(2026, 1, 7))]
 
     before = statements()
-    assert Forwarder(api.pools, lease=timedelta(0), keep=timedelta(hours=1)).purge(1) == 0
-    while purging.purge(1):
-        pass
+    age_windows(api, tenant)
+    purge()
     assert rows(api, "select call_id from api.call where account = %s", f"ow.api/{tenant}|acme") == [
         (f"ow.api/{tenant}|d",)
     ]

@@ -18,6 +18,7 @@ create table api.spending_window (
     price_books bigint[] not null,
     opened_at timestamptz not null default now(),
     posted_at timestamptz,
+    archive_digest bytea,  -- names the archive file of its purged calls
     due_at timestamptz,  -- when to post it, or to pass on a correction
     check (due_at is not null or state in ('posted', 'purged'))
 ) with (fillfactor = 50);

@@ -1,30 +1,26 @@
--- Purpose: replaces the calls of the oldest settled window that was last posted at least p_age ago by daily totals.
---   Calls with a run of their own stay. So do all IDs in api.record, so a purged call is never billed again.
+-- Purpose: replaces the calls of a settled window by daily totals. p_digest is the SHA-256 of their archive file as
+--   read back. All IDs stay in api.record, so a purged call is never billed again.
 -- Locks: the calls in order, then the window.
--- Errors: none.
--- Returns: the number of windows purged, 0 or 1.
-create or replace function api.window_purge_v1(p_age interval)
-returns integer
+-- Errors: OW002 the window is not settled, or its calls differ from the archive.
+create or replace function api.window_purge_v1(p_window bigint, p_digest bytea)
+returns void
 language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
 as $$
 declare
-    v_window bigint;
+    v_calls record;
 begin
-    select w.window_id into v_window from api.spending_window as w
-    where w.state = 'posted' and w.posted_at <= now() - p_age and not api.window_is_pending(w.window_id)
-    order by w.posted_at limit 1;
-    perform from api.call as c where c.window_id = v_window order by c.call_id for update;
-    update api.spending_window as w set state = 'purged'
-    where w.window_id = v_window and w.state = 'posted' and w.posted_at <= now() - p_age and w.due_at is null;
+    perform from api.call as c where c.window_id = p_window order by c.call_id for update;
+    v_calls := api.window_lines(p_window);
+    update api.spending_window as w set state = 'purged', archive_digest = p_digest
+    where w.window_id = p_window and w.state = 'posted' and not api.window_is_pending(p_window)
+      and sha256(v_calls.lines) = p_digest;
     if not found then
-        return 0;
+        raise exception using errcode = 'OW002', message = 'the window differs from its archive; nothing was purged';
     end if;
     with gone as (
-        delete from api.call as c
-        where c.window_id = v_window and c.run_due_at is null
-          and not exists (select from api.run as a where a.run_id = c.call_id)
+        delete from api.call as c where c.call_id = any (v_calls.call_ids)
         returning c.account, c.price_book, (c.occurred_at at time zone 'UTC')::date as day, c.occurred_at, c.share
     ), quantity as (
         select s.price_book, s.day, jsonb_object_agg(s.unit, trim_scale(s.quantity)::text) as share
@@ -34,8 +30,7 @@ begin
         group by s.price_book, s.day
     )
     insert into api.usage_total (window_id, account, price_book, first_at, last_at, calls, share)
-    select v_window, g.account, g.price_book, min(g.occurred_at), max(g.occurred_at), count(*), coalesce(q.share, '{}')
+    select p_window, g.account, g.price_book, min(g.occurred_at), max(g.occurred_at), count(*), coalesce(q.share, '{}')
     from gone as g left join quantity as q using (price_book, day)
     group by g.account, g.price_book, g.day, q.share;
-    return 1;
 end $$;

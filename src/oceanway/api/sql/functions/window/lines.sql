@@ -1,0 +1,16 @@
+-- Purpose: returns the calls that a purge of the window deletes, as the JSON Lines of its archive file. Calls with a
+--   run of their own stay.
+-- Locks: none.
+-- Errors: none.
+create or replace function api.window_lines(p_window bigint, out call_ids text[], out lines bytea)
+language sql
+stable
+set search_path = pg_catalog, pg_temp
+set timezone = 'UTC'
+as $$
+    select coalesce(array_agg(c.call_id), '{}'), convert_to(coalesce(string_agg(
+        format(E'{"table": "api.call", "row": %s}\n', to_jsonb(c)), '' order by c.call_id), ''), 'UTF8')
+    from api.call as c
+    where c.window_id = p_window and c.run_due_at is null
+      and not exists (select from api.run as a where a.run_id = c.call_id)
+$$;
