@@ -12,7 +12,6 @@ from nats import errors
 from nats.aio.client import Client
 from nats.js import JetStreamContext
 from nats.js.errors import APIError, NoStreamResponseError
-from typing_extensions import override
 
 from seapost.model.outcome import ErrorCode, Retryable
 from seapost.telemetry.catalog import LogEvent
@@ -36,16 +35,6 @@ STORE_FAILED: Final = 10077
 _PHRASES: Final = ("authorization violation", "authentication expired", "permissions violation", "maximum connections")
 
 
-class _Client(Client):
-    """Adopts the account's `max_payload`, which the server announces in a second INFO that the client ignores."""
-
-    @override
-    async def _process_info(self, info: dict[str, Any], initial_connection: bool = False) -> None:
-        if info.get("max_payload", 0) > 0:
-            self._max_payload = info["max_payload"]
-        await super()._process_info(info, initial_connection)
-
-
 class Connection:
     """One destination's client. `on_open` runs for each new client, to subscribe.
 
@@ -56,7 +45,7 @@ class Connection:
 
     def __init__(self, address: Address, on_open: Callable[[Client], Awaitable[None]] | None = None) -> None:
         self.address = address
-        self.client: Client = _Client()
+        self.client = Client()
         self.interruptions = 0
         self.problem = "not connected"
         self._on_open = on_open
@@ -64,7 +53,6 @@ class Connection:
         self._task: asyncio.Task[None] | None = None
         self._reported: dict[str, float] = {}
         self._idle_seconds = 0.0
-        self._previous_max_payload: int | None = None
 
     @property
     def is_open(self) -> bool:
@@ -77,14 +65,9 @@ class Connection:
         return JetStreamContext(self.client, timeout=API_SECONDS)
 
     @property
-    def max_payload(self) -> int:
-        """The limit of the server and account. A reconnecting client briefly has only the server's."""
-        return min(self.client.max_payload, self._previous_max_payload or self.client.max_payload)
-
-    @property
     def body_bytes_max(self) -> int:
         """The largest body of one signed message."""
-        return max(self.max_payload - HEADER_BYTES_MAX, 256)
+        return max(self.client.max_payload - HEADER_BYTES_MAX, 256)
 
     async def opened(self) -> None:
         """Wait for the connection, without a time limit."""
@@ -134,17 +117,14 @@ class Connection:
                 "inbox_prefix": self.address.inbox_prefix,
                 "error_cb": self._failed,
                 "disconnected_cb": self._interrupted,
-                "reconnected_cb": self._connected,
                 "max_reconnect_attempts": -1,
                 "reconnect_time_wait": RETRY_SECONDS,
                 "ping_interval": PING_SECONDS,
                 "flush_timeout": PING_SECONDS,
             }
-            self.client = _Client()
+            self.client = Client()
             try:
                 await self.client.connect(**options, **self.address.options)
-                await self.client.flush(PING_SECONDS)  # the account's limit arrives before this answer
-                await self._connected()
                 if self._on_open is not None:
                     await self._on_open(self.client)
                 self._is_subscribed = True
@@ -176,12 +156,8 @@ class Connection:
         self._idle_seconds = 0.0
         self.report(describe(error))
 
-    async def _connected(self) -> None:
-        self._previous_max_payload = None
-
     async def _interrupted(self) -> None:
         self.interruptions += 1
-        self._previous_max_payload = self.max_payload
 
 
 def describe(error: BaseException) -> str:

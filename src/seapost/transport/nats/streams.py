@@ -37,7 +37,7 @@ class Stream:
         await self._connection.opened()
         async with self._lock:
             config = self._config = self._config or (await self._ensure()).config
-        limits = (self._connection.max_payload, config.max_msg_size, config.max_bytes)
+        limits = (self._connection.client.max_payload, config.max_msg_size, config.max_bytes)
         return min(limit for limit in limits if limit and limit > 0)
 
     def forget(self) -> None:
