@@ -12,4 +12,21 @@ MODULES: Final = {
     "oceanway.demo.processes": "seapost.harness",
 }
 
-alias_modules(MODULES)
+NAMES: Final = {
+    "oceanway.billing.catch_up.worker": {"build_runner": "CatchUpRunner"},
+    "oceanway.billing.finalization.evaluator": {
+        "Closing": "Finalized",
+        "Decider": "Evaluator",
+        "Finishing": "AwaitingEvent",
+        "Requiring": "CaseRequired",
+    },
+    "oceanway.billing.finalization.worker": {"build_runner": "FinalizationRunner"},
+    "oceanway.metering.eligibility": {"judge_fact": "decide_from_fact", "judge_usage": "decide_from_usage"},
+    "oceanway.metering.outcomes": {"Later": "Unavailable"},
+    "oceanway.metering.provider_cost": {"judge": "decide"},
+    "oceanway.metering.store": {"Backoff": "oceanway.works.loop:Backoff"},
+    "oceanway.operations.chain": {"moment_of": "time_or_now"},
+    "oceanway.operations.store_queries": {"sense": "check_view"},
+}
+
+alias_modules(MODULES, NAMES)

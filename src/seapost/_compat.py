@@ -54,6 +54,7 @@ NAMES: Final = {
     "seapost.cli.commands.event": {"MASK": "seapost.runtime.masking:MASK"},
     "seapost.cli.commands.status": {"DEFECTS_SHOWN": "seapost.runtime.operator.overview:DEFECTS_MAX"},
     "seapost.contracts.envelope": {"whole": "to_envelope"},
+    "seapost.contracts.envelope_text": {"Around": "EnvelopeFields", "around": "fields_of"},
     "seapost.database": {"Shipment": "SchemaBundle"},
     "seapost.database.cancellation": {"cut": "abort_connection", "cut_when_cancelled": "abort_on_cancel"},
     "seapost.database.doctor.finding": {"spoken": "format_value"},
@@ -82,7 +83,13 @@ NAMES: Final = {
         "UuidLoader": "psycopg.types.uuid:UUIDBinaryLoader",
     },
     "seapost.telemetry.catalog": {"SET_ASIDE": "LEGACY_QUARANTINED"},
-    "seapost.upkeep.bootstrap.backfill": {f"TakeOver{end}": f"Backfill{end}" for end in ("", "Report", "Settings")},
+    "seapost.upkeep.bootstrap.backfill": {
+        "TakeOver": "Backfill",
+        "TakeOverReport": "BackfillReport",
+        "TakeOverSettings": "BackfillSettings",
+        "apart": "without_conflicts",
+    },
+    "seapost.upkeep.bootstrap.validation": {"judge": "validate"},
 }
 """Module -> old name -> present name, which is in the same module or class unless it is written `module:name`."""
 

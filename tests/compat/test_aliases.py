@@ -5,19 +5,20 @@ from importlib import import_module, resources
 
 import pytest
 
-from oceanway._compat import MODULES as OCEANWAY_MODULES
-from seapost import _compat
+from oceanway import _compat as oceanway
+from orbit import _compat as orbit
+from seapost import _compat as seapost
 
 
 def test_a_moved_module_is_the_same_object_under_both_names():
     """Patching or subclassing through the old path affects the module that the package uses."""
-    moved = _compat.MODULES | OCEANWAY_MODULES | {"orbit.demo.processes": "seapost.harness"}
+    moved = seapost.MODULES | orbit.MODULES | oceanway.MODULES
     assert [old for old, new in moved.items() if import_module(old) is not import_module(new)] == []
 
 
 def test_a_renamed_object_is_the_same_object_under_both_names():
     """An `isinstance` check against the old name matches what the package returns."""
-    for module, names in _compat.NAMES.items():
+    for module, names in (seapost.NAMES | orbit.NAMES | oceanway.NAMES).items():
         for old, new in names.items():
             owner = old.rpartition(".")[0]
             present = new if ":" in new else f"{module}:{owner}.{new}" if owner else f"{module}:{new}"
