@@ -177,7 +177,7 @@ async def test_errors_beyond_a_hung_on_error_are_logged(flavour, monkeypatch, ca
 @pytest.mark.req("orbit:SDK-15")
 async def test_a_handler_that_ignores_cancellation_is_logged_and_abandoned(flavour, monkeypatch, caplog):
     """The other event is acknowledged and `stop` returns; the late return acknowledges nothing."""
-    for name in ("callbacks.CANCEL", "consumer.CANCEL", "consumer.LOOK", "consuming.LEASE"):
+    for name in ("callbacks.CANCEL", "consumer.CANCEL", "consumer.POLL", "consuming.LEASE"):
         monkeypatch.setattr(f"orbit.sdk.{name}_SECONDS", 0.05)
     release = threading.Event()
 
