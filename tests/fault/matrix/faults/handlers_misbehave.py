@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from seapost.inbox.scheduling.pacing import ISOLATED_EVENTS_AFTER_ROLLBACK
+from seapost.inbox.scheduling.pacing import UNSHARED_EVENTS_AFTER_ROLLBACK
 from tests.fault.matrix.fault import Fault
 from tests.fault.matrix.stage import DISPATCHERS
 from tests.kit.bad_handlers import HANG, MISTAKES
@@ -28,7 +28,7 @@ class HandlersMisbehave(Fault):
 
     def mend(self):
         """The inbox gives a handler that misbehaved one transaction per event for a while; let that period pass."""
-        events = ISOLATED_EVENTS_AFTER_ROLLBACK * (1 if self.stage.over_http else len(DISPATCHERS))
+        events = UNSHARED_EVENTS_AFTER_ROLLBACK * (1 if self.stage.over_http else len(DISPATCHERS))
         self.stage.load(events, events)
         self.stage.await_end()
 
