@@ -65,7 +65,7 @@ test-quick: venv ##verify Run the main paths of all three packages, in about a m
 test-pg: venv ##verify Run the database tests on the server SEAPOST_TEST_DSN, or else on the system's PostgreSQL 15
 	@$(TEST_ENV) $(BIN)/python -m tests.kit.system_servers $(WORKERS) $(BIN)/python -m pytest -n $(WORKERS) $(PYTEST_ARGS) \
 		$(addprefix --ignore=tests/db/,$(ABOUT_NO_SERVER)) \
-		tests/db tests/race tests/oceanway/db tests/oceanway/race tests/orbit/db tests/orbit/race
+		-o testpaths='tests/db tests/race tests/oceanway/db tests/oceanway/race tests/orbit/db tests/orbit/race'
 
 test-pgbouncer: venv ##verify Run append, inbox and dispatcher through PgBouncer (Debian: apt-get install pgbouncer)
 	@PATH="$$PATH:/usr/sbin" command -v pgbouncer >/dev/null || { echo "pgbouncer is not installed" >&2; exit 2; }

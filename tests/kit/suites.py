@@ -11,7 +11,6 @@ from collections import defaultdict
 from pathlib import Path
 
 import pytest
-from hypothesis import is_hypothesis_test
 
 TESTS = Path(__file__).parents[1]
 SUITE_OF = {
@@ -78,7 +77,7 @@ def pytest_ignore_collect(collection_path, config):
 def pytest_collection_modifyitems(config, items):
     """Choose before `-k` does, and make the same choice in every worker."""
     if suite := _wanted_suite(config):
-        randomized = {item.nodeid for item in items if is_hypothesis_test(item.obj)}
+        randomized = {item.nodeid for item in items if hasattr(item.obj, "hypothesis")}
         suites = divide([item.nodeid for item in items], randomized)
         _keep(config, items, {case for case, found in suites.items() if found == suite})
     if seed := config.getoption("--one-case"):
