@@ -13,6 +13,9 @@ MODULES: Final = {
 }
 
 NAMES: Final = {
+    "oceanway.api.accounts": {
+        name: f"oceanway.api.prices:{name}" for name in ("list_price_books", "publish_prices", "read_price_book")
+    },
     "oceanway.billing.catch_up.worker": {"build_runner": "CatchUpRunner"},
     "oceanway.billing.finalization.evaluator": {
         "Closing": "Finalized",
@@ -21,6 +24,7 @@ NAMES: Final = {
         "Requiring": "CaseRequired",
     },
     "oceanway.billing.finalization.worker": {"build_runner": "FinalizationRunner"},
+    "oceanway.cli.commands.usage": {"statement": "oceanway.cli.commands.accounts:statement"},
     "oceanway.metering.eligibility": {"judge_fact": "decide_from_fact", "judge_usage": "decide_from_usage"},
     "oceanway.metering.outcomes": {"Later": "Unavailable"},
     "oceanway.metering.provider_cost": {"judge": "decide"},

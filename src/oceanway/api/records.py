@@ -15,6 +15,7 @@ from uuid import uuid4
 from psycopg.types.json import Jsonb
 
 from oceanway.api import runs
+from oceanway.api.prices import PriceBooks
 from oceanway.api.problems import REJECTIONS, problem_of
 from oceanway.api.store import Session
 from oceanway.client.models import PriceBook, RecordResult, UsageBatch, UsageRecord
@@ -40,7 +41,7 @@ _Group = tuple[str, list[_Item]]
 
 def record(session: Session, batch: UsageBatch) -> list[RecordResult]:
     """Bill the records that are new. Records that share a run are rejected together if funds do not cover it."""
-    books = runs.PriceBooks(session)
+    books = PriceBooks(session)
     now = datetime.now(UTC)
     results: dict[int, RecordResult] = {}
     first: dict[str, _Item] = {}

@@ -11,16 +11,15 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from decimal import Decimal
-from functools import cache, partial
 from hashlib import sha256
 from typing import Final
 
 from psycopg.types.json import Jsonb
 
-from oceanway.api.accounts import read_price_book
+from oceanway.api.prices import PriceBooks
 from oceanway.api.store import Row, Session
 from oceanway.billing import admission as billing
-from oceanway.client.models import Admission, Closure, PriceBook, Priced, Run, Usage
+from oceanway.client.models import Admission, Closure, PriceBook, Run, Usage
 from oceanway.contracts import money, usage
 from oceanway.contracts.errors import InvalidValue, NotCovered, NotFound, OwnerConflict
 from oceanway.contracts.facts.admission import RunAdmissionManifest
@@ -54,25 +53,6 @@ class NewRun:
 def fingerprint(*content: object) -> bytes:
     """Tells a repeated request from another one with the same ID. Fingerprints are stored: keep the format."""
     return sha256(json.dumps(content, sort_keys=True).encode()).digest()
-
-
-class PriceBooks:
-    """Finds the price books of one request, reading each account and book once."""
-
-    def __init__(self, session: Session) -> None:
-        self._session = session
-        self._account = cache(partial(billing.read_account, session.connection))
-        self._book = cache(partial(read_price_book, session))
-
-    def find(self, priced: Priced) -> PriceBook:
-        """The price book, after checking that the account exists and has its currency."""
-        account = self._account(self._session.stored(priced.account))
-        if account is None:
-            raise NotFound(f"account: {priced.account} does not exist")
-        book = self._book(priced.price_book, priced.price_book_version)
-        if book.currency != account.currency:
-            raise InvalidValue("price_book", f"is in {book.currency}, but the account is in {account.currency}")
-        return book
 
 
 def admit(session: Session, new: Admission) -> Run:

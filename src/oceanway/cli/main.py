@@ -9,6 +9,7 @@ import sys
 from collections.abc import Sequence
 
 from oceanway.cli.commands import (
+    accounts,
     bench,
     cases,
     console,
@@ -37,7 +38,7 @@ app = new_program(
 
 app.command("up")(up.up)
 app.command("import")(usage.import_file)
-app.command("statement")(usage.statement)
+app.command("statement")(accounts.statement)
 app.add_typer(keys.key_app, name="key")
 app.command("init")(init.init)
 app.command("api")(up.api)

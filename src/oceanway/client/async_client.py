@@ -4,29 +4,24 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
-from datetime import date
 from typing import Any, Self
 
 from oceanway.client import calls, operations
+from oceanway.client.accounts import AsyncAccountMethods
 from oceanway.client.errors import ApiError
 from oceanway.client.models import (
-    PAGE_MAX,
-    Account,
-    Case,
     Outcome,
-    PriceBook,
-    RecordResult,
     Run,
-    Statement,
-    UsageRecord,
 )
-from oceanway.client.operations import Amount, Operation, ResultT
+from oceanway.client.operations import Amount, ResultT
+from oceanway.client.prices import AsyncPriceMethods
+from oceanway.client.records import AsyncRecordMethods
 from oceanway.client.transport import AsyncTransport
 
 
-class AsyncClient:
+class AsyncClient(AsyncAccountMethods, AsyncPriceMethods, AsyncRecordMethods):
     """A client for one asyncio event loop. Use it as an async context manager to close its connections.
 
     The arguments and methods are those of `Client`.
@@ -35,7 +30,7 @@ class AsyncClient:
     def __init__(
         self, url: str | None = None, key: str | None = None, *, timeout_seconds: float = 30, retry_seconds: float = 30
     ) -> None:
-        self._api = AsyncTransport(url, key, timeout_seconds=timeout_seconds, retry_seconds=retry_seconds)
+        super().__init__(AsyncTransport(url, key, timeout_seconds=timeout_seconds, retry_seconds=retry_seconds))
         self._unfinished: set[asyncio.Future[Any]] = set()
 
     async def __aenter__(self) -> Self:
@@ -55,28 +50,6 @@ class AsyncClient:
         self._unfinished.add(task)
         task.add_done_callback(self._unfinished.discard)
         return await asyncio.shield(task)
-
-    async def create_account(self, account: str, currency: str = "USD") -> Account:
-        """Create an account unless it exists."""
-        return await self._api.send(operations.create_account(account, currency))
-
-    async def account(self, account: str) -> Account:
-        """Read an account's balances."""
-        return await self._api.send(operations.account(account))
-
-    async def top_up(self, account: str, amount: Amount, *, reference: str) -> Account:
-        """Credit a payment, once per `reference`."""
-        return await self._api.send(operations.top_up(account, amount, reference))
-
-    async def publish_prices(
-        self, name: str, prices: Mapping[str, Amount], *, per: int = 1, version: str = "1", currency: str = "USD"
-    ) -> PriceBook:
-        """Publish a version of a price book, with prices for `per` units. New runs use the last version published."""
-        return await self._api.send(operations.publish_prices(name, prices, per, version, currency))
-
-    async def price_books(self) -> list[PriceBook]:
-        """List every version of every price book, oldest first."""
-        return await self._pages(operations.price_books)
 
     async def admit(
         self,
@@ -156,12 +129,6 @@ class AsyncClient:
         elif not call.has_usage:
             await self.close_run(call.id, outcome="failed")
 
-    async def record(
-        self, records: Sequence[UsageRecord], *, combine: bool = False, own_run: bool = False
-    ) -> list[RecordResult]:
-        """Bill up to 1,000 records of past usage, and return their results in order."""
-        return await self._api.send(operations.record(records, combine=combine, own_run=own_run))
-
     async def run(self, run_id: str) -> Run:
         """Read a run as it is now."""
         return await self._api.send(operations.run(run_id))
@@ -178,26 +145,6 @@ class AsyncClient:
                 raise calls.not_settled(run, wait_seconds)
             await asyncio.sleep(calls.BILL_POLL_SECONDS)
         return run
-
-    async def statement(self, account: str, start: date | None = None, end: date | None = None) -> Statement:
-        """Read the charges for usage from `start` up to, but excluding, `end`. Dates mean midnight UTC."""
-        return await self._api.send(operations.statement(account, start, end))
-
-    async def statement_csv(self, account: str, start: date | None = None, end: date | None = None) -> str:
-        """Read a statement as CSV."""
-        return await self._api.send(operations.statement_csv(account, start, end))
-
-    async def cases(self) -> list[Case]:
-        """List the open cases."""
-        return await self._pages(operations.cases)
-
-    async def _pages(self, page_at: Callable[[int], Operation[list[ResultT]]]) -> list[ResultT]:
-        items: list[ResultT] = []
-        while True:
-            page = await self._api.send(page_at(len(items)))
-            items += page
-            if len(page) < PAGE_MAX:
-                return items
 
 
 class AsyncMeteredCall(calls.CallState):

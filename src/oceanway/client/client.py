@@ -3,29 +3,24 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Generator, Mapping, Sequence
+from collections.abc import Generator, Sequence
 from contextlib import contextmanager
-from datetime import date
 from typing import Self
 
 from oceanway.client import calls, operations
+from oceanway.client.accounts import AccountMethods
 from oceanway.client.errors import ApiError
 from oceanway.client.models import (
-    PAGE_MAX,
-    Account,
-    Case,
     Outcome,
-    PriceBook,
-    RecordResult,
     Run,
-    Statement,
-    UsageRecord,
 )
-from oceanway.client.operations import Amount, Operation, ResultT
+from oceanway.client.operations import Amount
+from oceanway.client.prices import PriceMethods
+from oceanway.client.records import RecordMethods
 from oceanway.client.transport import Transport
 
 
-class Client:
+class Client(AccountMethods, PriceMethods, RecordMethods):
     """A thread-safe client. Use it as a context manager to close its connections.
 
     Args:
@@ -38,7 +33,7 @@ class Client:
     def __init__(
         self, url: str | None = None, key: str | None = None, *, timeout_seconds: float = 30, retry_seconds: float = 30
     ) -> None:
-        self._api = Transport(url, key, timeout_seconds=timeout_seconds, retry_seconds=retry_seconds)
+        super().__init__(Transport(url, key, timeout_seconds=timeout_seconds, retry_seconds=retry_seconds))
 
     def __enter__(self) -> Self:
         return self
@@ -49,28 +44,6 @@ class Client:
     def close(self) -> None:
         """Close the connections."""
         self._api.close()
-
-    def create_account(self, account: str, currency: str = "USD") -> Account:
-        """Create an account unless it exists."""
-        return self._api.send(operations.create_account(account, currency))
-
-    def account(self, account: str) -> Account:
-        """Read an account's balances."""
-        return self._api.send(operations.account(account))
-
-    def top_up(self, account: str, amount: Amount, *, reference: str) -> Account:
-        """Credit a payment, once per `reference`."""
-        return self._api.send(operations.top_up(account, amount, reference))
-
-    def publish_prices(
-        self, name: str, prices: Mapping[str, Amount], *, per: int = 1, version: str = "1", currency: str = "USD"
-    ) -> PriceBook:
-        """Publish a version of a price book, with prices for `per` units. New runs use the last version published."""
-        return self._api.send(operations.publish_prices(name, prices, per, version, currency))
-
-    def price_books(self) -> list[PriceBook]:
-        """List every version of every price book, oldest first."""
-        return self._pages(operations.price_books)
 
     def admit(
         self,
@@ -159,12 +132,6 @@ class Client:
         elif not call.has_usage:
             self.close_run(call.id, outcome="failed")
 
-    def record(
-        self, records: Sequence[UsageRecord], *, combine: bool = False, own_run: bool = False
-    ) -> list[RecordResult]:
-        """Bill up to 1,000 records of past usage, and return their results in order."""
-        return self._api.send(operations.record(records, combine=combine, own_run=own_run))
-
     def run(self, run_id: str) -> Run:
         """Read a run as it is now."""
         return self._api.send(operations.run(run_id))
@@ -181,26 +148,6 @@ class Client:
                 raise calls.not_settled(run, wait_seconds)
             time.sleep(calls.BILL_POLL_SECONDS)
         return run
-
-    def statement(self, account: str, start: date | None = None, end: date | None = None) -> Statement:
-        """Read the charges for usage from `start` up to, but excluding, `end`. Dates mean midnight UTC."""
-        return self._api.send(operations.statement(account, start, end))
-
-    def statement_csv(self, account: str, start: date | None = None, end: date | None = None) -> str:
-        """Read a statement as CSV."""
-        return self._api.send(operations.statement_csv(account, start, end))
-
-    def cases(self) -> list[Case]:
-        """List the open cases."""
-        return self._pages(operations.cases)
-
-    def _pages(self, page_at: Callable[[int], Operation[list[ResultT]]]) -> list[ResultT]:
-        items: list[ResultT] = []
-        while True:
-            page = self._api.send(page_at(len(items)))
-            items += page
-            if len(page) < PAGE_MAX:
-                return items
 
 
 class MeteredCall(calls.CallState):

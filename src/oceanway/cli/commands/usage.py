@@ -1,9 +1,8 @@
-"""`oceanway import` and `oceanway statement`, which are clients of the API."""
+"""`oceanway import`, a client of the API."""
 # ruff: noqa: PLC0415
 
 from __future__ import annotations
 
-from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -13,7 +12,7 @@ from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import JsonOption
 from oceanway.contracts import money
 from oceanway.imports.options import DateOrder, DecimalMark, Options
-from seapost.runtime.cli import Fields, Output, Table, inert, write_stderr, write_stdout
+from seapost.runtime.cli import Fields, Output, inert, write_stderr
 
 if TYPE_CHECKING:
     from oceanway.imports.importer import Imported
@@ -100,37 +99,3 @@ def _report(output: Output, imported: Imported, pending: int, ignored: list[str]
     }
     document = {"rejected": rejected, "amounts": amounts, "pendingRuns": pending, "ignoredColumns": ignored}
     output.emit(counts | document, Fields(counts | shown))
-
-
-def statement(
-    account: Annotated[str, typer.Argument(metavar="ACCOUNT", help="Account ID.")],
-    start: Annotated[
-        datetime | None, typer.Option(formats=["%Y-%m-%d"], metavar="DATE", help="First day (UTC).")
-    ] = None,
-    end: Annotated[
-        datetime | None, typer.Option(formats=["%Y-%m-%d"], metavar="DATE", help="Day after the last one (UTC).")
-    ] = None,
-    as_csv: Annotated[bool, typer.Option("--csv", help="Write CSV.")] = False,
-    as_json: JsonOption = False,
-) -> ExitCode:
-    """Show an account's charges for a period. Finds the API as `oceanway import` does."""
-    from oceanway.client import Client
-    from oceanway.client.models import STATEMENT_TOTALS
-
-    if as_csv and as_json:
-        raise typer.BadParameter("cannot be combined with --json", param_hint="--csv")
-    period = (start and start.date(), end and end.date())
-    with Client() as client:
-        if as_csv:
-            write_stdout(client.statement_csv(account, *period))
-            return ExitCode.DONE
-        found = client.statement(account, *period).model_dump(mode="json")
-    names = ("price_book", "price_book_version", "unit", "quantity", "unit_price", "amount", "debt", "waived")
-    headings = ("price book", "version", "unit", "quantity", "unit price", "amount", "debt", "waived")
-    totals = {name.replace("_", " "): f"{found[name]} {found['currency']}" for name in STATEMENT_TOTALS}
-    Output(as_json=as_json).emit(
-        found,
-        Table(headings, [[line[name] for name in names] for line in found["lines"]]),
-        Fields(totals | {"pending runs": found["pending_runs"]}),
-    )
-    return ExitCode.DONE

@@ -19,8 +19,7 @@ as $$
 declare
     v_book api.price_book;
 begin
-    select * into v_book from api.price_book as b
-    where b.name = p_price_book and (p_version is null or b.version = p_version) order by b.ordinal desc limit 1;
+    select * into v_book from api.price_book_find(p_price_book, p_version, now());
     insert into api.record (record_id, fingerprint, run_id, amount)
     select p_call, p_fingerprint, p_call, p_reserve from billing.account as a
     where a.billing_account_id = p_account and a.currency = v_book.currency

@@ -1,0 +1,21 @@
+"""The routes for corrections."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from fastapi import Response
+
+from oceanway.api import runs
+from oceanway.api.requests import Meter
+from oceanway.api.routes.base import new_router
+from oceanway.client import models
+from oceanway.client.models import Id
+
+router: Final = new_router()
+
+
+@router.post("/runs/{run}/corrections", response_model=models.Run)
+def correct_usage(caller: Meter, run: Id, body: models.Report) -> Response:
+    """Replace a run's usage, before or after it is billed. Scope: `meter`."""
+    return caller.respond(lambda session: runs.report(session, run, body.usage, is_correction=True))

@@ -1,0 +1,41 @@
+"""What every group of client methods needs: a transport, and paging."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from oceanway.client.models import (
+    PAGE_MAX,
+)
+from oceanway.client.operations import Operation, ResultT
+from oceanway.client.transport import AsyncTransport, Transport
+
+
+class ClientBase:
+    """The base of `Client`'s method groups."""
+
+    def __init__(self, api: Transport) -> None:
+        self._api = api
+
+    def _pages(self, page_at: Callable[[int], Operation[list[ResultT]]]) -> list[ResultT]:
+        items: list[ResultT] = []
+        while True:
+            page = self._api.send(page_at(len(items)))
+            items += page
+            if len(page) < PAGE_MAX:
+                return items
+
+
+class AsyncClientBase:
+    """The base of `AsyncClient`'s method groups."""
+
+    def __init__(self, api: AsyncTransport) -> None:
+        self._api = api
+
+    async def _pages(self, page_at: Callable[[int], Operation[list[ResultT]]]) -> list[ResultT]:
+        items: list[ResultT] = []
+        while True:
+            page = await self._api.send(page_at(len(items)))
+            items += page
+            if len(page) < PAGE_MAX:
+                return items

@@ -1,0 +1,60 @@
+"""The request and response bodies of the API. Numbers are sent as decimal strings."""
+
+from oceanway.client.models.accounts import STATEMENT_TOTALS, Account, Case, NewAccount, Statement, TopUp
+from oceanway.client.models.fields import (
+    BATCH_MAX,
+    PAGE_MAX,
+    YEARS,
+    Currency,
+    Id,
+    Instant,
+    Name,
+    Number,
+    Outcome,
+    OwnRun,
+    PositiveAmount,
+    Price,
+    Problem,
+    Unit,
+    Usage,
+)
+from oceanway.client.models.prices import UNITS_MAX, NewPriceBook, PriceBook
+from oceanway.client.models.records import RecordResult, UsageBatch, UsageRecord
+from oceanway.client.models.runs import Admission, Closure, Line, Lookup, Priced, Report, Run
+
+__all__ = [
+    "BATCH_MAX",
+    "PAGE_MAX",
+    "STATEMENT_TOTALS",
+    "UNITS_MAX",
+    "YEARS",
+    "Account",
+    "Admission",
+    "Case",
+    "Closure",
+    "Currency",
+    "Id",
+    "Instant",
+    "Line",
+    "Lookup",
+    "Name",
+    "NewAccount",
+    "NewPriceBook",
+    "Number",
+    "Outcome",
+    "OwnRun",
+    "PositiveAmount",
+    "Price",
+    "PriceBook",
+    "Priced",
+    "Problem",
+    "RecordResult",
+    "Report",
+    "Run",
+    "Statement",
+    "TopUp",
+    "Unit",
+    "Usage",
+    "UsageBatch",
+    "UsageRecord",
+]

@@ -1,0 +1,91 @@
+"""Runs and their bills."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Literal
+
+from pydantic import Field
+
+from oceanway.client.models.fields import (
+    BATCH_MAX,
+    Id,
+    Name,
+    Number,
+    Outcome,
+    OwnRun,
+    PositiveAmount,
+    RequestBody,
+    ResponseBody,
+    Usage,
+)
+
+
+class Priced(RequestBody):
+    """The fields that admissions and usage records share."""
+
+    id: Id = Field(description="Chosen by the caller. Each ID is billed once per tenant.")
+    account: Id
+    price_book: Name
+    price_book_version: Id | None = Field(default=None, description="Default: the last version published.")
+
+
+class Admission(Priced):
+    """A run that is about to start."""
+
+    reserve: PositiveAmount
+    expires_in_seconds: int = Field(default=3_600, ge=1, le=7 * 86_400, strict=True)
+    own_run: OwnRun = False
+
+
+class Report(RequestBody):
+    """The total usage of a run. Omitted units count as zero."""
+
+    usage: Usage
+
+
+class Closure(RequestBody):
+    """The end of a run, optionally with its usage report."""
+
+    outcome: Outcome = "succeeded"
+    usage: Usage | None = None
+
+
+class Lookup(RequestBody):
+    """The runs to read."""
+
+    ids: list[Id] = Field(min_length=1, max_length=BATCH_MAX)
+
+
+class Line(ResponseBody):
+    """The charge for one unit: quantity × unit_price = amount + debt + waived."""
+
+    price_book: str
+    price_book_version: str
+    unit: str
+    quantity: Number | None = Field(description="Null if the line includes runs that bypassed the API.")
+    unit_price: Number
+    amount: Number
+    debt: Number
+    waived: Number
+
+
+class Run(ResponseBody):
+    """A run and its bill. `total` and `lines` reflect the latest usage once the state is `settled`."""
+
+    id: str
+    account: str
+    price_book: str
+    price_book_version: str
+    units: list[str]
+    currency: str
+    state: Literal["open", "pending", "settled"]
+    outcome: Outcome | Literal["expired"] | None
+    usage: dict[str, Number] | None
+    reserved: Number
+    total: Number = Field(description="The cost of the run, including debt.")
+    lines: list[Line]
+    occurred_at: datetime
+    expires_at: datetime
+    error: str | None = Field(description="Why the last attempt to process the run failed. It will be retried.")
+    window: str | None = Field(default=None, description="The spending window's run ID, for operator commands.")
