@@ -16,6 +16,9 @@ from seapost.inbox.read import CONFLICTING, ReceiptReadRequest
 from seapost.inbox.versions import Versions
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.settings import AddressSettings, Settings
+from seapost.transport.brokers.interface import Broker
+from seapost.transport.brokers.schemes import broker_of
+from seapost.transport.brokers.settings import BrokerSettings
 from seapost.transport.lookup import ReceiptReader
 from seapost.transport.nats.address import SCHEMES, Address
 from seapost.transport.nats.messages import Keys
@@ -133,6 +136,18 @@ def factories_of(endpoint: Endpoint) -> Factories | None:
         if name.startswith(foreign):
             raise InvalidSetting(f"{section}.{name}: must not be set for a URL with the scheme {scheme}.")
     return _registered.get(scheme)
+
+
+def open_broker(stream: str, url: str, settings: BrokerSettings, *, ca_file: Path | None, section: str) -> Broker:
+    """The broker that carries a stream. It connects on first use.
+
+    Raises:
+        InvalidSetting: the URL or a setting is wrong, or an extra is missing. The message starts with `section`.
+    """
+    try:
+        return broker_of(stream, url, settings, ca_file)
+    except InvalidSetting as error:
+        raise InvalidSetting(f"{section}.{error.message}") from None
 
 
 def _nats_address(endpoint: Endpoint) -> Address:

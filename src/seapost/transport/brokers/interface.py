@@ -1,0 +1,139 @@
+"""What a stream needs from a broker. `tests/brokers/test_conformance.py` holds every broker to it.
+
+A broker delivers at least once while it keeps its data, and may lose any of it. Publishers and subscribers then
+recreate what they need and go on; noticing the loss is the caller's task.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Final, Literal, Protocol
+
+ID: Final = "ce-id"
+KEY: Final = "ce-partitionkey"
+CONTENT_TYPE: Final = "content-type"
+
+Start = Literal["beginning", "now"] | datetime
+"""Where a new subscription begins. A time has a time zone, and is compared with the time of publication."""
+
+
+class BrokerUnavailable(Exception):
+    """The broker cannot be reached or refuses a call, which may be repeated. The message holds no secret."""
+
+
+@dataclass(frozen=True, slots=True)
+class Message:
+    """One message of a stream.
+
+    Attributes:
+        id: sent as the CloudEvents `id`. A broker never drops a repetition, since it may have lost the original.
+        key: sent as the CloudEvents `partitionkey`, unless it is empty. Messages with one key stay in order.
+        headers: the other headers, with lower-case names: `ce-NAME` for a CloudEvents attribute, and `content-type`.
+            Each broker spells and encodes them as its CloudEvents binding says.
+    """
+
+    id: str
+    key: str
+    body: bytes = field(repr=False)
+    headers: Mapping[str, str] = field(default_factory=dict[str, str])
+
+    def all_headers(self) -> dict[str, str]:
+        """The headers, including the ID and the key."""
+        return {**self.headers, ID: self.id} | ({KEY: self.key} if self.key else {})
+
+    @classmethod
+    def of(cls, body: bytes, all_headers: Mapping[str, str]) -> Message:
+        """The reverse of `all_headers`. A foreign message may have an empty ID."""
+        headers = dict(all_headers)
+        return cls(headers.pop(ID, ""), headers.pop(KEY, ""), body, headers)
+
+
+@dataclass(frozen=True, slots=True)
+class Confirmed:
+    """The broker has stored the message. `position` says where, for people; it proves nothing and may repeat."""
+
+    position: str
+
+
+@dataclass(frozen=True, slots=True)
+class Unconfirmed:
+    """The broker may or may not have stored the message. `reason` holds no secret.
+
+    Only `too_large` is the message's own fault.
+    """
+
+    kind: Literal["unavailable", "full", "too_large"]
+    reason: str
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Received:
+    """A fetched message, all of which is untrusted. `position` is as in `Confirmed`."""
+
+    message: Message
+    position: str
+
+
+class Subscription(Protocol):
+    """One process's share of a durable subscription, for one task at a time.
+
+    Processes that share it may each hold messages of one key, and a redelivery may come after later messages.
+    Every method but `close` raises `BrokerUnavailable`, and can be called again afterwards.
+    """
+
+    async def fetch(self, limit: int, wait_seconds: float) -> Sequence[Received]:
+        """Up to `limit` messages as soon as there are any, or none after about `wait_seconds`.
+
+        What the previous call returned and was not acknowledged is given back, and will be delivered again.
+        """
+        ...
+
+    async def acknowledge(self, received: Sequence[Received]) -> None:
+        """Mark messages of the latest `fetch` as done. After a failure they may still be delivered again."""
+        ...
+
+    async def lag(self) -> int:
+        """About how many messages wait for the whole subscription. Zero is no proof that nothing is missing."""
+        ...
+
+    async def close(self) -> None:
+        """Give back what was not acknowledged. The broker keeps the subscription."""
+        ...
+
+
+class Broker(Protocol):
+    """One stream on one broker. It connects on first use and reconnects by itself; tasks may share it."""
+
+    @property
+    def keeps_history(self) -> bool:
+        """Whether a new subscription can read what was published before it. If not, every start means now."""
+        ...
+
+    async def publish(self, messages: Sequence[Message], *, timeout_seconds: float) -> list[Confirmed | Unconfirmed]:
+        """One result for each message, in order, within about `timeout_seconds`. Only cancellation is raised.
+
+        The confirmed messages of one key are stored in the order given. One that fails does not hold back the next.
+        """
+        ...
+
+    async def subscribe(self, name: str, start: Start) -> Subscription:
+        """Join the subscription `name`. `start` applies whenever it has to be created, also after a loss.
+
+        Raises:
+            BrokerUnavailable: it was not joined.
+        """
+        ...
+
+    async def check(self) -> str:
+        """Connect and describe the broker and the stream in one line, without creating anything.
+
+        Raises:
+            BrokerUnavailable: publishing would fail.
+        """
+        ...
+
+    async def close(self) -> None:
+        """Disconnect. Close the subscriptions first."""
+        ...
