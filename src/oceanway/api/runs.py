@@ -7,7 +7,7 @@ The SQL functions for reports, closing and reading accept both.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -43,6 +43,7 @@ class NewRun:
     occurred_at: datetime
     quantities: usage.Quantities | None = None
     expires_in_seconds: int = 0
+    tags: Mapping[str, str] | None = None
 
     @property
     def units(self) -> list[str]:
@@ -58,10 +59,12 @@ def fingerprint(*content: object) -> bytes:
 def admit(session: Session, new: Admission) -> Run:
     """Reserve funds for a run, or return the run that an identical request created."""
     run_id = session.stored(new.id)
-    content = fingerprint("run", new.account, new.price_book, new.price_book_version, money.text(new.reserve))
+    terms = "run", new.account, new.price_book, new.price_book_version, money.text(new.reserve)
+    content = fingerprint(*terms, new.tags) if new.tags else fingerprint(*terms)
     if not new.own_run:
         names = session.stored(new.account), session.stored(new.price_book), new.price_book_version
-        for row in session.call("call_admit_v1", run_id, content, *names, new.reserve, new.expires_in_seconds):
+        tags = new.tags and Jsonb(new.tags)
+        for row in session.call("call_admit_v1", run_id, content, *names, new.reserve, new.expires_in_seconds, tags):
             return _shown(session, row)
     # Without `own_run`, this is a repeat, or one of the following checks names the mistake.
     (claim,) = session.call("record_claim_v1", [run_id], [content], [run_id], [new.reserve])
@@ -70,7 +73,7 @@ def admit(session: Session, new: Admission) -> Run:
     if claim["is_new"]:
         book = PriceBooks(session).find(new)
         now = datetime.now(UTC)
-        create(session, [NewRun(new.id, new.account, book, new.reserve, now, None, new.expires_in_seconds)])
+        create(session, [NewRun(new.id, new.account, book, new.reserve, now, None, new.expires_in_seconds, new.tags)])
     return read_run(session, new.id)
 
 
@@ -103,6 +106,7 @@ def to_row(session: Session, run: NewRun) -> Row:
         "outcome": None if run.quantities is None else "succeeded",
         "occurred_at": run.occurred_at.isoformat(),
         "expires_in_seconds": run.expires_in_seconds,
+        "tags": run.tags,
     }
 
 
@@ -194,8 +198,8 @@ def read_runs(session: Session, run_ids: Sequence[str]) -> list[Run]:
 
 def _shown(session: Session, row: Row) -> Run:
     row["lines"] = [session.shown(line, "price_book") for line in row["lines"]]
-    window = row.pop("window_run")
-    return Run(**session.shown(row, "id", "account", "price_book"), window=window)
+    window, tags = row.pop("window_run"), row.pop("tags") or {}
+    return Run(**session.shown(row, "id", "account", "price_book"), window=window, tags=tags)
 
 
 def _missing(session: Session, run_id: str) -> Exception:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from typing import Any, Self
 
@@ -61,6 +61,7 @@ class AsyncClient(AsyncAccountMethods, AsyncPriceMethods, AsyncRecordMethods):
         version: str | None = None,
         expires_in_seconds: int = 3_600,
         own_run: bool = False,
+        tags: Mapping[str, str] | None = None,
     ) -> Run:
         """Reserve funds for a run, or raise `InsufficientFunds`. With `own_run` it does not join a spending window."""
         return await self._api.send(
@@ -72,6 +73,7 @@ class AsyncClient(AsyncAccountMethods, AsyncPriceMethods, AsyncRecordMethods):
                 version=version,
                 expires_in_seconds=expires_in_seconds,
                 own_run=own_run,
+                tags=tags,
             )
         )
 
@@ -98,6 +100,7 @@ class AsyncClient(AsyncAccountMethods, AsyncPriceMethods, AsyncRecordMethods):
         version: str | None = None,
         expires_in_seconds: int = 3_600,
         own_run: bool = False,
+        tags: Mapping[str, str] | None = None,
     ) -> AsyncGenerator[AsyncMeteredCall]:
         """Admit a run for the block, as `Client.meter` does. The run is closed even if the task is cancelled."""
         run = await self.admit(
@@ -108,6 +111,7 @@ class AsyncClient(AsyncAccountMethods, AsyncPriceMethods, AsyncRecordMethods):
             version=version,
             expires_in_seconds=expires_in_seconds,
             own_run=own_run,
+            tags=tags,
         )
         call = AsyncMeteredCall(run.id, lambda usage: self._complete(self.close_run(run.id, usage)))
         calls.require_open(run)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Generator, Sequence
+from collections.abc import Generator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Self
 
@@ -55,6 +55,7 @@ class Client(AccountMethods, PriceMethods, RecordMethods):
         version: str | None = None,
         expires_in_seconds: int = 3_600,
         own_run: bool = False,
+        tags: Mapping[str, str] | None = None,
     ) -> Run:
         """Reserve funds for a run, or raise `InsufficientFunds`. With `own_run` it does not join a spending window."""
         return self._api.send(
@@ -66,6 +67,7 @@ class Client(AccountMethods, PriceMethods, RecordMethods):
                 version=version,
                 expires_in_seconds=expires_in_seconds,
                 own_run=own_run,
+                tags=tags,
             )
         )
 
@@ -92,6 +94,7 @@ class Client(AccountMethods, PriceMethods, RecordMethods):
         version: str | None = None,
         expires_in_seconds: int = 3_600,
         own_run: bool = False,
+        tags: Mapping[str, str] | None = None,
     ) -> Generator[MeteredCall]:
         """Admit a run for the block, which must call `report`. If it raises before that, the run is closed as failed.
 
@@ -111,6 +114,7 @@ class Client(AccountMethods, PriceMethods, RecordMethods):
             version=version,
             expires_in_seconds=expires_in_seconds,
             own_run=own_run,
+            tags=tags,
         )
         call = MeteredCall(self, run.id)
         calls.require_open(run)

@@ -50,6 +50,7 @@ def admit(
     version: str | None,
     expires_in_seconds: int,
     own_run: bool,
+    tags: Mapping[str, str] | None,
 ) -> Operation[Run]:
     """POST /runs."""
     content = json_body(
@@ -60,6 +61,7 @@ def admit(
         reserve=reserve,
         expires_in_seconds=expires_in_seconds,
         **own_run_field(is_set=own_run),
+        **({"tags": tags} if tags else {}),
     )
     return Operation("runs", Run.model_validate_json, content)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -15,6 +16,9 @@ from oceanway.contracts.errors import InvalidValue
 
 BATCH_MAX: Final = 1_000
 PAGE_MAX: Final = 1_000
+TAGS_MAX: Final = 16
+TAG_BYTES_MAX: Final = 1_024
+"""Of all names and values of a call, which must fit an index entry."""
 YEARS: Final = range(1970, 3000)
 
 
@@ -42,6 +46,18 @@ def _instant(value: datetime) -> datetime:
     return value.astimezone(UTC)
 
 
+def _tag_value(value: str) -> str:
+    if re.search(r"[\x00-\x1f\x7f-\x9f]", value):
+        raise ValueError("must not contain control characters")
+    return value
+
+
+def _tags(tags: dict[str, str] | None) -> dict[str, str] | None:
+    if tags and sum(len(f"{name}{value}".encode()) for name, value in tags.items()) > TAG_BYTES_MAX:
+        raise ValueError(f"names and values together must have at most {TAG_BYTES_MAX} bytes")
+    return tags or None
+
+
 _Text = Annotated[str, Field(min_length=1, max_length=128), _parsed(money.parse_identifier)]
 # Tenant isolation requires each kind of name to exclude one of these characters; see `oceanway.api.store.Session`.
 Id = Annotated[_Text, AfterValidator(partial(_name, forbidden="/"))]
@@ -60,6 +76,13 @@ Usage = Annotated[
         description="Quantities by unit, or the `usage` object of a model provider's response.",
         examples=[{"input_tokens": 1200, "output_tokens": 80}],
     ),
+]
+TagName = Annotated[str, Field(pattern=r"^[A-Za-z][A-Za-z0-9_.-]{0,62}$")]
+TagValue = Annotated[str, Field(min_length=1, max_length=256), AfterValidator(_tag_value)]
+Tags = Annotated[
+    Annotated[dict[TagName, TagValue], Field(max_length=TAGS_MAX)] | None,
+    AfterValidator(_tags),
+    Field(description="Text by name, to list and total calls by.", examples=[{"project": "search", "user": "42"}]),
 ]
 OwnRun = Annotated[
     bool, Field(description="Give each run its own events and ledger entries instead of sharing a spending window's.")

@@ -17,6 +17,7 @@ from oceanway.client.models.fields import (
     PositiveAmount,
     RequestBody,
     ResponseBody,
+    Tags,
     Usage,
 )
 
@@ -28,6 +29,7 @@ class Priced(RequestBody):
     account: Id
     price_book: Name
     price_book_version: Id | None = Field(default=None, description="Default: the last version published.")
+    tags: Tags = None
 
 
 class Admission(Priced):
@@ -89,3 +91,4 @@ class Run(ResponseBody):
     expires_at: datetime
     error: str | None = Field(description="Why the last attempt to process the run failed. It will be retried.")
     window: str | None = Field(default=None, description="The spending window's run ID, for operator commands.")
+    tags: dict[str, str] = Field(default_factory=dict[str, str])

@@ -2,6 +2,7 @@
 
 alter table api.record drop constraint record_run_id_fkey;  -- `run_id` now names a run or a call
 alter table api.run add column charges jsonb;  -- of a window's run: price book, version and unit by charge key
+alter table api.run add column tags jsonb;  -- of a run that is neither a window's nor a call's
 create unique index price_book_ordinal_idx on api.price_book (ordinal);
 
 create table api.spending_window (
@@ -45,6 +46,7 @@ create table api.call (
     units text[],  -- null for all units of the price book
     reports jsonb not null default '[]',  -- the first usage report, then each correction
     share jsonb not null default '{}',
+    tags jsonb,  -- text by name; null without tags
     check ((outcome is null) = (closed_at is null) and (outcome is null) = (window_id is null))
 );
 create index call_account_idx on api.call (account, occurred_at);
@@ -52,7 +54,7 @@ create index call_window_idx on api.call (window_id) where window_id is not null
 create index call_expiry_idx on api.call (expires_at) where outcome is null;
 create index call_run_due_idx on api.call (run_due_at) where run_due_at is not null;
 
-create table api.usage_total (  -- the purged calls of a window, by UTC day and price book version
+create table api.usage_total (  -- the purged calls of a window, by UTC day, price book version and tags
     window_id bigint not null references api.spending_window (window_id),
     price_book bigint not null,
     first_at timestamptz not null,
@@ -60,6 +62,7 @@ create table api.usage_total (  -- the purged calls of a window, by UTC day and 
     calls integer not null,
     account text collate "C" not null,
     share jsonb not null,
-    primary key (window_id, price_book, first_at)
+    tags jsonb not null default '{}',
+    primary key (window_id, price_book, first_at, tags)
 );
 create index usage_total_account_idx on api.usage_total (account, last_at);

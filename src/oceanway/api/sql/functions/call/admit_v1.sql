@@ -5,12 +5,12 @@
 -- Returns: the call; no row, with nothing changed, if the ID is taken, or account and price book do not exist or match.
 create or replace function api.call_admit_v1(
     p_call text, p_fingerprint bytea, p_account text, p_price_book text, p_version text, p_reserve numeric,
-    p_expires_in_seconds integer
+    p_expires_in_seconds integer, p_tags jsonb default null
 )
 returns table (
     id text, account text, price_book text, price_book_version text, units text[], currency text, state text,
     outcome text, usage jsonb, reserved numeric, total numeric, lines jsonb, occurred_at timestamptz,
-    expires_at timestamptz, error text, window_run text
+    expires_at timestamptz, error text, window_run text, tags jsonb
 )
 language plpgsql
 security definer
@@ -30,8 +30,9 @@ begin
     if exists (select from billing.reservation as r where p_call in (r.run_id, r.billing_reservation_id)) then
         raise exception using errcode = 'OW001', message = 'id: already used with different content';
     end if;
-    insert into api.call (call_id, account, price_book, reserved, occurred_at, expires_at)
-    values (p_call, p_account, v_book.ordinal, p_reserve, now(), now() + make_interval(secs => p_expires_in_seconds));
+    insert into api.call (call_id, account, price_book, reserved, occurred_at, expires_at, tags)
+    values (p_call, p_account, v_book.ordinal, p_reserve, now(), now() + make_interval(secs => p_expires_in_seconds),
+        p_tags);
     if not billing.account_hold(p_account, p_reserve, true) then
         raise exception using errcode = 'OW008',
             message = format('account: insufficient funds for %s %s', trim_scale(p_reserve), v_book.currency);

@@ -5,7 +5,7 @@ create or replace function api.call_read(p_call text)
 returns table (
     id text, account text, price_book text, price_book_version text, units text[], currency text, state text,
     outcome text, usage jsonb, reserved numeric, total numeric, lines jsonb, occurred_at timestamptz,
-    expires_at timestamptz, error text, window_run text
+    expires_at timestamptz, error text, window_run text, tags jsonb
 )
 language plpgsql
 stable
@@ -52,5 +52,5 @@ begin
         coalesce(v_call.units, array(select jsonb_object_keys(v_book.prices) collate "C" order by 1)), v_book.currency,
         state, v_call.outcome, v_call.reports -> -1, v_call.reserved, total + v_call.amount, lines,
         v_call.occurred_at, v_call.expires_at, error,
-        (select w.run_id from api.spending_window as w where w.window_id = v_call.window_id);
+        (select w.run_id from api.spending_window as w where w.window_id = v_call.window_id), v_call.tags;
 end $$;

@@ -5,7 +5,7 @@ create or replace function api.run_close_v2(p_run text, p_outcome text, p_usage 
 returns table (
     id text, account text, price_book text, price_book_version text, units text[], currency text, state text,
     outcome text, usage jsonb, reserved numeric, total numeric, lines jsonb, occurred_at timestamptz,
-    expires_at timestamptz, error text, window_run text
+    expires_at timestamptz, error text, window_run text, tags jsonb
 )
 language plpgsql
 security definer

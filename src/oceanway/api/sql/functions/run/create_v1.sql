@@ -8,10 +8,10 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
     insert into api.run (run_id, tenant, account, price_book, price_book_version, units, reports, outcome, occurred_at,
-        expires_at, closed_at, forward_at)
+        expires_at, closed_at, forward_at, tags)
     select r.id, p_tenant, r.account, r.price_book, r.version, r.units, r.reports, r.outcome, r.occurred_at,
         now() + make_interval(secs => r.expires_in_seconds), case when r.outcome is not null then now() end,
-        now() + make_interval(secs => least(r.expires_in_seconds, 10))
+        now() + make_interval(secs => least(r.expires_in_seconds, 10)), r.tags
     from jsonb_to_recordset(p_runs) as r (id text, account text, price_book text, version text, units text[],
-        reports jsonb, outcome text, occurred_at timestamptz, expires_in_seconds integer)
+        reports jsonb, outcome text, occurred_at timestamptz, expires_in_seconds integer, tags jsonb)
 $$;

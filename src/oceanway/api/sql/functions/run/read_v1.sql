@@ -1,4 +1,4 @@
--- Purpose: run_read_v2 without the window.
+-- Purpose: run_read_v2 without the window and the tags.
 -- Locks: none.
 -- Errors: none; unknown runs are left out.
 create or replace function api.run_read_v1(p_runs text[])
