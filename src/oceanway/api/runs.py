@@ -72,8 +72,8 @@ def admit(session: Session, new: Admission) -> Run:
         raise OwnerConflict(ID_REUSED)
     if claim["is_new"]:
         book = PriceBooks(session).find(new)
-        now = datetime.now(UTC)
-        create(session, [NewRun(new.id, new.account, book, new.reserve, now, None, new.expires_in_seconds, new.tags)])
+        now, reserve = datetime.now(UTC), new.reserve if any(book.prices.values()) else Decimal(0)
+        create(session, [NewRun(new.id, new.account, book, reserve, now, None, new.expires_in_seconds, new.tags)])
     return read_run(session, new.id)
 
 

@@ -28,7 +28,7 @@ class Priced(RequestBody):
     id: Id = Field(description="Chosen by the caller. Each ID is billed once per tenant.")
     account: Id
     price_book: Name
-    price_book_version: Id | None = Field(default=None, description="Default: the last version published.")
+    price_book_version: Id | None = Field(default=None, description="Default: the version in effect.")
     tags: Tags = None
 
 

@@ -1,5 +1,5 @@
--- Purpose: claims a new ID, stores an open call and holds its reservation. Uses the last version published if p_version
---   is null.
+-- Purpose: claims a new ID, stores an open call and holds its reservation. Uses the version in effect if p_version
+--   is null. A call of a free model holds nothing.
 -- Locks: the ID, so a concurrent duplicate waits; then the account.
 -- Errors: OW001 a run that bypassed the API has the ID; OW008 the balance, less open debt, does not cover the amount.
 -- Returns: the call; no row, with nothing changed, if the ID is taken, or account and price book do not exist or match.
@@ -20,6 +20,9 @@ declare
     v_book api.price_book;
 begin
     select * into v_book from api.price_book_find(p_price_book, p_version, now());
+    if not jsonb_path_exists(v_book.prices, '$.* ? (@ != "0")') then
+        p_reserve := 0;
+    end if;
     insert into api.record (record_id, fingerprint, run_id, amount)
     select p_call, p_fingerprint, p_call, p_reserve from billing.account as a
     where a.billing_account_id = p_account and a.currency = v_book.currency

@@ -1,11 +1,12 @@
--- Purpose: counts a call into the open window of its account and UTC month. A window is closed, and another opened,
---   when the call would take it above 10,000 calls, an amount of 10,000, 8 price book versions or a quantity's
+-- Purpose: counts calls into the open window of their account and UTC month. A window is closed, and another opened,
+--   when a call would take it above 10,000 calls, an amount of 10,000, 8 price book versions or a quantity's
 --   18 digits. It is due ten minutes after the end of its month, or after its opening if the month is over.
 -- Locks: the window; the caller holds the account.
 -- Errors: none.
--- Returns: the window's ID.
+-- Returns: the window's ID; null, with nothing changed, if several calls do not fit and must be added one by one.
 create or replace function api.window_add(
-    p_account text, p_price_book bigint, p_occurred_at timestamptz, p_amount numeric, p_volume numeric
+    p_account text, p_price_book bigint, p_occurred_at timestamptz, p_amount numeric, p_volume numeric,
+    p_calls integer default 1
 )
 returns bigint
 language plpgsql
@@ -16,20 +17,24 @@ declare
     v_window bigint;
 begin
     update api.spending_window as w
-    set calls = w.calls + 1, amount = w.amount + p_amount, volume = w.volume + p_volume,
+    set calls = w.calls + p_calls, amount = w.amount + p_amount, volume = w.volume + p_volume,
         price_books = array_remove(w.price_books, p_price_book) || p_price_book
     where w.account = p_account and w.month = v_month and w.state = 'open'
-      and w.calls < 10000 and w.amount + p_amount <= 10000 and w.volume + p_volume < 1e18
+      and w.calls + p_calls <= 10000 and w.amount + p_amount <= 10000 and w.volume + p_volume < 1e18
       and cardinality(array_remove(w.price_books, p_price_book)) < 8
     returning w.window_id into v_window;
     if found then
         return v_window;
+    elsif p_calls > 1 and (p_amount > 10000 or p_volume >= 1e18 or exists (
+        select from api.spending_window as w where w.account = p_account and w.month = v_month and w.state = 'open'))
+    then
+        return null;
     end if;
     update api.spending_window as w set state = 'closed', due_at = now()
     where w.account = p_account and w.month = v_month and w.state = 'open';
     insert into api.spending_window as w (run_id, tenant, account, month, calls, amount, volume, price_books, due_at)
     select coalesce(substring(p_account from '^ow[.]api/[^|]+[|]'), '') || 'window/' || gen_random_uuid(), b.tenant,
-        p_account, v_month, 1, p_amount, p_volume, array[p_price_book],
+        p_account, v_month, p_calls, p_amount, p_volume, array[p_price_book],
         greatest((v_month + interval '1 month') at time zone 'UTC', now()) + interval '10 minutes'
     from api.price_book as b where b.ordinal = p_price_book
     returning w.window_id into strict v_window;
