@@ -81,6 +81,7 @@ EXECUTE: dict[str, set[str]] = {
         "delivery_recover_v1",
         "delivery_renew_v1",
         "delivery_retry_v1",
+        "destination_gone_v1",
         "destination_held",
         "destination_waiting",
         "dispatcher_report_v1",

@@ -20,7 +20,9 @@ from seapost.dispatcher.session import backoff_seconds
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.dispatcher.settle import Settled, Settler
 from seapost.dispatcher.wake import Wake
+from seapost.model.delivery import Claim
 from seapost.model.outcome import ErrorCode, Retryable
+from seapost.store.destination import pause_gone
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.transport.deadline import NOT_SENT
@@ -84,10 +86,23 @@ class Lane:
             _LOG.warning(LogEvent.DESTINATION_HELD, destination=self._settings.name, seconds=round(seconds, 3))
         elif not batch.suspects:  # their calls say more about them than about the consumer
             self._intake.size.observe(delivered.answers, delivered.seconds)
+        if gone := [claim for claim, one in delivered.outcomes if isinstance(one, Retryable) and one.gone]:
+            await self._pause(gone[0])
         settled = await spans.settle(batch, self._settler.run_once(batch, delivered.outcomes))
         if any(retry.code is ErrorCode.DEFERRED for retry in retries):
             self._wake.nudge()
         return settled
+
+    async def _pause(self, claim: Claim) -> None:
+        """Pause the destination. After a failure the outcomes are still settled, and the next 410 tries again."""
+        name, reason = self._settings.name, "the endpoint answered 410; paused until `seapost destination resume`"
+        self.heartbeat.expect(self._context.settings.database_seconds_max)
+        try:
+            async with self._context.session() as connection:
+                if await pause_gone(connection, destination=name, fence=claim.fence):
+                    _LOG.error(LogEvent.DESTINATION_HELD, destination=name, reason=reason)
+        except Exception as error:  # noqa: BLE001 - see above
+            _LOG.error(LogEvent.SETTLE_FAILED, destination=name, exc_info=error)
 
     def _record_call(self, batch: Batch, delivered: Delivered) -> None:
         """Report the call to the circuit breaker, and log a change of its state."""

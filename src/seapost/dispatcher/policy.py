@@ -97,7 +97,7 @@ def decide(
         wish = outcome.retry_after_seconds
         delay = delay_seconds(settings, claim.attempt_number - 1, wish, rng) if stalled or wish else 0.0
         return RetryDecision(delay, code, reference, counted=False, lost=claim.lost_count > 0)
-    counted = code not in UNCOUNTED_CODES
+    counted = code not in UNCOUNTED_CODES if outcome.counted is None else outcome.counted
     lost = not outcome.answered
     if not outcome.reached and claim.lost_count > 0:
         # A suspect may have crashed the consumer. Until that is back, it stays a suspect and uses no attempt (F20).

@@ -124,6 +124,8 @@ class Retryable:
             the consumer, so they become suspects and are retried in progressively smaller batches.
         reached: whether the call reached the consumer. One that did not (connection refused, a busy or wrong
             endpoint) neither makes a delivery a suspect nor clears it (F20).
+        counted: whether the attempt counts towards `max_attempts`; by default the code decides.
+        gone: whether the endpoint says that it no longer exists, which pauses the destination (WHK-06).
     """
 
     code: ErrorCode
@@ -131,10 +133,12 @@ class Retryable:
     retry_after_seconds: float | None = None
     answered: bool = True
     reached: bool = True
+    counted: bool | None = None
+    gone: bool = False
 
     @property
     def holds_destination(self) -> bool:
-        """Whether the endpoint itself asked for a pause: 429 or 503 with `Retry-After`."""
+        """Whether the endpoint itself needs a pause, as after 429 or 503 with `Retry-After`."""
         return self.code is ErrorCode.CAPACITY_PROTECTED and not self.reached and (self.retry_after_seconds or 0) > 0
 
 

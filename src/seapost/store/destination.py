@@ -12,6 +12,8 @@ from seapost.store.calls import call_async, records_async
 if TYPE_CHECKING:
     import psycopg
 
+    from seapost.model.delivery import Fence
+
     Connection = psycopg.AsyncConnection[Any]
 
 RETRY_LIMIT: Final = 100_000
@@ -87,6 +89,13 @@ async def pause(connection: Connection, *, destination: str, actor: str) -> bool
         InvalidArgument: the destination is not registered, or the actor is empty.
     """
     [(changed,)] = await call_async(connection, _SET_PAUSED, (destination, True, actor))
+    return changed
+
+
+async def pause_gone(connection: Connection, *, destination: str, fence: Fence) -> bool:
+    """Pause as a dispatcher whose attempt got 410; return False if it was paused, or the lease is lost (WHK-06)."""
+    arguments = (destination, fence.event_id, fence.attempt_id, fence.token)
+    [(changed,)] = await call_async(connection, "select seapost.destination_gone_v1(%s, %s, %s, %s)", arguments)
     return changed
 
 

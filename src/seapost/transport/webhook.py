@@ -13,6 +13,7 @@ from collections import deque
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
+from http import HTTPStatus
 from typing import Final, Self
 
 import httpcore
@@ -34,6 +35,7 @@ from seapost.transport.connection import CONNECT_SECONDS_MAX, CheckedTransport
 from seapost.transport.deadline import NOT_SENT, Deadline
 from seapost.transport.retry_after import parse_retry_after
 from seapost.transport.statuses import meaning_of
+from seapost.transport.throttle import Throttle
 from seapost.transport.webhook_message import MEDIA_TYPES, Format, WebhookSigner, body_of
 
 _log = get_logger("seapost.transport.webhook")
@@ -43,7 +45,11 @@ CONCURRENCY_MAX: Final = 256
 RESPONSE_BYTES_MAX: Final = 65_536
 RESPONSE_SECONDS_MAX: Final = 0.5
 
-_ENDPOINT_STATUSES: Final = frozenset({*range(300, 400), 401, 405, 407, 410, 429, 502, 503})
+WAIT_SECONDS_MAX: Final = 1.0
+"""A call waits this long for a throttled endpoint. A longer pause holds the destination instead."""
+
+_OVERLOAD_STATUSES: Final = frozenset({429, 502, 504})
+_ENDPOINT_STATUSES: Final = frozenset({*range(300, 400), 401, 405, 407, 410, 503})
 """These count towards the circuit breaker. Others may concern one event, which must not stop the rest."""
 _UNREACHABLE: Final = (AddressRefused, httpcore.ConnectError, httpcore.ConnectTimeout, httpcore.ProxyError)
 _NOT_A_WEBHOOK: Final = (
@@ -54,7 +60,7 @@ _HEADER_VALUE: Final = re.compile(r"[!-~]([ -~]{0,8000}[!-~])?")
 
 
 class WebhookTransport:
-    """Posts each event to one URL with a Standard Webhooks signature (WHK-01..04).
+    """Posts each event to one URL with a Standard Webhooks signature (WHK-01..06).
 
     Args:
         url: the endpoint, used exactly as given.
@@ -97,6 +103,8 @@ class WebhookTransport:
         self._concurrency = concurrency
         self._slots = asyncio.Semaphore(concurrency)
         self._interruptions = 0
+        self._throttle = Throttle()
+        self._turn = asyncio.Lock()
         if ssl_context is None and url.lower().startswith("https:"):
             ssl_context = httpcore.default_ssl_context()  # once: loading it for each connection blocks the event loop
         self._transport = CheckedTransport(policy, connections_max=concurrency, ssl_context=ssl_context, proxy=proxy)
@@ -120,11 +128,18 @@ class WebhookTransport:
         deadline, interruptions = Deadline(timeout_seconds), self._interruptions
         waiting = deque(enumerate(claims))
 
+        def may_send() -> bool:
+            return bool(waiting) and self._interruptions == interruptions and deadline.allows_another_request()
+
         async def work() -> None:
             while waiting:
                 async with self._slots:
-                    if not waiting or self._interruptions != interruptions or not deadline.allows_another_request():
-                        return
+                    async with self._turn:
+                        while may_send() and (seconds := self._throttle.next_at - time.monotonic()) > 0:  # noqa: ASYNC110 - a refusal can extend the wait
+                            await asyncio.sleep(seconds)
+                        if not may_send():
+                            return
+                        self._throttle.started(time.monotonic())
                     position, claim = waiting.popleft()
                     await self._send(claim, outcomes, position)
 
@@ -140,6 +155,7 @@ class WebhookTransport:
             reference = "route_not_webhook-" + _report(claim, _NOT_A_WEBHOOK)
             outcomes[position] = Retryable(ErrorCode.ACK_INVALID, reference)
             return
+        started_at = time.monotonic()
         try:
             response = await self._transport.handle_async_request(self._request(claim))
         except asyncio.CancelledError:
@@ -153,8 +169,11 @@ class WebhookTransport:
             outcomes[position] = Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, reference, reached=reached)
             return
         try:
-            status = response.status_code
-            outcomes[position] = _accepted(claim, status) if response.is_success else self._refused(claim, response)
+            if response.is_success:
+                outcomes[position] = _accepted(claim, response.status_code)
+                self._throttle.succeeded(started_at)
+            else:
+                outcomes[position] = self._refused(claim, response, started_at)
             await _discard_body(response)
         finally:
             await response.aclose()
@@ -165,15 +184,22 @@ class WebhookTransport:
         extensions = {"timeout": {"connect": CONNECT_SECONDS_MAX}}
         return httpx.Request("POST", self._url, content=body, headers=headers, extensions=extensions)
 
-    def _refused(self, claim: Claim, response: httpx.Response) -> Retryable:
+    def _refused(self, claim: Claim, response: httpx.Response, started_at: float) -> Retryable:
         status = response.status_code
-        outcome = Retryable(
-            meaning_of(status).code,
-            f"http-{status}-{_report(claim, f'the endpoint answered {status}')}",
-            parse_retry_after(response.headers.get("retry-after"), datetime.now(UTC)),
-            reached=status not in _ENDPOINT_STATUSES,
-        )
-        self._interruptions += outcome.holds_destination
+        reference = f"http-{status}-{_report(claim, f'the endpoint answered {status}')}"
+        wish = parse_retry_after(response.headers.get("retry-after"), datetime.now(UTC))
+        if status in _OVERLOAD_STATUSES or (status == HTTPStatus.SERVICE_UNAVAILABLE and wish):
+            now = time.monotonic()
+            pause = self._throttle.refused(started_at, now)
+            if not wish and pause > WAIT_SECONDS_MAX:
+                wish = pause
+            elif not wish:
+                self._throttle.next_at = max(self._throttle.next_at, now + pause)
+            outcome = Retryable(ErrorCode.CAPACITY_PROTECTED, reference, wish, reached=False, counted=False)
+        else:
+            gone, reached = status == HTTPStatus.GONE, status not in _ENDPOINT_STATUSES
+            outcome = Retryable(meaning_of(status).code, reference, wish, reached=reached, counted=not gone, gone=gone)
+        self._interruptions += outcome.holds_destination or outcome.gone
         return outcome
 
 

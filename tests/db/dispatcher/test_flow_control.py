@@ -53,6 +53,22 @@ async def one_call(database, outcome, *, seconds=0):
     return loops.breaker, clock
 
 
+@pytest.mark.req("WHK-06")
+async def test_a_gone_endpoint_pauses_its_destination(database, outbox):
+    """The attempt is not counted, the pause is audited, and a dispatcher without the lease cannot pause."""
+    outbox.append_new(count=1)
+    with database.connect(autocommit=True) as admin:
+        stale = "select seapost.destination_gone_v1(%s, event_id, 1, gen_random_uuid()) from seapost.delivery_ready"
+        assert admin.execute(stale, (QUICK.name,)).fetchone() == (False,)
+        await one_call(database, Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, reached=False, counted=False, gone=True))
+        queued = "select attempt_count, failure_count from seapost.delivery_ready where destination = %s"
+        assert admin.execute(queued, (QUICK.name,)).fetchall() == [(1, 0)]
+        paused = admin.execute("select destination from seapost.destination_setting where paused_at is not null")
+        assert paused.fetchall() == [(QUICK.name,)]
+        [(actor,)] = admin.execute("select actor from seapost.audit_record where action = 'destination.pause'")
+        assert "410" in actor
+
+
 @pytest.mark.req("AMB-18", "F29")
 async def test_deferred_events_follow_at_once_in_smaller_claims(database, outbox):
     """A deferral costs no backoff, poll, counted failure or breaker failure."""

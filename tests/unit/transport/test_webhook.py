@@ -2,7 +2,10 @@
 
 import asyncio
 import json
+from collections import Counter
 from dataclasses import replace
+from http import HTTPStatus
+from random import Random
 
 import pytest
 from cloudevents.core.bindings.http import HTTPMessage, from_http_event
@@ -11,11 +14,14 @@ from standardwebhooks import Webhook, WebhookVerificationError
 from seapost.contracts.ack import decode_ack
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
 from seapost.contracts.verification import verify_acknowledgement
+from seapost.dispatcher import policy
+from seapost.dispatcher.settings import DestinationSettings
 from seapost.model.errors import ContractError, InvalidSetting
 from seapost.model.outcome import Acknowledged
 from seapost.transport.address import AddressPolicy
 from seapost.transport.deadline import IS_STOPPING
 from seapost.transport.http import HttpTransport
+from seapost.transport.throttle import Throttle
 from seapost.transport.webhook import WebhookTransport
 from tests.kit.contracts import claim
 from tests.kit.webhooks import NEW, OLD, OTHER, endpoint, status
@@ -94,14 +100,64 @@ async def test_a_2xx_satisfies_only_a_webhook_route():
         (status(422), ["dependency_unavailable"] * 2),
         (b"not HTTP\r\n\r\n", ["dependency_unavailable"] * 2),
         (status(429, "retry-after: 7\r\n"), ["capacity_protected", "deferred"]),
+        (status(410), ["dependency_unavailable", "deferred"]),
     ],
-    ids=["cut-body", "long-body", "redirect", "422", "garbage", "retry-after"],
+    ids=["cut-body", "long-body", "redirect", "422", "garbage", "retry-after", "gone"],
 )
 async def test_only_the_status_decides(answer, expected):
     """Redirects are not followed, and nothing is sent after a request for a pause."""
     async with endpoint(answer) as (url, requests):
         assert _codes(await _deliver(url, [HOOK] * 2, concurrency=1)) == expected
     assert len(requests) == 2 - expected.count("deferred")
+
+
+@pytest.mark.req("WHK-03", "WHK-05", "WHK-06")
+async def test_every_status_does_what_the_guide_says():
+    """Whether it uses the last attempt, counts towards the circuit breaker, and pauses the destination."""
+    settings, found = DestinationSettings(name=HOOK.destination, max_attempts=1), {}
+
+    async def answer(_request):
+        return status(code)
+
+    async with endpoint(answer) as (url, _):
+        for code in (one.value for one in HTTPStatus if one >= 300):
+            [outcome] = await _deliver(url)
+            is_last = isinstance(policy.decide(settings, HOOK, outcome, Random(0)), policy.QuarantineDecision)
+            found.setdefault((is_last, policy.is_consumer_failure(outcome), outcome.gone), set()).add(code)
+    assert found.pop((False, True, False)) == {429, 502, 504}
+    assert found.pop((False, True, True)) == {410}
+    assert found.pop((True, True, False)) == {300, 301, 302, 303, 304, 305, 307, 308, 401, 405, 407, 503}
+    assert list(found) == [(True, False, False)]
+
+
+@pytest.mark.req("WHK-05")
+@pytest.mark.parametrize("limit", [2, 10, 300])
+def test_the_throttle_settles_near_the_limit_and_recovers(limit):
+    """In simulated time, the endpoint accepts `limit` requests in each second; then it accepts all."""
+    throttle, now, accepted, refused = Throttle(), 0.0, Counter(), 0
+    while now < 300:
+        started_at = max(now, throttle.next_at) + 1e-6
+        throttle.started(started_at)
+        now = started_at + 0.001
+        if accepted[int(now)] < limit or now > 280:
+            accepted[int(now)] += 1
+            throttle.succeeded(started_at)
+        else:
+            refused += 1
+            now += throttle.refused(started_at, now)
+    total = sum(accepted[second] for second in range(280))
+    assert total > 0.6 * limit * 280
+    assert refused < total / 4
+    assert accepted[299] > 900
+
+
+@pytest.mark.req("WHK-05")
+async def test_continued_overload_holds_the_destination():
+    """Short pauses pass within the call. The fourth refusal in a row ends it."""
+    async with endpoint(status(504)) as (url, requests):
+        outcomes = await _deliver(url, [HOOK] * 6, concurrency=1)
+    assert _codes(outcomes) == ["capacity_protected"] * 4 + ["deferred"] * 2
+    assert ([one.retry_after_seconds for one in outcomes[:4]], len(requests)) == ([None, None, None, 2], 4)
 
 
 @pytest.mark.req("WHK-03")
