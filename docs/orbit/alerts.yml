@@ -14,6 +14,24 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The server cannot query its database.
+      - alert: OrbitSubscriptionStalled
+        expr: orbit_subscription_reason{reason=~"FAILING|NOT_PULLED|ACCESS_DENIED"} == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.reason }}: nothing is acknowledged. `orbit events status` gives the remedy."
+      - alert: OrbitSubscriptionPaused
+        expr: orbit_subscription_reason{reason="PAUSED"} == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The subscription is paused and holds back journal cleanup.
+      - alert: OrbitQueueNotClaimed
+        expr: orbit_task_oldest_seconds{state="queued"} > 60 and ignoring (state) orbit_tasks{state="running"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Tasks are waiting and none is running. Check that a worker serves the queue.
       - alert: OrbitWindowStalled
         expr: orbit_subscription_pending >= orbit_subscription_max_pending
           and changes(orbit_subscription_cursor[2m]) == 0

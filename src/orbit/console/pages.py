@@ -7,9 +7,8 @@ from typing import Final
 
 from starlette.responses import Response
 
-from orbit.console import diagnosis
 from orbit.console.tasks import PAGE_SIZE, task_page, whole_number
-from orbit.store import inspection
+from orbit.store import diagnosis, inspection
 from orbit.store.database import Database
 from seapost.console import Problem, Visit
 

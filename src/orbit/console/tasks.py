@@ -8,7 +8,7 @@ from typing import Final
 
 from starlette.responses import Response
 
-from orbit.model.exact_json import raw_members
+from orbit.model.exact_json import raw_members, single_value
 from orbit.model.states import TaskState
 from orbit.store import inspection, operator
 from orbit.store.database import Database
@@ -64,6 +64,7 @@ async def resolve(visit: Visit, database: Database) -> Response:
         visit.text("id"),
         outcome=visit.text("outcome"),
         reason=_reason(visit),
+        result_json=_result(visit),
         revision=whole_number(visit, "revision"),
     )
     return _changed(visit, task)
@@ -89,6 +90,18 @@ def _reason(visit: Visit) -> str:
     if not 1 <= len(reason := visit.text("reason").strip()) <= REASON_LENGTH_MAX:
         raise InvalidSetting(f"reason: must be 1 to {REASON_LENGTH_MAX} characters and not blank.")
     return f"{visit.user.name[:200]} (console): {reason}"
+
+
+def _result(visit: Visit) -> str | None:
+    """Subscribers act on a success, so it must state its result."""
+    if not (text := (visit.get("result") or "").strip()):
+        if visit.text("outcome") == "succeeded":
+            raise InvalidSetting("result: must be given for a success, as JSON; enter null if there is none.")
+        return None
+    try:
+        return single_value(text)
+    except ValueError as error:
+        raise InvalidSetting(f"result: {error}.") from None
 
 
 def _changed(visit: Visit, task: operator.Members) -> Response:

@@ -111,6 +111,15 @@ def raw_members(text: str, *, around: int = DEPTH_AROUND_RESULT) -> dict[str, st
         return _on_a_fresh_stack(lambda: _members(text))
 
 
+def single_value(text: str) -> str:
+    """A typed result without surrounding white space. Raises ValueError unless subscribers can read it (SRC-20)."""
+    try:
+        (value,) = raw_members(f'{{"result":{text}}}').values()
+    except ValueError:
+        raise ValueError(f"must be one JSON value of at most {JSON_DEPTH_MAX} levels") from None
+    return value
+
+
 def raw_elements(text: str, most: int) -> list[str]:
     """Return the exact text of each element of an array that `raw_members` has returned and validated.
 

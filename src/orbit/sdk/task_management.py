@@ -45,7 +45,7 @@ def resolve_task(
     result: Any = ...,  # noqa: ANN401 - any JSON value
     idempotency_key: str | None = None,
 ) -> Call[Task]:
-    """Set the outcome of a task in `needs_review`. Omit `result` to keep the earlier one; None clears it."""
+    """Set the outcome of a task in `needs_review`. Without `result`, a success has None; others keep the error."""
     members = {"expected_revision": expected_revision, "outcome": outcome, "reason": reason}
     call = keyed(f"{ROOT}/{segment(task_id)}/resolve", reading(Task), members, idempotency_key)
     return call if result is ... else with_member(call, "result", text_of(result))

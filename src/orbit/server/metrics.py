@@ -32,6 +32,7 @@ GAUGES: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     "subscription_overdue_leases": ("Leases past their deadline", _SUBSCRIPTION),
     "subscription_history_expired": ("1 if the cursor is behind the watermark", _SUBSCRIPTION),
     "subscription_oldest_unmaterialised_seconds": ("Age of the oldest result after the cursor", _SUBSCRIPTION),
+    "subscription_reason": ("1 for the reason that `orbit events status` shows", (*_SUBSCRIPTION, "reason")),
     "tasks": ("Unfinished tasks, counted up to 100000 per application", _QUEUE),
     "task_oldest_seconds": ("Time since the oldest unfinished task was submitted", _QUEUE),
     "table_bytes": ("Size of a table with its indexes", ("table",)),

@@ -5,12 +5,16 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cache
-from typing import Any, Final, LiteralString, TypeVar
+from typing import TYPE_CHECKING, Any, Final, LiteralString, TypeVar
 
 from pydantic import TypeAdapter
 
+from orbit.store.calls import call
 from orbit.store.database import Database
-from orbit.store.status import SubscriptionRecord
+from orbit.store.status import ROWS_MAX, SubscriptionRecord
+
+if TYPE_CHECKING:
+    from orbit.store.status import Connection
 
 RecordT = TypeVar("RecordT")
 
@@ -71,14 +75,13 @@ class TaskDetails(Task):
     attempts: list[Attempt]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Subscription(SubscriptionRecord):
-    """A subscription and its owning credential; `denied` says why that credential cannot connect."""
+    """A subscription and its owning credential."""
 
     queue_id: str | None
     owner_credential_id: str | None
     owner: str | None
-    denied: str | None
     pause_reason: str | None
 
 
@@ -101,6 +104,14 @@ async def queues(
     """List queues after a namespace and name, or `only` the one with this ID."""
     query = "select orbit.status_queues_v1(%s, %s, %s, %s, %s)"
     return await _read(database, Queue, query, only, *after, limit, COUNT_MAX)
+
+
+async def first_queues(connection: Connection, namespace: str | None) -> list[Queue]:
+    """The first 1,000 queues of a namespace, or of all."""
+    query = "select orbit.status_queues_v1(null, %s, '', %s, %s)"
+    rows = await call(connection, query, (namespace or "", ROWS_MAX, COUNT_MAX))
+    found: list[Queue] = [_adapter(Queue).validate_json(body) for (body,) in rows]
+    return [one for one in found if namespace in {None, one.namespace}]
 
 
 async def subscriptions(

@@ -41,7 +41,8 @@ class StreamRecord:
 class SubscriptionRecord:
     """One subscription; `reason` says why it is not making progress, and is None if it is.
 
-    `cursor_sequence` is how far the journal has been scanned, not what was acknowledged (SUB-16).
+    `cursor_sequence` is how far the journal has been scanned, not what was acknowledged (SUB-16). `denied` says why
+    the owning credential cannot connect.
     """
 
     namespace: str
@@ -64,6 +65,9 @@ class SubscriptionRecord:
     last_claimed_at: datetime | None
     unscanned_since: datetime | None
     reason: str | None
+    last_acked_at: datetime | None = None
+    failed: int = 0
+    denied: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +101,7 @@ _STREAMS: Final = """
 _SUBSCRIPTIONS: Final = """
     select namespace, subscription_id, name, queue, status, revision, last_sequence, retained_from_sequence,
         cursor_sequence, lag, pending_count, max_pending, ready, leased, overdue, expired, next_available_at,
-        last_claimed_at, unscanned_since, reason
+        last_claimed_at, unscanned_since, reason, last_acked_at, failed, denied
     from orbit.subscription_status
     where %(namespace)s::text is null or namespace = %(namespace)s
     order by namespace, name limit %(rows)s"""
@@ -153,4 +157,4 @@ async def _records(
 
 async def samples(connection: Connection, *, names: bool) -> list[tuple[str, list[str], float]]:
     """Name, label values and value of every metric sample (P6-06)."""
-    return await call(connection, "select * from orbit.metrics_v1(%s)", (names,))
+    return await call(connection, "select * from orbit.metrics_v2(%s)", (names,))

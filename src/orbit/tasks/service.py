@@ -171,7 +171,7 @@ class Tasks:
     ) -> Answer:
         """Give a task that needs review its authoritative result; 200 with its body.
 
-        An absent result (`result_given` false) keeps the earlier one; JSON null is a result like any other (TSK-18).
+        Without a result (`result_given` false), a success has null and other outcomes keep the earlier one (TSK-18).
         """
         exact = checked_text("null" if result_json is None else result_json, ErrorCode.RESULT_TOO_LARGE)
         order = store.ResolutionOrder(

@@ -87,7 +87,7 @@ def test_a_client_manages_only_the_tasks_that_it_may_see(client, url, orbit_scen
     client.cancel_task(mail, expected_revision=1, reason='a "duplicate"')
     task = client.get_task(mail)
     assert (task.state, task.input, task.reason) == ("cancelled", Decimal("0.10"), 'a "duplicate"')
-    assert client.resolve_task(review, expected_revision=3, outcome="succeeded", reason="checked").result == 7
+    assert client.resolve_task(review, expected_revision=3, outcome="succeeded", reason="checked").result is None
     with sdk.ManagementClient(url, orbit_scene.bootstrapped.token) as narrow:
         assert [task.task_id for task in narrow.iter_tasks()] == [review, order]
         with pytest.raises(sdk.NotFound):

@@ -48,14 +48,14 @@ def _age_claims(scene: Scene, seconds: int) -> None:
 
 @pytest.mark.req("orbit:OPS-06")
 def test_status_follows_a_delivery_from_idle_to_acknowledged(orbit_scene: Scene, look: Look) -> None:
-    """IDLE, then work that nobody pulls, then sent and unanswered, then moving, then IDLE again, with its figures."""
+    """IDLE, then work that nobody pulls, then sent and unanswered, then IDLE again, with its figures."""
     subscription = orbit_scene.subscribe("orders")
     assert look()["orders"]["reason"] == "IDLE"
     _ = orbit_scene.results(3)
     waiting = look()["orders"]
     assert (waiting["reason"], waiting["lag"], waiting["pending_count"]) == ("NOT_PULLED", 3, 0)
     first = orbit_scene.lease(subscription, requested=2)
-    assert look()["orders"]["reason"] is None, "a claim is under way and there is more"
+    assert look()["orders"]["reason"] == "AWAITING_ACK", "a claim is not progress"
     second = orbit_scene.lease(subscription)
     sent = look()["orders"]
     assert (sent["reason"], sent["leased"], sent["pending_count"], sent["lag"]) == ("AWAITING_ACK", 3, 3, 0)
@@ -72,7 +72,7 @@ def test_status_tells_a_dead_consumer_from_a_slow_one(orbit_scene: Scene, look: 
     _ = orbit_scene.lease(subscription)
     _age_claims(orbit_scene, 31)
     lately = look()["orders"]
-    assert (lately["reason"], lately["overdue"], lately["leased"]) == (None, 1, 1)
+    assert (lately["reason"], lately["overdue"], lately["leased"]) == ("FAILING", 1, 1)
     _age_claims(orbit_scene, 30)
     assert look()["orders"]["reason"] == "NOT_PULLED"
 
@@ -83,8 +83,9 @@ def test_status_names_the_backoff_and_its_end(
 ) -> None:
     """What was taken back waits, and the table says until when."""
     subscription = orbit_scene.subscribe("orders", max_attempts=9)
-    _ = orbit_scene.result()
-    (lease,) = orbit_scene.lease(subscription).leases
+    _ = orbit_scene.results(2)
+    lease, other = orbit_scene.lease(subscription).leases
+    _ = orbit_scene.acknowledge(subscription, other)
     orbit_scene.age_lease(lease.delivery_id)
     _ = orbit_scene.lease(subscription)
     orbit_scene.age_backoff(lease.delivery_id, seconds=-60)

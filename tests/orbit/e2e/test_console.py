@@ -122,18 +122,21 @@ async def test_actions_are_guarded_and_audited(shared, scene, action, state):
     assert f"{action.title()} task" in await read(operator, "/task", id=task)
 
     async def post(client, **changes):
-        form = {"id": task, "revision": before[0], "outcome": state, "reason": MARKUP}
+        form = {"id": task, "revision": before[0], "outcome": state, "reason": MARKUP, "result": " [1.10] "}
         form |= {"csrf": client.cookies["seapost_csrf"], **changes}
         return (await client.post(f"/task/{action}", data=form)).status_code
 
     assert await post(reader) == await post(operator, csrf="") == 403
     assert await post(operator, reason=" ") == await post(operator, revision="x") == 400
     assert await post(operator, revision=99) == 409
+    if action == "resolve":
+        assert await post(operator, result="") == await post(operator, result='1, "x": 2') == 400
     assert scene.row(stored, task) == before
     assert await post(operator) == 200
     assert scene.row(stored, task)[1:] == (state, f"ana (console): {MARKUP}")
     assert "ana (console)" in str(scene.rows("select detail_json from orbit.audit_log where resource_id = %s", task))
     assert MARKUP in await read(reader, "/task", id=task)
+    assert f"Result {'[1.10]' if action == 'resolve' else 'null'}" in await read(reader, "/task", id=task)
 
 
 async def test_errors_say_what_to_do(shared, orbit_empty_database, monkeypatch):

@@ -108,7 +108,7 @@ def test_an_attempt_is_kept_and_confirmed_by_its_secret_only(http_scene: HttpSce
 
 @pytest.mark.req("orbit:TSK-13", "orbit:TSK-14", "orbit:SRC-04", "orbit:TSK-18", "orbit:IDM-09")
 def test_a_running_task_that_is_cancelled_needs_review_and_is_resolved(http_scene: HttpScene) -> None:
-    """Both answers are repeated by their keys; an explicit null is a result, an absent one keeps the earlier."""
+    """Both answers are repeated by their keys; a given result keeps its exact text."""
     caller = http_scene.caller()
     task_id = claimed(caller)["task_id"]
     cancel = {"expected_revision": 2, "reason": "stop"}

@@ -13,6 +13,7 @@ import typer
 from orbit.cli.databases import Session, looking
 from orbit.cli.exit_codes import ExitCode
 from orbit.cli.options import DsnOption, JsonOption, dsn_of
+from orbit.store import diagnosis, inspection
 from orbit.store import status as store
 from orbit.store.status import SnapshotRecord, StreamRecord, SubscriptionRecord, WaitRecord
 from seapost.database import redact_dsn
@@ -21,6 +22,7 @@ from seapost.runtime.cli import Block, Fields, Output, Table, rendered
 app = typer.Typer(help="Inspect and verify result streams and subscriptions.", no_args_is_help=True)
 
 MOVING: Final = "moving"
+_PROBLEM: Final = ("kind", "namespace", "name", "state", "cause", "remedy")
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +34,7 @@ class Picture:
     subscriptions: Sequence[SubscriptionRecord]
     waits: Sequence[WaitRecord]
     snapshots: Sequence[SnapshotRecord]
+    queues: Sequence[inspection.Queue] = ()
 
 
 @app.command("status")
@@ -48,10 +51,9 @@ def status(
 ) -> ExitCode:
     """Show stream positions and what each subscription is waiting for.
 
-    The reason is the first that applies: DISABLED, PAUSED, HISTORY_EXPIRED, NOT_PULLED (deliveries are available but no
-    consumer has claimed any for a minute), WINDOW_FULL (with the number of EXPIRED deliveries), BACKOFF (with its end
-    time), AWAITING_ACK, IDLE, or otherwise `moving`. The cursor is the scan position in the result journal, not the
-    acknowledged position.
+    A subscription is `moving` only while deliveries are acknowledged, and IDLE only if it owes nothing. Subscriptions
+    and queues that need attention are listed with their cause and remedy, as in the console. The cursor is the scan
+    position in the result journal, not the acknowledged position.
 
     Also lists blocked sessions with their blockers, and sessions with a snapshot older than a minute. All queries are
     bounded to keep the load on the database low.
@@ -94,6 +96,7 @@ async def _picture(connection: Session, namespace: str | None) -> Picture:
         subscriptions=await store.subscriptions(connection, namespace),
         waits=await store.waits(connection),
         snapshots=await store.snapshots(connection),
+        queues=await inspection.first_queues(connection, namespace),
     )
 
 
@@ -103,9 +106,20 @@ def _document(picture: Picture) -> dict[str, object]:
         "at": picture.at,
         "streams": [asdict(one) for one in picture.streams],
         "subscriptions": [asdict(one) for one in picture.subscriptions],
+        "problems": [dict(zip(_PROBLEM, one, strict=True)) for one in _problems(picture)],
         "waits": [asdict(one) for one in picture.waits],
         "snapshots": [asdict(one) for one in picture.snapshots],
     }
+
+
+def _problems(picture: Picture) -> list[tuple[str, ...]]:
+    found = [("subscription", one, diagnosis.of_subscription(one)) for one in picture.subscriptions]
+    found += [("queue", one, diagnosis.of_queue(one)) for one in picture.queues]
+    return [
+        (kind, one.namespace, one.name, said.label, said.cause, said.remedy)
+        for kind, one, said in found
+        if said.needs_attention
+    ]
 
 
 def _blocks(picture: Picture) -> list[Block]:
@@ -147,6 +161,8 @@ def _blocks(picture: Picture) -> list[Block]:
             ],
         ),
     ]
+    if problems := _problems(picture):
+        blocks += ["", *("{} {}/{}: {}. {} {}".format(*one) for one in problems)]
     if picture.waits:
         blocks += [
             "",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import sys
 from typing import Annotated
 
 import typer
@@ -17,7 +18,7 @@ from orbit.cli.options import (
     ReasonOption,
 )
 from orbit.cli.reporting import report
-from orbit.model.exact_json import raw_members
+from orbit.model.exact_json import raw_members, single_value
 from orbit.model.limits import RECOVER_EVERY_SECONDS, SEQUENCE_MAX
 from orbit.model.states import Resolution, TaskState
 from orbit.store import operator
@@ -104,14 +105,26 @@ def resolve(
     outcome: Annotated[Resolution, typer.Option("--outcome", help="The verified outcome.")],
     reason: ReasonOption,
     result: Annotated[
-        str | None, typer.Option("--result", metavar="JSON", help="New result. Default: keep the earlier one.")
+        str | None,
+        typer.Option("--result", metavar="JSON", help="Default: null for a success, otherwise the attempt's error."),
     ] = None,
     revision: RevisionOption = None,
     dsn: DsnOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Set the outcome of a task in `needs_review`. Subscribers receive it as a new result."""
-    text = None if result is None else _json_value(result)
+    """Set the outcome of a task in `needs_review`. Subscribers receive it as a new result.
+
+    On a terminal, asks for the result of a success unless `--result` gives it.
+    """
+    if result is None and outcome == "succeeded":
+        if sys.stdin.isatty():
+            result = typer.prompt("Result for subscribers, as JSON", default="null", err=True)
+        else:
+            Output(as_json=as_json).note("orbit: without --result, the result is null")
+    try:
+        text = None if result is None else single_value(result)
+    except ValueError as error:
+        raise typer.BadParameter(f"--result {error}") from None
     return report(
         dsn,
         as_json,
@@ -119,15 +132,6 @@ def resolve(
             database, task, outcome=outcome, reason=reason, result_json=text, revision=revision
         ),
     )
-
-
-def _json_value(text: str) -> str:
-    """Apply the rules of the HTTP API, so that every subscriber can read the result (SRC-20)."""
-    try:
-        (value,) = raw_members(f'{{"result":{text}}}').values()
-    except ValueError:
-        raise typer.BadParameter("--result must be one JSON value of at most 256 levels") from None
-    return value
 
 
 @app.command("recover")

@@ -40,7 +40,7 @@ grant execute on function orbit.attempt_expired_v1, orbit.attempt_recover_v1
 
 grant execute on function
     orbit.task_list_v1, orbit.task_details_v1, orbit.subscription_close_v1, orbit.subscription_rebind_v1,
-    orbit.metrics_v1
+    orbit.metrics_v1, orbit.metrics_v2
     to orbit_server;
 
 grant execute on function

@@ -1,7 +1,9 @@
 -- Purpose: the status of each subscription and why it is not making progress (OPS-06, P6-06). Every value is a bounded
 --   probe of one index (F83): counts stop at the window size, and the last claim is taken from the leased deliveries
---   and the 32 newest that were ever leased. `reason` is null while there is progress. `due` means that a claim would
---   find work: a ready delivery, an expired lease, or results after the cursor while the window is not full.
+--   and the 32 newest that were ever leased. The last acknowledgement is taken from the newest deliveries, and from
+--   those just before the oldest one that waits. Only an acknowledgement is progress; `reason` is null while there is
+--   some and more is due. `due` means that a claim would find work: a ready delivery, an expired lease, or results
+--   after the cursor while the window is not full. `failed` counts deliveries whose last finished attempt failed.
 -- Locks: none
 -- Errors: none
 create view orbit.subscription_status as
@@ -9,23 +11,33 @@ with counted as (
     select n.name as namespace, s.namespace_id, s.subscription_id, s.name, q.name as queue, s.queue_id,
         s.owner_credential_id, s.legacy, s.status, s.revision, t.last_sequence, t.retained_from_sequence,
         s.cursor_sequence, t.last_sequence - s.cursor_sequence as lag, s.pending_count, s.max_pending,
-        r.ready, l.leased, l.overdue, x.expired, b.available_at as next_available_at, u.created_at as unscanned_since,
+        r.ready, l.leased, l.overdue, x.expired, r.available_at as next_available_at, u.created_at as unscanned_since,
         greatest(l.claimed_at, c.claimed_at) as last_claimed_at,
-        r.ready > 0 or l.overdue > 0 or (u.created_at is not null and s.pending_count < s.max_pending) as due
+        r.ready > 0 or l.overdue > 0 or (u.created_at is not null and s.pending_count < s.max_pending) as due,
+        greatest(k.acked_at, j.acked_at) as last_acked_at, r.failed + l.failed as failed,
+        case when o.revoked_at <= now() then 'credential_revoked'
+             when o.expires_at <= now() then 'credential_expired'
+             when not n.enabled then 'namespace_disabled'
+             when not a.enabled then 'application_disabled' end as denied
     from orbit.event_subscriptions as s
     join orbit.namespaces as n on n.namespace_id = s.namespace_id
     left join orbit.event_streams as t on t.namespace_id = s.namespace_id
     left join orbit.queues as q on q.queue_id = s.queue_id
+    left join orbit.credentials as o on o.credential_id = s.owner_credential_id
+    left join orbit.applications as a on a.application_id = o.application_id
     cross join lateral (
-        select count(*)::integer as ready
-        from (select from orbit.event_deliveries as d
+        select (count(*) filter (where one.available_at <= clock_timestamp()))::integer as ready,
+            (count(*) filter (where one.attempts > 0))::integer as failed, min(one.event_sequence) as first_sequence,
+            min(one.available_at) filter (where one.available_at > clock_timestamp()) as available_at
+        from (select d.available_at, d.attempts, d.event_sequence from orbit.event_deliveries as d
               where d.subscription_id = s.subscription_id and d.state = 'PENDING'
-                and d.available_at <= clock_timestamp()
               order by d.event_sequence limit 1000) as one) as r
     cross join lateral (
         select count(*)::integer as leased, (count(*) filter (where one.lease_expires_at <= clock_timestamp()))::integer
-            as overdue, max(one.lease_expires_at) - interval '30 seconds' as claimed_at
-        from (select d.lease_expires_at from orbit.event_deliveries as d
+            as overdue, max(one.lease_expires_at) - interval '30 seconds' as claimed_at,
+            (count(*) filter (where one.attempts > 1 or one.lease_expires_at <= clock_timestamp()))::integer as failed,
+            min(one.event_sequence) as first_sequence
+        from (select d.lease_expires_at, d.attempts, d.event_sequence from orbit.event_deliveries as d
               where d.subscription_id = s.subscription_id and d.state = 'LEASED'
               order by d.lease_expires_at desc limit 1000) as one) as l
     cross join lateral (
@@ -33,11 +45,16 @@ with counted as (
         from (select from orbit.event_deliveries as d
               where d.subscription_id = s.subscription_id and d.state = 'EXPIRED'
               order by d.event_sequence limit 1000) as one) as x
-    left join lateral (
-        select min(one.available_at) as available_at
-        from (select d.available_at from orbit.event_deliveries as d
-              where d.subscription_id = s.subscription_id and d.state = 'PENDING' and d.available_at > clock_timestamp()
-              order by d.event_sequence limit 1000) as one) as b on true
+    cross join lateral (
+        select max(one.acked_at) as acked_at
+        from (select d.acked_at from orbit.event_deliveries as d where d.subscription_id = s.subscription_id
+              order by d.event_sequence desc limit least(s.pending_count, 1000) + 32) as one) as k
+    cross join lateral (
+        select max(one.acked_at) as acked_at
+        from (select d.acked_at from orbit.event_deliveries as d
+              where d.subscription_id = s.subscription_id
+                and d.event_sequence < least(r.first_sequence, l.first_sequence)
+              order by d.event_sequence desc limit 32) as one) as j
     left join lateral (
         select max(one.lease_expires_at) - interval '30 seconds' as claimed_at
         from (select d.lease_expires_at from orbit.event_deliveries as d
@@ -48,19 +65,31 @@ with counted as (
         where e.queue_id = s.queue_id and e.sequence > s.cursor_sequence order by e.sequence limit 1) as u on true
     where s.closed_at is null
 )
-select c.*,
+select c.namespace, c.namespace_id, c.subscription_id, c.name, c.queue, c.queue_id, c.owner_credential_id, c.legacy,
+    c.status, c.revision, c.last_sequence, c.retained_from_sequence, c.cursor_sequence, c.lag, c.pending_count,
+    c.max_pending, c.ready, c.leased, c.overdue, c.expired, c.next_available_at, c.unscanned_since, c.last_claimed_at,
+    c.due,
     case
         when c.legacy then 'DISABLED'
+        when c.denied is not null then 'ACCESS_DENIED'
         when c.status = 'PAUSED' then 'PAUSED'
         when c.cursor_sequence + 1 < c.retained_from_sequence then 'HISTORY_EXPIRED'
-        when c.due and c.last_claimed_at > clock_timestamp() - interval '60 seconds' then null
-        when c.due then 'NOT_PULLED'
+        when c.due and not (r.is_claiming or r.is_acknowledging) then 'NOT_PULLED'
+        when c.expired > 0 and c.pending_count >= c.max_pending and not c.due then 'WINDOW_FULL'
+        when c.expired > 0 then 'EXHAUSTED'
+        when c.failed > 0 and not r.is_acknowledging then 'FAILING'
+        when c.due and r.is_acknowledging then null
         when c.pending_count >= c.max_pending then 'WINDOW_FULL'
         when c.next_available_at is not null then 'BACKOFF'
         when c.leased > 0 then 'AWAITING_ACK'
+        when c.due then 'NOT_PULLED'
         else 'IDLE'
-    end as reason
-from counted as c;
+    end as reason,
+    c.last_acked_at, c.failed, c.denied
+from counted as c
+cross join lateral (
+    select coalesce(c.last_claimed_at > clock_timestamp() - interval '60 seconds', false) as is_claiming,
+        coalesce(c.last_acked_at > clock_timestamp() - interval '60 seconds', false) as is_acknowledging) as r;
 
 comment on view orbit.subscription_status is '订阅运行状态';
 comment on column orbit.subscription_status.namespace is '命名空间名称';
@@ -88,3 +117,6 @@ comment on column orbit.subscription_status.unscanned_since is '最早未扫描�
 comment on column orbit.subscription_status.last_claimed_at is '最近一次领取时间，空表示没有';
 comment on column orbit.subscription_status.due is '领取时是否有可做的工作';
 comment on column orbit.subscription_status.reason is '停滞原因，空表示正在推进';
+comment on column orbit.subscription_status.last_acked_at is '最近一次确认时间，空表示没有';
+comment on column orbit.subscription_status.failed is '上次尝试失败的未确认投递数量';
+comment on column orbit.subscription_status.denied is '所属凭据无法连接的原因，空表示可以连接';

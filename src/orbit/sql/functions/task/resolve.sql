@@ -1,5 +1,5 @@
 -- Purpose: resolves a task and stores the reason, for a credential or an operator (null). A null revision skips that
---   check. A null result keeps the earlier one.
+--   check. A null result keeps the earlier one, except for a success, because that one describes a failure.
 -- Locks: queue, task, attempt, stream row last
 -- Errors: OB008, OB012 state, OB014 revision
 create or replace function orbit.task_resolve(
@@ -16,7 +16,8 @@ begin
     v_task := orbit.task_lock(p_queue_id, p_task_id, null);
     perform orbit.task_check_state(v_task, array['needs_review'], p_expected_revision);
     update orbit.tasks as t set reason = p_reason where t.task_id = p_task_id;
-    v_new := orbit.task_settle(p_task_id, p_outcome, false, coalesce(p_result_json, v_task.result_json),
+    v_new := orbit.task_settle(p_task_id, p_outcome, false,
+        coalesce(p_result_json, case when p_outcome <> 'succeeded' then v_task.result_json end),
         v_task.current_attempt_id);
     perform orbit.task_audit_result(p_credential_id, 'task.resolved', v_new.task, v_task.current_attempt_id,
         v_new.event_id, v_new.event_type, v_new.sequence);

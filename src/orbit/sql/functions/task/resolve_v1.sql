@@ -1,6 +1,6 @@
 -- Purpose: sets the authoritative result of a task that needs review (TX-05, TSK-14), as a new event with its own
 --   sequence and snapshot; earlier events remain (SRC-04). A given result, including JSON null, replaces the earlier
---   one; otherwise the earlier one is kept (TSK-18). A replay is answered before state and revision are checked.
+--   one; for an absent one see task_resolve (TSK-18). A replay is answered before state and revision are checked.
 -- Locks: idempotency identity, queue, task, stream row last
 -- Errors: OB001..OB004, OB008, OB026, 22P02 result, OB015, OB012 state, OB014 revision
 create or replace function orbit.task_resolve_v1(

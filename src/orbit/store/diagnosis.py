@@ -1,10 +1,11 @@
-"""Explains why a subscription or queue is not moving (OPS-06)."""
+"""Explains why a subscription or queue is not moving, for `orbit events status` and the console (OPS-06)."""
 
 from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from orbit.store.inspection import Queue, Subscription
+from orbit.store.inspection import Queue
+from orbit.store.status import SubscriptionRecord
 
 UNCLAIMED_SECONDS: Final = 60
 
@@ -19,13 +20,13 @@ class Diagnosis(NamedTuple):
 
     @property
     def needs_attention(self) -> bool:
-        """Whether the overview lists it."""
+        """Whether the overview and `status` list it."""
         return self.tone in ("warn", "bad")
 
 
 _REBIND: Final = "Give it a valid credential with `orbit subscriptions rebind`."
 _SUBSCRIPTIONS: Final[dict[str | None, Diagnosis]] = {
-    None: Diagnosis("moving", "good", "A consumer claimed deliveries in the last minute, and more remain."),
+    None: Diagnosis("moving", "good", "Deliveries were acknowledged in the last minute, and more remain."),
     "IDLE": Diagnosis("idle", "good", "Every result is acknowledged."),
     "AWAITING_ACK": Diagnosis("awaiting ack", "info", "Deliveries were sent and are not acknowledged yet."),
     "WINDOW_FULL": Diagnosis(
@@ -35,7 +36,7 @@ _SUBSCRIPTIONS: Final[dict[str | None, Diagnosis]] = {
         "If this lasts, look for a slow or failing handler.",
     ),
     "BACKOFF": Diagnosis(
-        "backing off", "warn", "Failed deliveries are waiting for a retry.", "Read the consumer's log."
+        "backing off", "warn", "Some deliveries failed and wait for a retry.", "Read the consumer's log."
     ),
     "NOT_PULLED": Diagnosis(
         "not pulled", "bad", "Results are ready, but no consumer claimed any in the last minute.", "Start the consumer."
@@ -61,18 +62,30 @@ _SUBSCRIPTIONS: Final[dict[str | None, Diagnosis]] = {
 }
 
 
-def of_subscription(one: Subscription) -> Diagnosis:
-    """The reason that `orbit events status` prints, or the underlying cause if there is one."""
-    if one.denied and one.reason not in ("DISABLED", "HISTORY_EXPIRED"):
-        return _SUBSCRIPTIONS[one.denied]
-    # Exhausted deliveries are never resent, even if the subscription is otherwise idle or moving.
-    if one.expired and one.reason not in ("DISABLED", "HISTORY_EXPIRED", "PAUSED", "NOT_PULLED"):
-        cause = f"{one.expired:,} {'delivery has' if one.expired == 1 else 'deliveries have'} no attempts left."
-        remedy = "Fix the consumer, then call `retry_delivery` with the owning credential."
-        if one.reason == "WINDOW_FULL":
-            return Diagnosis("window full", "bad", f"The window is full, and {cause}", remedy)
-        return Diagnosis("attempts exhausted", "bad", cause, remedy)
-    return _SUBSCRIPTIONS[one.reason]
+def of_subscription(one: SubscriptionRecord) -> Diagnosis:
+    """The explanation of a subscription's `reason`."""
+    match one.reason:
+        case "ACCESS_DENIED":
+            return _SUBSCRIPTIONS[one.denied]
+        case "EXHAUSTED" | "WINDOW_FULL" if one.expired:
+            cause = f"{_deliveries_have(one.expired)} no attempts left."
+            remedy = "Fix the consumer, then call `retry_delivery` with the owning credential."
+            if one.reason == "WINDOW_FULL":
+                return Diagnosis("window full", "bad", f"The window is full, and {cause}", remedy)
+            return Diagnosis("attempts exhausted", "bad", cause, remedy)
+        case "FAILING":
+            cause = f"{_deliveries_have(one.failed)} failed or timed out, and none was acknowledged in the last minute."
+            remedy = "Read the consumer's log: its handler raises, or takes longer than the lease of 30 seconds."
+            return Diagnosis("failing", "bad", cause, remedy)
+        case "NOT_PULLED" if one.overdue:
+            cause = f"{_deliveries_have(one.overdue)} an expired lease, and the consumer has been silent for a minute."
+            return Diagnosis("not pulled", "bad", cause, "Restart the consumer: it hangs or has crashed.")
+        case _:
+            return _SUBSCRIPTIONS[one.reason]
+
+
+def _deliveries_have(count: int) -> str:
+    return f"{count:,} {'delivery has' if count == 1 else 'deliveries have'}"
 
 
 def of_queue(one: Queue) -> Diagnosis:
