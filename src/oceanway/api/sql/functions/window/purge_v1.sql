@@ -1,5 +1,5 @@
--- Purpose: replaces the calls of a settled window by daily totals. p_digest is the SHA-256 of their archive file as
---   read back. All IDs stay in api.record, so a purged call is never billed again.
+-- Purpose: replaces the calls of a settled window by daily totals for each set of tags. p_digest is the SHA-256 of
+--   their archive file as read back. The IDs stay in api.record, so a purged call is not billed again.
 -- Locks: the calls in order, then the window.
 -- Errors: OW002 the window is not settled, or its calls differ from the archive.
 create or replace function api.window_purge_v1(p_window bigint, p_digest bytea)
@@ -21,16 +21,21 @@ begin
     end if;
     with gone as (
         delete from api.call as c where c.call_id = any (v_calls.call_ids)
-        returning c.account, c.price_book, (c.occurred_at at time zone 'UTC')::date as day, c.occurred_at, c.share
+        returning c.account, c.price_book, c.occurred_at, c.share, coalesce(c.tags, '{}') as tags,
+            -- Every time zone's month ends on a quarter hour within 14 hours of UTC's.
+            date_bin(case when date_trunc('month', c.occurred_at - interval '14 hours', 'UTC')
+                            = date_trunc('month', c.occurred_at + interval '14 hours', 'UTC')
+                then interval '24 hours' else interval '15 minutes' end, c.occurred_at, 'epoch') as day
     ), quantity as (
-        select s.price_book, s.day, jsonb_object_agg(s.unit, trim_scale(s.quantity)::text) as share
+        select s.price_book, s.day, s.tags, jsonb_object_agg(s.unit, trim_scale(s.quantity)::text) as share
         from (
-            select g.price_book, g.day, u.key as unit, sum(u.value::numeric) as quantity
-            from gone as g cross join jsonb_each_text(g.share) as u group by g.price_book, g.day, u.key) as s
-        group by s.price_book, s.day
+            select g.price_book, g.day, g.tags, u.key as unit, sum(u.value::numeric) as quantity
+            from gone as g cross join jsonb_each_text(g.share) as u group by g.price_book, g.day, g.tags, u.key) as s
+        group by s.price_book, s.day, s.tags
     )
-    insert into api.usage_total (window_id, account, price_book, first_at, last_at, calls, share)
-    select p_window, g.account, g.price_book, min(g.occurred_at), max(g.occurred_at), count(*), coalesce(q.share, '{}')
-    from gone as g left join quantity as q using (price_book, day)
-    group by g.account, g.price_book, g.day, q.share;
+    insert into api.usage_total (window_id, account, price_book, first_at, last_at, calls, share, tags)
+    select p_window, g.account, g.price_book, min(g.occurred_at), max(g.occurred_at), count(*),
+        coalesce(q.share, '{}'), g.tags
+    from gone as g left join quantity as q using (price_book, day, tags)
+    group by g.account, g.price_book, g.day, g.tags, q.share;
 end $$;
