@@ -76,7 +76,7 @@ generate: manifest orbit-docs docs ## Regenerate the schema manifests and refere
 UV := build/uv/bin/uv
 UV_COMPILE = $(UV) pip compile --quiet --universal --python-version 3.11 \
 	--no-emit-index-url --generate-hashes --no-header
-USER_EXTRAS := alembic all asyncpg django sqlalchemy testing
+USER_EXTRAS := alembic all asyncpg django kafka rabbitmq sqlalchemy testing
 PLATFORMS := {x86_64,aarch64}-{manylinux_2_28,apple-darwin}
 
 lock: $(UV) ## Regenerate the pinned, hashed requirement files (UPGRADE=--upgrade)

@@ -78,7 +78,11 @@ test-lowest: $(LOWEST)/.installed ##verify Run a selection of the tests with the
 test-install: venv ##verify Install from a wheel and a git URL, then run the first tutorial and `seapost demo` there
 	@.ci/install
 
-test-browser: venv ##verify Test the console in Chromium (Debian: apt-get install chromium)
+build/axe/.installed:
+	@npm install --silent --no-save --no-audit --no-fund --ignore-scripts --prefix build/axe axe-core@4.14.1
+	@touch $@
+
+test-browser: venv build/axe/.installed ##verify Test the console in Chromium (Debian: apt-get install chromium)
 	@$(TEST_ENV) $(BIN)/python -m pytest $(PYTEST_ARGS) tests/browser
 
 test-monitoring: venv ##verify Test the alert rules and the dashboard (Debian: apt-get install prometheus)
