@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
 from decimal import Decimal, Inexact
 from functools import cache, partial
 
 from psycopg.types.json import Jsonb
 
-from oceanway.api.store import Session
+from oceanway.api.store import Row, Session
 from oceanway.billing import admission as billing
-from oceanway.client.models import NewPriceBook, PriceBook, Priced
-from oceanway.contracts import money
+from oceanway.client.models import NewPriceBook, PriceBook, Priced, UsageRecord
+from oceanway.client.models.prices import in_effect
+from oceanway.contracts import money, tiers
 from oceanway.contracts.errors import InvalidValue, NotFound
 from oceanway.contracts.usage import SYNONYMS
 
@@ -18,12 +20,15 @@ from oceanway.contracts.usage import SYNONYMS
 def publish_prices(session: Session, new: NewPriceBook) -> PriceBook:
     """Publish a version of a price book, or confirm an identical one."""
     name = session.stored(new.name)
+    tiers.check_names(new.prices)
     prices = {unit: _unit_price(unit, price, new.per) for unit, price in sorted(new.prices.items())}
     texts = Jsonb({unit: money.text(price) for unit, price in prices.items()})
-    session.call("price_book_publish_v1", session.tenant, name, new.version, new.currency, texts)
+    (row,) = session.call(
+        "price_book_publish_v2", session.tenant, name, new.version, new.currency, texts, new.effective_at
+    )
     for unit, price in prices.items():
         billing.enter_price(session.connection, billing.PriceKey(name, new.version, unit, new.currency), price)
-    return PriceBook(name=new.name, version=new.version, currency=new.currency, prices=prices)
+    return _shown(session, row)
 
 
 def _unit_price(unit: str, price: Decimal, per: int) -> Decimal:
@@ -39,17 +44,34 @@ def _unit_price(unit: str, price: Decimal, per: int) -> Decimal:
         ) from None
 
 
-def read_price_book(session: Session, name: str, version: str | None) -> PriceBook:
-    """A version of a price book, by default the last one published."""
-    for row in session.call("price_book_read_v1", session.stored(name), version):
-        return PriceBook(**session.shown(row, "name"))
-    raise NotFound(f"price_book: {name} {'does not exist' if version is None else f'has no version {version}'}")
+def read_price_book(session: Session, name: str, version: str | None, at: datetime | None = None) -> PriceBook:
+    """A version of a price book, by default the one in effect at `at`, or now."""
+    return _choose(name, list_price_books(session, 0, None, name), version, at)
 
 
-def list_price_books(session: Session, offset: int, limit: int) -> list[PriceBook]:
-    """A page of price book versions, oldest first."""
-    rows = session.call("price_book_list_v1", session.tenant, offset, limit)
-    return [PriceBook(**session.shown(row, "name")) for row in rows]
+def _choose(name: str, versions: list[PriceBook], version: str | None, at: datetime | None) -> PriceBook:
+    if version is not None:
+        for book in versions:
+            if book.version == version:
+                return book
+        raise NotFound(f"price_book: {name} has no version {version}")
+    if not versions:
+        raise NotFound(f"price_book: {name} does not exist")
+    if book := in_effect(versions, at or datetime.now(UTC)):
+        return book
+    start = min(book.effective_at for book in versions if book.effective_at).isoformat()
+    raise NotFound(f"price_book: {name} has no prices before {start}; publish earlier ones, or name a version")
+
+
+def list_price_books(session: Session, offset: int, limit: int | None, name: str | None = None) -> list[PriceBook]:
+    """A page of the versions of all price books or of one, in order of publication."""
+    rows = session.call("price_book_list_v2", session.tenant, name and session.stored(name), offset, limit)
+    return [_shown(session, row) for row in rows]
+
+
+def _shown(session: Session, row: Row) -> PriceBook:
+    effective_at = row["effective_at"] and row["effective_at"].astimezone(UTC)
+    return PriceBook(**session.shown(row, "name") | {"effective_at": effective_at})
 
 
 class PriceBooks:
@@ -58,14 +80,19 @@ class PriceBooks:
     def __init__(self, session: Session) -> None:
         self._session = session
         self._account = cache(partial(billing.read_account, session.connection))
-        self._book = cache(partial(read_price_book, session))
+        self._versions = cache(partial(list_price_books, session, 0, None))
+
+    def versions(self, name: str) -> list[PriceBook]:
+        """Every version of a price book, in order of publication."""
+        return self._versions(name)
 
     def find(self, priced: Priced) -> PriceBook:
-        """The price book, after checking that the account exists and has its currency."""
+        """The version that prices the usage, after checking that the account exists and has its currency."""
         account = self._account(self._session.stored(priced.account))
         if account is None:
             raise NotFound(f"account: {priced.account} does not exist")
-        book = self._book(priced.price_book, priced.price_book_version)
+        at = priced.occurred_at if isinstance(priced, UsageRecord) else None
+        book = _choose(priced.price_book, self.versions(priced.price_book), priced.price_book_version, at)
         if book.currency != account.currency:
             raise InvalidValue("price_book", f"is in {book.currency}, but the account is in {account.currency}")
         return book

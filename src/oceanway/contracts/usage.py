@@ -5,14 +5,15 @@ Every count in the object is billed, is part of another count, or is refused by 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection, Mapping
 from decimal import Decimal
 from typing import Any, Final
 
-from oceanway.contracts import money
+from oceanway.contracts import money, tiers
 from oceanway.contracts.errors import InvalidValue
-from oceanway.contracts.providers import bedrock, chat, cohere, gemini, top_level
-from oceanway.contracts.providers.counts import TOKEN_UNITS, Counts, Quantities, in_units, priced_unit
+from oceanway.contracts.providers import bedrock, chat, cohere, gemini, service_tier, top_level
+from oceanway.contracts.providers.counts import TOKEN_UNITS, Counts, Quantities, in_units, priced_unit, prompt_length
 from oceanway.contracts.providers.fields import Fields, snake_case
 from oceanway.contracts.providers.top_level import DETAILS, SYNONYMS, require_input
 
@@ -27,6 +28,7 @@ __all__ = [
     "parse",
     "priced",
     "require_input",
+    "require_tier",
 ]
 
 COST_MAX: Final = 10**15
@@ -37,17 +39,16 @@ _READERS: Final[tuple[tuple[frozenset[str], Callable[[Fields], Counts]], ...]] =
     (cohere.MARKERS, cohere.read),
     (chat.MARKERS | top_level.PROVIDER_FIELDS, chat.read),
 )
+_PROMPT_UNIT: Final = re.compile(r"(input|cached|cache_write|ephemeral|tool_use)_(.+_)?tokens")
 
 
 def parse(usage: Mapping[str, Any], units: Collection[str]) -> Quantities:
-    """The quantities in `usage`. A top-level field that is one of `units` is always billed as that unit."""
-    own_names = {name for name in usage if name in units and name not in TOKEN_UNITS}
-    names = usage.keys() - (own_names - top_level.PROVIDER_FIELDS)
-    reader = next((reader for markers, reader in _READERS if not markers.isdisjoint(names)), None)
-    if usage.get("type") == "duration":  # OpenAI's transcriptions
-        reader = chat.read
+    """The quantities of one request, in its tier. A top-level field that is one of `units` is billed as that unit."""
+    own_names = _own_names(usage, units)
+    reader = _reader(usage, own_names)
     if reader is None:
-        return top_level.read(usage, units)
+        found = top_level.read(usage, units)
+        return tiers.apply(found, units, "", [_prompt_units(found)]) if tiers.tiered_units(units) else found
     require_input(usage)
     own = {name: money.parse_quantity(usage[name], f"usage.{name}") for name in own_names if usage[name] is not None}
     fields = Fields(usage, "usage")
@@ -57,9 +58,46 @@ def parse(usage: Mapping[str, Any], units: Collection[str]) -> Quantities:
         for count in fields.unread():
             counts.add_unknown(count)
         found = in_units(counts, units, own)
+        prompts = counts.prompts or [prompt_length(counts.tokens) + _prompt_units(own)]
     if not found:
         raise InvalidValue("usage", f"has no quantity; expected {', '.join(sorted(units))}")
-    return found
+    return tiers.apply(found, units, service_tier.read(usage), prompts)
+
+
+def _own_names(usage: Mapping[str, Any], units: Collection[str]) -> set[str]:
+    return {name for name in usage if name in units and name not in TOKEN_UNITS}
+
+
+def _reader(usage: Mapping[str, Any], own_names: set[str]) -> Callable[[Fields], Counts] | None:
+    """The reader of a provider's object, or None for quantities by unit."""
+    if usage.get("type") == "duration":  # OpenAI's transcriptions
+        return chat.read
+    names = usage.keys() - (own_names - top_level.PROVIDER_FIELDS)
+    return next((reader for markers, reader in _READERS if not markers.isdisjoint(names)), None)
+
+
+def _prompt_units(quantities: Quantities) -> Decimal:
+    return money.total(quantity for unit, quantity in quantities.items() if _PROMPT_UNIT.fullmatch(unit))
+
+
+def require_tier(usage: Mapping[str, Any], units: Collection[str], earlier: Callable[[], Quantities | None]) -> None:
+    """Reject a correction that does not say its tier, unless it stays in the tier of the `earlier` usage.
+
+    Bare quantities cannot show that a call was in a service tier, or that they are the sum of many short requests.
+    """
+    tiered = tiers.tiered_units(units)
+    if not tiered or not tiered.keys().isdisjoint(usage) or service_tier.is_named(usage):
+        return
+    before = tiers.used(earlier() or (), units)
+    after = tiers.used(canonical(parse(usage, units)), units)
+    if not before or not after:
+        return
+    is_moved = {one.service for one in before} != {one.service for one in after}
+    is_mixed = len({one.unit for one in before}) < len(before)
+    is_resized = max(one.above for one in before) != max(one.above for one in after)
+    if is_moved or is_mixed or (is_resized and _reader(usage, _own_names(usage, units)) is None):
+        rule = f"would move the run to another tier; add service_tier, or name a tiered unit such as {min(tiered)}"
+        raise InvalidValue("usage", rule)
 
 
 def identity(usage: Mapping[str, Any], units: Collection[str]) -> dict[str, str]:

@@ -133,7 +133,7 @@ BILLED = {
     ),
     "LangChain's service tier": (
         {IN: 100, OUT: 20, "input_token_details": {"flex_cache_read": 60, "flex": 40}},
-        {IN: 40, READ: 60, OUT: 20},
+        {f"{IN}__flex": 40, f"{READ}__flex": 60, f"{OUT}__flex": 20},
     ),
     "LiteLLM's search results": (
         CHAT | {"total_tokens": 150, "prompt_tokens_details": {"tool_use_tokens": 30}},

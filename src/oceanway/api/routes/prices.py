@@ -10,6 +10,7 @@ from oceanway.api import prices
 from oceanway.api.requests import Manager, Reader
 from oceanway.api.routes.base import Limit, Offset, new_router
 from oceanway.client import models
+from oceanway.client.models.fields import Id, Instant, Name
 
 router: Final = new_router()
 
@@ -21,6 +22,12 @@ def publish_prices(caller: Manager, body: models.NewPriceBook) -> Response:
 
 
 @router.get("/price-books", response_model=list[models.PriceBook])
-def list_price_books(caller: Reader, offset: Offset = 0, limit: Limit = 100) -> Response:
-    """List price book versions, oldest first. Scope: `read`."""
-    return caller.respond(lambda session: prices.list_price_books(session, offset, limit))
+def list_price_books(caller: Reader, offset: Offset = 0, limit: Limit = 100, name: Name | None = None) -> Response:
+    """List the versions of all price books or of one, in order of publication. Scope: `read`."""
+    return caller.respond(lambda session: prices.list_price_books(session, offset, limit, name))
+
+
+@router.get("/price-books/find", response_model=models.PriceBook)
+def read_price_book(caller: Reader, name: Name, version: Id | None = None, at: Instant | None = None) -> Response:
+    """Read a version of a price book, by default the one in effect at `at`, or now. Scope: `read`."""
+    return caller.respond(lambda session: prices.read_price_book(session, name, version, at))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from datetime import UTC, datetime
 from typing import Final
 
 from pydantic import Field
@@ -9,6 +11,7 @@ from pydantic import Field
 from oceanway.client.models.fields import (
     Currency,
     Id,
+    Instant,
     Name,
     Number,
     Price,
@@ -17,7 +20,7 @@ from oceanway.client.models.fields import (
     Unit,
 )
 
-UNITS_MAX: Final = 16
+UNITS_MAX: Final = 64
 
 
 class NewPriceBook(RequestBody):
@@ -28,6 +31,10 @@ class NewPriceBook(RequestBody):
     currency: Currency = "USD"
     per: int = Field(default=1, ge=1, le=10**12, strict=True, description="Number of units that each price is for.")
     prices: dict[Unit, Price] = Field(min_length=1, max_length=UNITS_MAX)
+    effective_at: Instant | None = Field(
+        default=None,
+        description="When the prices start to apply. Default: always, or from now if the book has a dated version.",
+    )
 
 
 class PriceBook(ResponseBody):
@@ -37,3 +44,13 @@ class PriceBook(ResponseBody):
     version: str
     currency: str
     prices: dict[str, Number]
+    effective_at: datetime | None = None
+
+
+def in_effect(versions: Sequence[PriceBook], at: datetime) -> PriceBook | None:
+    """The version that prices usage at a time, of a book's versions in order of publication.
+
+    The SQL function `api.price_book_find` makes the same choice.
+    """
+    started = [book for book in reversed(versions) if book.effective_at is None or book.effective_at <= at]
+    return max(started, key=lambda book: book.effective_at or datetime.min.replace(tzinfo=UTC), default=None)

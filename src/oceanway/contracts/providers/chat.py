@@ -22,6 +22,7 @@ from oceanway.contracts.providers.counts import (
     TOKEN_UNITS,
     Counts,
     OtherModel,
+    prompt_length,
 )
 from oceanway.contracts.providers.fields import ABSENT, Count, Fields, agreed, count_in, objects_in
 from oceanway.contracts.providers.top_level import DETAILS
@@ -175,6 +176,7 @@ def _read_iterations(counts: Counts, iterations: Sequence[Fields], path: str) ->
         elif kind in {"message", "compaction"}:
             billed.parts += one.parts
             counts.extras += one.extras
+            counts.prompts.append(prompt_length(one.tokens))
         else:
             rule = "must be message, compaction or advisor_message; report each model's quantities to its price book"
             raise InvalidValue(f"{iteration.path}.type", rule)

@@ -62,6 +62,7 @@ class Counts:
         tokens: the quantities of `TOKEN_UNITS`, which never overlap.
         total: the provider's own total.
         unitemized: by how much `total` exceeds `tokens`.
+        prompts: the length of each prompt, if the call had several.
     """
 
     tokens: Quantities = field(default_factory=Quantities)
@@ -70,6 +71,7 @@ class Counts:
     total: Count = ABSENT
     unitemized: Decimal = _ZERO
     other_models: list[OtherModel] = field(default_factory=list[OtherModel])
+    prompts: list[Decimal] = field(default_factory=list[Decimal])
 
     def add(self, unit: str, count: Count) -> None:
         """Add to a token unit, unless the count is absent."""
@@ -158,7 +160,7 @@ def in_units(counts: Counts, units: Collection[str], own: Mapping[str, Decimal])
 
 def _move_parts(found: Quantities, parts: Iterable[Part], units: Collection[str]) -> None:
     limits = dict(found)
-    limits[INPUT] = sum((found.get(unit, _ZERO) for unit in (INPUT, CACHED, CACHE_WRITE)), _ZERO)
+    limits[INPUT] = prompt_length(found)
     for whole, names, count in parts:
         unit = _first_priced(names, units)
         if count.value > (found if unit else limits).get(whole, _ZERO):
@@ -183,6 +185,11 @@ def _add_other_model(found: Quantities, other: Counts, prefix: str, path: str, u
             _add(found, prefix + unit, quantity)
         elif quantity:
             raise _no_price(path, prefix + unit)
+
+
+def prompt_length(tokens: Quantities) -> Decimal:
+    """The input tokens, with those read from and written to the cache."""
+    return sum((tokens.get(unit, _ZERO) for unit in (INPUT, CACHED, CACHE_WRITE)), _ZERO)
 
 
 def priced_unit(unit: str, units: Collection[str]) -> str:

@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple, cast
 from pydantic import BaseModel
 
 from oceanway.contracts.errors import InvalidValue
+from oceanway.contracts.providers import service_tier
 
 _ENVELOPES: Final = ("message", "response", "interaction", "metadata", "delta", "x_groq")
 """The members of a stream event that can hold the usage."""
@@ -32,12 +33,22 @@ def usage_of(reported: object) -> object:
     """
     if not isinstance(reported, list | tuple):
         found = _find(reported)
-        return reported if found is None else _merge([found], [reported])
+        return reported if found is None else _with_tier(_merge([found], [reported]), [reported])
     events = cast("Sequence[object]", reported)
     usages = [found for event in events if (found := _find(event))]
     if not usages:
         raise InvalidValue("usage", "is in none of the stream's events; with OpenAI, set stream_options.include_usage")
-    return _merge(usages, events)
+    return _with_tier(_merge(usages, events), events)
+
+
+def _with_tier(usage: dict[str, Any], events: Sequence[object]) -> dict[str, Any]:
+    """OpenAI and Bedrock name the service tier beside the usage. The last event knows which one was granted."""
+    for event in reversed(events):
+        for holder in (event, *(_member(event, name) for name in (*_ENVELOPES, "response_metadata"))):
+            if named := _member(holder, "service_tier", "serviceTier"):
+                tier = service_tier.label(_member(named, "type") or named, "service_tier")
+                return usage | {"service_tier": tier} if tier else usage
+    return usage
 
 
 def _find(event: object) -> _Found | None:

@@ -1,0 +1,200 @@
+"""`oceanway prices`, a client of the API."""
+# ruff: noqa: PLC0415
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from datetime import UTC, date, datetime, time
+from decimal import Decimal
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Final
+
+import typer
+
+from oceanway.cli.exit_codes import ExitCode
+from oceanway.cli.options import JsonOption
+from oceanway.contracts import money
+from oceanway.contracts.tiers import Tiered
+from seapost.runtime.cli import Fields, Output, Table
+
+if TYPE_CHECKING:
+    from oceanway.imports.prices import Gap, Plan
+
+FILE_BYTES_MAX: Final = 100_000_000
+
+prices_app = typer.Typer(
+    help="Import and show price books. Finds the API as `oceanway import` does.", no_args_is_help=True
+)
+
+
+def _instant(text: str) -> datetime:
+    try:
+        is_day = len(text) <= len("2026-01-31")
+        found = datetime.combine(date.fromisoformat(text), time(), UTC) if is_day else datetime.fromisoformat(text)
+    except ValueError:
+        found = None
+    if found is None or found.tzinfo is None or not re.match("19[7-9]|2", text):
+        raise typer.BadParameter("must be a day such as 2026-03-01, or a time such as 2026-03-01T09:00+01:00")
+    return found.astimezone(UTC)
+
+
+def _percent(text: str) -> Decimal:
+    if not re.fullmatch(r"(\+?[0-9]{1,6}|-[0-9]{1,2})(\.[0-9]{1,9})?%?", text):
+        raise typer.BadParameter("must be a percentage above -100, such as 20 or 7.5")
+    return Decimal(text.removesuffix("%"))
+
+
+@prices_app.command("import")
+def import_prices(
+    file: Annotated[
+        Path, typer.Argument(metavar="FILE", exists=True, dir_okay=False, help="LiteLLM's price file (JSON).")
+    ],
+    model: Annotated[
+        list[str] | None, typer.Option(metavar="PATTERN", help="Only these models, such as `gpt-5*`. Repeatable.")
+    ] = None,
+    markup: Annotated[
+        Decimal | None, typer.Option(parser=_percent, metavar="PERCENT", help="Add this to every price.")
+    ] = None,
+    effective: Annotated[
+        datetime | None,
+        typer.Option(parser=_instant, metavar="TIME", help="Day (UTC) or time from which they apply. Default: now."),
+    ] = None,
+    ignore_field: Annotated[
+        list[str] | None,
+        typer.Option(metavar="PATTERN", help="Import models although this field cannot be represented. Repeatable."),
+    ] = None,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Show the changes and publish nothing.")] = False,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Publish a version for each model whose prices differ from the file's. Exits with 7 if a model is skipped."""
+    from oceanway.client import Client
+    from oceanway.imports import prices
+
+    with file.open("rb") as stream:
+        content = stream.read(FILE_BYTES_MAX + 1)
+    if len(content) > FILE_BYTES_MAX:
+        raise typer.BadParameter(f"must have at most {FILE_BYTES_MAX:,} bytes", param_hint="FILE")
+    output = Output(as_json=as_json)
+    with Client() as client:
+        published = client.price_books()
+        effective = effective or datetime.now(UTC)
+        plan = prices.plan(
+            content,
+            published,
+            effective_at=effective,
+            markup_percent=markup or Decimal(0),
+            models=model or (),
+            ignore_fields=ignore_field or (),
+        )
+        if not dry_run:
+            with output.progress("publishing", len(plan.changes)) as advance:
+                for change in plan.changes:
+                    prices.publish(client, change)
+                    advance()
+    _report(output, plan, effective, dry_run=dry_run)
+    if any(gap.field for gap in plan.skipped):
+        output.note("To import a skipped model without a field, pass --ignore-field FIELD.")
+    return ExitCode.CHECK_FAILED if plan.skipped else ExitCode.DONE
+
+
+def _report(output: Output, plan: Plan, effective: datetime, *, dry_run: bool) -> None:
+    changes = [
+        (new.name, new.version, unit, before.get(unit), new.prices.get(unit))
+        for new, before in plan.changes
+        for unit in sorted({*before, *new.prices})
+        if before.get(unit) != new.prices.get(unit)
+    ]
+    names = ("price_book", "version", "unit", "before", "after")
+    document = {
+        "dry_run": dry_run,
+        "effective_at": effective,
+        "changes": [dict(zip(names, (*row[:3], _text(row[3]), _text(row[4])), strict=True)) for row in changes],
+        "unchanged": plan.unchanged,
+        "skipped": [gap._asdict() for gap in plan.skipped],
+        "ignored": [gap._asdict() for gap in plan.ignored],
+        "rounded": plan.rounded,
+    }
+    rows = [(*row[:3], _quoted(row[2], row[3]), _quoted(row[2], row[4]), _per(row[2])) for row in changes]
+    tables = [
+        Table(("price book", "version", "unit", "before", "after", "per"), rows),
+        _gap_table("skipped model", plan.skipped),
+        _gap_table("imported without the field", plan.ignored),
+        Table((f"rounded to {money.PRICE_PLACES_MAX} decimal places",), [[name] for name in plan.rounded]),
+    ]
+    totals = {
+        "to publish" if dry_run else "published": len(plan.changes),
+        "unchanged": len(plan.unchanged),
+        "skipped": len({gap.model for gap in plan.skipped}),
+        "effective": effective,
+    }
+    output.emit(document, *(table for table in tables if table.rows), Fields(totals))
+
+
+def _gap_table(heading: str, gaps: Sequence[Gap]) -> Table:
+    return Table((heading, "field", "reason"), [(gap.model, gap.field or None, gap.reason) for gap in gaps])
+
+
+def _text(price: Decimal | None) -> str | None:
+    return None if price is None else money.text(price)
+
+
+def _per(unit: str) -> int:
+    return 1_000_000 if Tiered.of(unit).is_tokens else 1
+
+
+def _quoted(unit: str, price: Decimal | None) -> str | None:
+    """The price as providers quote it: tokens by the million."""
+    with money.exact():
+        return _text(price and price * _per(unit))
+
+
+@prices_app.command("list")
+def list_prices(
+    name: Annotated[str | None, typer.Argument(metavar="[NAME]", help="Only this price book.")] = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """List price book versions, and mark those in effect now."""
+    from itertools import groupby
+
+    from oceanway.client import Client, NotFound
+    from oceanway.client.models.prices import in_effect
+
+    with Client() as client:
+        books = sorted(client.price_books(name), key=lambda book: book.name)
+    if name is not None and not books:
+        raise NotFound(f"price_book: {name} does not exist")
+    rows: list[tuple[object, ...]] = []
+    for _, group in groupby(books, key=lambda book: book.name):
+        versions = list(group)
+        current = in_effect(versions, datetime.now(UTC))
+        rows += [(b.name, b.version, b.effective_at, b is current, b.currency, len(b.prices)) for b in versions]
+    Output(as_json=as_json).emit(
+        {"price_books": [book.model_dump(mode="json") for book in books]},
+        Table(("price book", "version", "effective", "current", "currency", "units"), rows),
+    )
+    return ExitCode.DONE
+
+
+@prices_app.command("show")
+def show(
+    name: Annotated[str, typer.Argument(metavar="NAME", help="Price book.")],
+    version: Annotated[str | None, typer.Option(help="Default: the version in effect.")] = None,
+    at: Annotated[
+        datetime | None, typer.Option(parser=_instant, metavar="TIME", help="Day (UTC) or time. Default: now.")
+    ] = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Show the prices of one version."""
+    from oceanway.client import Client
+
+    if version is not None and at is not None:
+        raise typer.BadParameter("cannot be combined with --version", param_hint="--at")
+    with Client() as client:
+        book = client.price_book(name, version=version, at=at)
+    Output(as_json=as_json).emit(
+        book.model_dump(mode="json"),
+        Fields({"version": book.version, "effective": book.effective_at, "currency": book.currency}),
+        Table(("unit", "price", "per"), [(u, _quoted(u, p), _per(u)) for u, p in sorted(book.prices.items())]),
+    )
+    return ExitCode.DONE

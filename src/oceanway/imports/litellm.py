@@ -1,0 +1,181 @@
+"""Reads LiteLLM's `model_prices_and_context_window.json` as the units and prices of price books."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from decimal import Decimal
+from typing import Any, Final, cast
+
+from oceanway.contracts.errors import InvalidValue
+from oceanway.contracts.providers.counts import CACHE_WRITE, CACHED, INPUT, OUTPUT, REASONING, SEARCHES
+from oceanway.contracts.tiers import Tiered
+
+_MEDIA: Final = ("audio", "image", "video")
+_UNITS: Final = {
+    "input_cost_per_token": INPUT,
+    "output_cost_per_token": OUTPUT,
+    "cache_read_input_token_cost": CACHED,
+    "input_cost_per_token_cache_hit": CACHED,
+    "cache_creation_input_token_cost": CACHE_WRITE,
+    "cache_creation_input_token_cost_above_1hr": "cache_write_1h_tokens",
+    "cache_creation_input_token_cost_above_12hr": "cache_write_12h_tokens",
+    "output_cost_per_reasoning_token": REASONING,
+    "citation_cost_per_token": "citation_tokens",
+    "search_context_cost_per_query": SEARCHES,
+    "google_maps_grounding_cost_per_query": "google_maps_requests",
+    **{f"{side}_cost_per_{one}_token": f"{side}_{one}_tokens" for side in ("input", "output") for one in _MEDIA},
+    **{f"cache_read_input_{one}_token_cost": f"cached_{one}_tokens" for one in _MEDIA},
+}
+_UNITS_WITHOUT_TOKENS: Final = {
+    "input_cost_per_second": "seconds",
+    "output_cost_per_second": "seconds",
+    "input_cost_per_character": "characters",
+    "input_cost_per_query": "search_units",
+    "output_cost_per_image": "images",
+    "output_cost_per_video": "videos",
+    "ocr_cost_per_page": "pages",
+}
+"""A usage object with tokens does not count these, so beside a price for tokens they would go unbilled."""
+_WHOLES: Final = {REASONING: OUTPUT} | {f"{w.split('_')[0]}_{m}_tokens": w for w in (INPUT, OUTPUT) for m in _MEDIA}
+_FIELD: Final = re.compile(
+    r"(?P<base>.*?)(_above_(?P<above>[1-9][0-9]{0,5})k_tokens)?(_(?P<service>batches|flex|priority|ultrafast|balanced))?",
+    re.DOTALL,
+)
+_ABOUT_MONEY: Final = re.compile(r"^(?!supports_).*(cost|pric|multiplier|uplift|discount|free|billing)", re.IGNORECASE)
+_REPEATED: Final = object()
+
+
+@dataclass(slots=True)
+class Model:
+    """The prices of one entry, in USD for a single unit.
+
+    Attributes:
+        gaps: why a field is not in `prices`, by its name.
+    """
+
+    prices: dict[Tiered, Decimal] = field(default_factory=dict[Tiered, Decimal])
+    gaps: dict[str, str] = field(default_factory=dict[str, str])
+
+
+def read(content: bytes) -> dict[str, Model]:
+    """Every model in the file. An alias has the prices of its target."""
+    try:
+        entries = json.loads(content, parse_float=Decimal, parse_int=Decimal, object_pairs_hook=_object)
+    except (ValueError, ArithmeticError, RecursionError) as error:
+        raise InvalidValue("file", f"must be LiteLLM's price file, in JSON ({error})") from None
+    models = _members(entries)
+    if not any("litellm_provider" in _members(one) or _UNITS.keys() & _members(one) for one in models.values()):
+        raise InvalidValue("file", "must be LiteLLM's price file: a JSON object with an entry for each model")
+    return {name: _model(entry, models) for name, entry in models.items() if name != "sample_spec"}
+
+
+def _object(pairs: list[tuple[str, object]]) -> dict[str, object]:
+    found: dict[str, object] = {}
+    for name, value in pairs:
+        if found.setdefault(name, value) != value:
+            found[name] = _REPEATED
+    return found
+
+
+def _members(value: object) -> dict[str, Any]:
+    return cast("dict[str, Any]", value) if isinstance(value, dict) else {}
+
+
+def _model(entry: object, models: Mapping[str, object]) -> Model:
+    if entry is _REPEATED:
+        return Model(gaps={"(entry)": "appears twice with different content"})
+    fields = _members(entry)
+    fields = _members(models.get(str(fields.get("alias_of")))) | fields
+    fields = {name: value for name, value in fields.items() if value is not None}
+    model, sources = Model(), dict[Tiered, str]()
+    if fields.get("web_search_billing_unit") == "per_query":
+        del fields["web_search_billing_unit"]
+    extras = _members(fields.pop("provider_specific_entry", None))
+    found = list(_price_fields(fields, model))
+    has_tokens = any(_UNITS.get(key.unit, "").endswith("_tokens") and price for _, key, price in found)
+    others = [*model.gaps, *(name for name, key, price in found if price and key.unit not in _UNITS)]
+    if not has_tokens and any("cost" in name or "pricing" in name for name in others):
+        found = [one for one in found if one[2]]  # zeros are placeholders here, and would make paid usage free
+    units = _UNITS if has_tokens else _UNITS | _UNITS_WITHOUT_TOKENS
+    for name, key, price in found:
+        if key.unit not in units:
+            model.gaps[name] = "is not counted beside tokens" if key.unit in _UNITS_WITHOUT_TOKENS else "has no unit"
+            continue
+        is_inclusive = key.above and fields.get("litellm_provider") == "xai"  # its threshold is the first long prompt
+        unit = Tiered(units[key.unit], key.service, key.above - 1 if is_inclusive else key.above)
+        if model.prices.setdefault(unit, price) != price:
+            model.gaps[name] = f"contradicts {sources[unit]}"
+        sources.setdefault(unit, name)
+    for unit in [unit for unit in model.prices if Tiered(unit.unit) not in model.prices]:
+        model.gaps[sources[unit]] = "has no standard price beside it"
+        del model.prices[unit]
+    _drop_repeated_parts(model.prices)
+    _add_surcharges(model, extras)
+    return model
+
+
+def _price_fields(fields: Mapping[str, Any], model: Model) -> Iterator[tuple[str, Tiered, Decimal]]:
+    """Each price with its field's name, and that name split into base and tier. Adds the others to the gaps."""
+    for name, value in fields.items():
+        match = _FIELD.fullmatch(name)
+        if match is None or not _ABOUT_MONEY.search(name):
+            continue
+        service = (match["service"] or "").replace("batches", "batch")
+        key = Tiered(match["base"], service, int(match["above"] or 0) * 1000)
+        sizes = list(_members(value).values()) if _UNITS.get(key.unit) == SEARCHES else []
+        if name == "tiered_pricing" and (ranges := _ranges(value)):
+            for start, prices in ranges:
+                for inner, one, price in _price_fields(prices, model):
+                    yield f"{name}.{inner}", one._replace(above=one.above or start), price
+        elif sizes.count(sizes[0] if sizes else None) < len(sizes):
+            model.gaps[name] = "depends on the search context size"
+        elif (price := _number(sizes[0] if sizes else value)) is not None:
+            yield name, key, price
+        else:
+            model.gaps[name] = "is not a single price of at least 0"
+
+
+def _ranges(value: object) -> list[tuple[int, dict[str, Any]]]:
+    """The first token count and the prices of each range, if they start at 0, adjoin and price the same units."""
+    found: list[tuple[int, dict[str, Any]]] = []
+    end = Decimal(0)
+    for tier in map(_members, cast("list[object]", value) if isinstance(value, list) else []):
+        match tier.get("range"):
+            case [Decimal() as start, Decimal() as stop] if start == end < stop < 10**12 and stop % 1 == 0:
+                found.append((int(start), tier))
+                end = stop
+            case _:
+                return []
+    return found if all(tier.keys() == found[0][1].keys() for _, tier in found) else []
+
+
+def _number(value: object) -> Decimal | None:
+    if isinstance(value, str) and re.fullmatch(r"[0-9]+(\.[0-9]+)?([eE][+-]?[0-9]{1,2})?", value):
+        value = Decimal(value)
+    is_price = isinstance(value, Decimal) and 0 <= value < 10**9 and abs(value.adjusted()) < 100  # noqa: PLR2004
+    return cast("Decimal", value) if is_price else None
+
+
+def _drop_repeated_parts(prices: dict[Tiered, Decimal]) -> None:
+    """A part with just the standard price of its whole needs no unit. Without one, it follows the whole's tiers."""
+    for part, whole in _WHOLES.items():
+        own = [price for unit, price in prices.items() if unit.unit == part]
+        if own == [prices.get(Tiered(whole))]:
+            del prices[Tiered(part)]
+
+
+def _add_surcharges(model: Model, extras: Mapping[str, Any]) -> None:
+    """Anthropic multiplies the prices of tokens for fast mode and for inference in the US."""
+    for name in ("fast", "us"):
+        if (factor := _number(extras.get(name))) is not None:
+            for unit, price in list(model.prices.items()):
+                if unit.is_tokens and (name == "us" or not unit.service):
+                    model.prices[unit._replace(service=f"{unit.service}_{name}".lstrip("_"))] = price * factor
+        elif name in extras:
+            model.gaps[f"provider_specific_entry.{name}"] = "is not a multiplier"
+    for name, value in extras.items():
+        if any(_ABOUT_MONEY.search(one) for one in (name, *_members(value))):
+            model.gaps[f"provider_specific_entry.{name}"] = "has no unit"

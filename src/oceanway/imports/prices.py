@@ -1,0 +1,130 @@
+"""Compares a price file with the published price books, and publishes the differences."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from decimal import Context, Decimal, localcontext
+from fnmatch import fnmatchcase
+from typing import Final, NamedTuple
+
+from pydantic import ValidationError
+
+from oceanway.client import Client
+from oceanway.client.models.prices import NewPriceBook, PriceBook, in_effect
+from oceanway.contracts import money
+from oceanway.contracts.errors import InvalidValue
+from oceanway.imports import litellm
+
+CURRENCY: Final = "USD"
+_SMALLEST: Final = Decimal(1).scaleb(-money.PRICE_PLACES_MAX)
+
+
+class Change(NamedTuple):
+    """A version to publish, and the prices that it replaces."""
+
+    new: NewPriceBook
+    before: Mapping[str, Decimal]
+
+
+class Gap(NamedTuple):
+    """A field that a price book cannot represent. `field` is empty if the reason is about the whole model."""
+
+    model: str
+    field: str
+    reason: str
+
+
+@dataclass(slots=True)
+class Plan:
+    """What an import does with each selected model.
+
+    Attributes:
+        skipped: why models are not imported.
+        ignored: the fields that are left out on request.
+        rounded: the models with a price that had more decimal places than a price book stores.
+    """
+
+    changes: list[Change] = field(default_factory=list[Change])
+    unchanged: list[str] = field(default_factory=list[str])
+    skipped: list[Gap] = field(default_factory=list[Gap])
+    ignored: list[Gap] = field(default_factory=list[Gap])
+    rounded: list[str] = field(default_factory=list[str])
+
+
+def plan(
+    content: bytes,
+    published: Iterable[PriceBook],
+    *,
+    effective_at: datetime,
+    markup_percent: Decimal = Decimal(0),
+    models: Sequence[str] = (),
+    ignore_fields: Sequence[str] = (),
+) -> Plan:
+    """Compare LiteLLM's price file with the versions in effect at `effective_at`.
+
+    Args:
+        models: shell-style patterns, each of which must match a model. By default all models are selected.
+        ignore_fields: patterns of the fields that a model may be imported without.
+    """
+    versions: dict[str, list[PriceBook]] = {}
+    for book in published:
+        versions.setdefault(book.name, []).append(book)
+    result = Plan()
+    with localcontext(Context(prec=120)):
+        entries = litellm.read(content)
+        for pattern in models:
+            if not any(_matches(name, [pattern]) for name in entries):
+                raise InvalidValue("model", f"{pattern} matches no model in the file")
+        for name, model in sorted(entries.items()):
+            if models and not _matches(name, models):
+                continue
+            gaps = [Gap(name, *gap) for gap in sorted(model.gaps.items())]
+            if blocking := [gap for gap in gaps if not _matches(gap.field, ignore_fields)]:
+                result.skipped += blocking
+                continue
+            result.ignored += gaps
+            exact = {unit.name: price * (100 + markup_percent) / 100 for unit, price in model.prices.items()}
+            if reason := _compare(result, name, exact, versions.get(name, []), effective_at):
+                result.skipped.append(Gap(name, "", reason))
+    return result
+
+
+def _matches(name: str, patterns: Iterable[str]) -> bool:
+    return any(name == pattern or fnmatchcase(name, pattern) for pattern in patterns)
+
+
+def _compare(
+    result: Plan, name: str, exact: Mapping[str, Decimal], versions: Sequence[PriceBook], effective_at: datetime
+) -> str | None:
+    """Add a model to the plan, or return why it cannot be imported."""
+    prices = {unit: Decimal(money.text(price.quantize(_SMALLEST))) for unit, price in sorted(exact.items())}
+    if not prices:
+        return "has no price"
+    if any(exact[unit] and not price for unit, price in prices.items()):
+        return f"has a price below {_SMALLEST}"
+    if other := {book.currency for book in versions} - {CURRENCY}:
+        return f"is published in {min(other)}, but the file is in {CURRENCY}"
+    current = in_effect(versions, effective_at)
+    if current and current.prices == prices:
+        result.unchanged.append(name)
+        return None
+    version = 1 + max((int(book.version) for book in versions if book.version.isdecimal()), default=0)
+    try:
+        new = NewPriceBook(name=name, version=str(version), currency=CURRENCY, prices=prices, effective_at=effective_at)
+    except ValidationError as error:
+        first = error.errors()[0]
+        return f"{first['loc'][0]}: {first['msg'].removeprefix('Value error, ')}"
+    result.changes.append(Change(new, current.prices if current else {}))
+    if prices != exact:
+        result.rounded.append(name)
+    return None
+
+
+def publish(client: Client, change: Change) -> PriceBook:
+    """Publish one version of a plan."""
+    new = change.new
+    return client.publish_prices(
+        new.name, new.prices, version=new.version, currency=new.currency, effective_at=new.effective_at
+    )
