@@ -56,10 +56,11 @@ class Tiered(NamedTuple):
 def check_names(units: Collection[str]) -> None:
     """Reject a tiered price for tokens that no request could ever be billed at."""
     for name in units:
-        one = Tiered.of(name)
-        if not one.is_tokens or name == one.unit:
+        if "_tokens__" not in name:
             continue
-        if one.service in STANDARD or re.search("above|__|^_|_$|^[0-9]", one.service) or one.name != name:
+        one = Tiered.of(name)
+        is_misspelled = "__" in one.unit or one.name != name or re.search("above|__|^_|_$|^[0-9]", one.service)
+        if is_misspelled or one.service in STANDARD:
             rule = "must be named like input_tokens__batch, input_tokens__above_200k or input_tokens__batch__above_200k"
             raise InvalidValue(f"prices.{name}", f"{rule}; the standard tier has no suffix")
         if one.unit not in units:
