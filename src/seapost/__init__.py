@@ -23,6 +23,7 @@ from seapost.model.errors import (
 )
 from seapost.outbox.append import append, append_async, append_many, append_many_async, prepare
 from seapost.outbox.application import Application, Destination
+from seapost.outbox.ingest import ingest, ingest_async
 from seapost.projections.projection import Projection
 
 __all__ = [
@@ -56,6 +57,8 @@ __all__ = [
     "append_async",
     "append_many",
     "append_many_async",
+    "ingest",
+    "ingest_async",
     "new_event_id",
     "prepare",
     "read_decided",

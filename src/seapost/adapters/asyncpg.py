@@ -25,6 +25,7 @@ from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction
 from seapost.outbox.append import EventOptions, Key, Revision, batch_of, prepare
+from seapost.outbox.ingest import MessageId, ingestion_of
 from seapost.outbox.spans import appending, appending_one
 from seapost.store import other_drivers as store
 from seapost.store.inbox import NewReceipt
@@ -54,12 +55,33 @@ async def append_many_async(connection: AsyncpgConnection, events: Iterable[Prep
     """Append up to 10,000 prepared events in one round trip; return how many were new. See `append_async`."""
     batch = batch_of(events)
     with appending(batch.envelopes):
-        if not connection.is_in_transaction():
-            raise AppendOutsideTransaction(
-                "Append needs an open transaction: use `async with connection.transaction():` "
-                "around the business change and the append"
-            )
+        _require_transaction(connection)
         return await store.append(connection, *batch) if batch.envelopes else 0
+
+
+async def ingest_async(
+    connection: AsyncpgConnection,
+    event: Event,
+    *,
+    source: str,
+    message_id: MessageId,
+    key: Key | None = None,
+    revision: Revision | None = None,
+    **options: Unpack[EventOptions],
+) -> UUID | None:
+    """`seapost.ingest` in the connection's open transaction."""
+    with appending_one(event):
+        arguments = ingestion_of(event, source, message_id, key, revision, options)
+        _require_transaction(connection)
+        return await store.ingest(connection, arguments)
+
+
+def _require_transaction(connection: AsyncpgConnection) -> None:
+    if not connection.is_in_transaction():
+        raise AppendOutsideTransaction(
+            "Append needs an open transaction: use `async with connection.transaction():` "
+            "around the business change and the append"
+        )
 
 
 class Pool(Protocol):

@@ -27,10 +27,12 @@ from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
 from seapost.outbox.append import EventOptions, Key, Revision, batch_of, prepare
+from seapost.outbox.ingest import MessageId, ingestion_of
 from seapost.outbox.spans import appending, appending_one
 from seapost.store import inbox as store
 from seapost.store.inbox import NewReceipt
 from seapost.store.other_drivers import APPEND_FORMAT, APPEND_V2_FORMAT, translated_cause
+from seapost.store.outbox import INGEST
 
 THREADS: Final = CONCURRENCY
 
@@ -63,12 +65,7 @@ def append_many(events: Iterable[PreparedEvent], *, using: str = db.DEFAULT_DB_A
     """Append up to 10,000 prepared events in one round trip; return how many were new. See `append` for errors."""
     batch = batch_of(events)
     with appending(batch.envelopes):
-        connection = _connection(using)
-        if connection.get_autocommit():
-            raise AppendOutsideTransaction(
-                "Append needs an open transaction: use `with transaction.atomic(using=...):` "
-                "around the business change and the append"
-            )
+        connection = _in_transaction(using)
         if not batch.envelopes:
             return 0
         with translated_cause(), connection.cursor() as cursor:
@@ -77,6 +74,34 @@ def append_many(events: Iterable[PreparedEvent], *, using: str = db.DEFAULT_DB_A
             else:
                 cursor.execute(APPEND_V2_FORMAT, list(batch))
             return int(cursor.fetchone()[0])
+
+
+def ingest(
+    event: Event,
+    *,
+    source: str,
+    message_id: MessageId,
+    key: Key | None = None,
+    revision: Revision | None = None,
+    using: str = db.DEFAULT_DB_ALIAS,
+    **options: Unpack[EventOptions],
+) -> UUID | None:
+    """`seapost.ingest` in Django's open transaction."""
+    with appending_one(event):
+        arguments = ingestion_of(event, source, message_id, key, revision, options)
+        with translated_cause(), _in_transaction(using).cursor() as cursor:
+            cursor.execute(INGEST, list(arguments))
+            return cursor.fetchone()[0]
+
+
+def _in_transaction(using: str) -> Any:  # noqa: ANN401 - Django's connection wrapper
+    connection = _connection(using)
+    if connection.get_autocommit():
+        raise AppendOutsideTransaction(
+            "Append needs an open transaction: use `with transaction.atomic(using=...):` "
+            "around the business change and the append"
+        )
+    return connection
 
 
 @dataclass(frozen=True, slots=True)

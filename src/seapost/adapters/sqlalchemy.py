@@ -22,15 +22,15 @@ from typing import Any, Final, Unpack, cast
 from uuid import UUID
 
 import psycopg
-from sqlalchemy import Connection, bindparam, text
+from sqlalchemy import Connection, text
 from sqlalchemy import event as events
 from sqlalchemy.engine import AdaptedConnection, TwoPhaseTransaction
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession, async_scoped_session
 from sqlalchemy.orm import Session, scoped_session
 from sqlalchemy.pool import ConnectionPoolEntry, Pool
-from sqlalchemy.types import UserDefinedType
 from typing_extensions import override
 
+from seapost.adapters import sqlalchemy_calls as calls
 from seapost.adapters.session_watch import SessionWatch
 from seapost.contracts.envelope import PreparedEvent
 from seapost.contracts.events import Event
@@ -38,34 +38,22 @@ from seapost.database.statement_monitor import Scope
 from seapost.inbox.drivers import CONCURRENCY, AsyncTransactions, Known, Transactions
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
-from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
-from seapost.outbox.append import Batch, EventOptions, Key, Revision, batch_of, prepare
+from seapost.model.errors import InvalidSetting
+from seapost.outbox.append import EventOptions, Key, Revision, batch_of, prepare
+from seapost.outbox.ingest import MessageId, ingestion_of
 from seapost.outbox.spans import appending, appending_one
 from seapost.store import inbox as store
 from seapost.store import other_drivers
-from seapost.store.arrays import ByteaArray
 from seapost.store.inbox import NewReceipt
-from seapost.store.other_drivers import APPEND_NAMED, APPEND_V2_NAMED, COMMITTED_AT, translated_cause
+from seapost.store.other_drivers import COMMITTED_AT
 
-DRIVERS: Final = frozenset({"psycopg", "psycopg_async", "asyncpg"})
+DRIVERS: Final = calls.DRIVERS
 THREADS: Final = CONCURRENCY
 
 AppendTarget = Session | scoped_session[Any] | Connection
 AsyncAppendTarget = AsyncSession | async_scoped_session[Any] | AsyncConnection
 
 
-class _Envelopes(UserDefinedType[list[bytes]]):
-    """bytea[], passed unchanged to the driver, which sends it in binary format."""
-
-    cache_ok = True
-
-    def get_col_spec(self, **_: object) -> str:
-        """The name of the type."""
-        return "BYTEA[]"
-
-
-_APPEND: Final = text(APPEND_NAMED).bindparams(bindparam("envelopes", type_=_Envelopes()))
-_APPEND_V2: Final = text(APPEND_V2_NAMED).bindparams(bindparam("envelopes", type_=_Envelopes()))
 _COMMITTED_AT: Final = text(COMMITTED_AT)
 
 
@@ -111,61 +99,49 @@ def append_many(target: AppendTarget, events: Iterable[PreparedEvent]) -> int:
     """Append up to 10,000 prepared events in one round trip; return how many were new. See `append` for errors."""
     batch = batch_of(events)
     with appending(batch.envelopes):
-        if isinstance(target, Connection):
-            return _append(target, batch)
-        return _append_session(target() if isinstance(target, scoped_session) else target, batch)
+        return calls.append(target, batch)
 
 
 async def append_many_async(target: AsyncAppendTarget, events: Iterable[PreparedEvent]) -> int:
     """The same as `append_many`, on an AsyncSession or AsyncConnection."""
     batch = batch_of(events)
     with appending(batch.envelopes):
-        if isinstance(target, AsyncConnection):
-            return await target.run_sync(_append, batch)
-        session: AsyncSession = target() if isinstance(target, async_scoped_session) else target
-        return await session.run_sync(_append_session, batch)
+        return await _resolved(target).run_sync(calls.append, batch)
 
 
-def _append_session(session: Session, batch: Batch) -> int:
-    if not session.autobegin and not session.in_transaction():
-        raise AppendOutsideTransaction(
-            "Append needs an open transaction: this Session has autobegin disabled; use `with session.begin():` "
-            "around the business change and the append"
-        )
-    if session.autoflush:
-        session.flush()
-    return _append(session.connection(), batch)
+def ingest(
+    target: AppendTarget,
+    event: Event,
+    *,
+    source: str,
+    message_id: MessageId,
+    key: Key | None = None,
+    revision: Revision | None = None,
+    **options: Unpack[EventOptions],
+) -> UUID | None:
+    """`seapost.ingest` in the transaction of a Session or Connection."""
+    with appending_one(event):
+        return calls.ingest(target, ingestion_of(event, source, message_id, key, revision, options))
 
 
-def _append(connection: Connection, batch: Batch) -> int:
-    _require_driver(connection)
-    if _is_autocommit(connection):
-        raise AppendOutsideTransaction(
-            "Append needs an open transaction: the connection has the isolation level AUTOCOMMIT; "
-            "use another one for the business change and the append"
-        )
-    if isinstance(connection.get_transaction(), TwoPhaseTransaction):
-        raise AppendOutsideTransaction(
-            "Append does not support two-phase transactions: PostgreSQL cannot prepare a transaction that has run "
-            "NOTIFY"
-        )
-    if not batch.envelopes:
-        return 0
-    with translated_cause():
-        parameters = batch._asdict() | {"envelopes": ByteaArray(batch.envelopes)}
-        return int(connection.execute(_APPEND_V2 if batch.not_before else _APPEND, parameters).scalar_one())
+async def ingest_async(
+    target: AsyncAppendTarget,
+    event: Event,
+    *,
+    source: str,
+    message_id: MessageId,
+    key: Key | None = None,
+    revision: Revision | None = None,
+    **options: Unpack[EventOptions],
+) -> UUID | None:
+    """The same as `ingest`, on an AsyncSession or AsyncConnection."""
+    with appending_one(event):
+        arguments = ingestion_of(event, source, message_id, key, revision, options)
+        return await _resolved(target).run_sync(calls.ingest, arguments)
 
 
-def _require_driver(connection: Connection) -> None:
-    if connection.dialect.name != "postgresql" or connection.dialect.driver not in DRIVERS:
-        raise InvalidSetting(
-            "The engine must use PostgreSQL with psycopg or asyncpg, not "
-            f"{connection.dialect.name}+{connection.dialect.driver}."
-        )
-
-
-def _is_autocommit(connection: Connection) -> bool:
-    return bool(getattr(connection.connection.dbapi_connection, "autocommit", False))
+def _resolved(target: AsyncAppendTarget) -> AsyncSession | AsyncConnection:
+    return target() if isinstance(target, async_scoped_session) else target
 
 
 # Inbox ------------------------------------------------------------------------------------------------
@@ -371,8 +347,8 @@ def _commit_blocked(connection: Connection) -> Generator[None]:
 
     A rollback needs no guard: later statements run in another transaction, in which no receipt can be written.
     """
-    _require_driver(connection)
-    if _is_autocommit(connection) or isinstance(connection.get_transaction(), TwoPhaseTransaction):
+    calls.require_driver(connection)
+    if calls.is_autocommit(connection) or isinstance(connection.get_transaction(), TwoPhaseTransaction):
         raise InvalidSetting("Inbox sessions must not use AUTOCOMMIT or two-phase transactions.")
 
     def refuse(refused: Connection) -> None:

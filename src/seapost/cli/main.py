@@ -34,6 +34,7 @@ COMMANDS: Final = (
     "quarantine",
     "redelivery",
     "destination",
+    "stream",
     "backpressure",
     "projection",
     "bootstrap",

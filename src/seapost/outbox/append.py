@@ -220,7 +220,7 @@ def append_many(connection: psycopg.Connection[Any], events: Iterable[PreparedEv
     """
     batch = batch_of(events)
     with appending(batch.envelopes):
-        _require_transaction(connection)
+        require_transaction(connection)
         return outbox.append(connection, *batch) if batch.envelopes else 0
 
 
@@ -228,7 +228,7 @@ async def append_many_async(connection: psycopg.AsyncConnection[Any], events: It
     """The same as `append_many`, on an async connection."""
     batch = batch_of(events)
     with appending(batch.envelopes):
-        _require_transaction(connection)
+        require_transaction(connection)
         return await outbox.append_async(connection, *batch) if batch.envelopes else 0
 
 
@@ -288,7 +288,7 @@ def _validated(event: PreparedEvent) -> bytes:
     return opened.text
 
 
-def _require_transaction(connection: psycopg.Connection[Any] | psycopg.AsyncConnection[Any]) -> None:
+def require_transaction(connection: psycopg.Connection[Any] | psycopg.AsyncConnection[Any]) -> None:
     """Reject autocommit mode, where the event would commit separately from the change it describes."""
     if not hasattr(connection, "pgconn"):
         raise InvalidSetting(

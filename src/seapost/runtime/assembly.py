@@ -32,6 +32,7 @@ from seapost.model.errors import AddressRefused, InvalidSetting
 from seapost.runtime.cli.output import write_stderr
 from seapost.runtime.databases import connected, dsn_of
 from seapost.runtime.settings import AddressSettings, DatabaseSettings, DestinationEntry, Settings
+from seapost.runtime.streaming import open_publisher
 from seapost.runtime.transports import Endpoint, factories_of, read_receipt
 from seapost.transport.address import AddressPolicy
 from seapost.transport.http import HttpLimits, HttpTransport
@@ -140,6 +141,8 @@ def chosen_destinations(
             raise InvalidSetting(f"destinations.{name}.url: must be set unless --app provides an inbox for {name}.")
         if name in local and entry.address.is_webhook:
             raise InvalidSetting(f"destinations.{name}: must not have both an inbox and webhook settings.")
+        if name in local and entry.address.stream is not None:
+            raise InvalidSetting(f"destinations.{name}: must not have both an inbox and a stream to publish to.")
         found[name] = entry
     return found
 
@@ -158,6 +161,8 @@ async def opened_destinations(
         for name, entry in entries.items():
             if name in local:
                 transport = InProcessTransport(local[name].receive)
+            elif entry.address.stream is not None:
+                transport = await open_publisher(stack, settings, name, entry.address)
             elif factories := factories_of(endpoint := Endpoint(name, entry.address, settings)):
                 transport = factories.transport(endpoint)
             else:

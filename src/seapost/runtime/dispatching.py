@@ -28,6 +28,7 @@ from seapost.runtime.monitor import monitoring, outbox_sampler
 from seapost.runtime.settings import DatabaseSettings, DestinationEntry, Settings
 from seapost.runtime.signals import StopSignals, stop_signals
 from seapost.runtime.sockets import base_url
+from seapost.runtime.streaming import start_intake
 from seapost.runtime.user_code import Loaded
 from seapost.runtime.web_process import shared_monitoring
 from seapost.server.probe import READY_SECONDS_MAX, Probe
@@ -178,6 +179,7 @@ async def opened_dispatcher(
                 port = stack.enter_context(monitoring(host, settings.monitor.port, dispatcher.progress, obstacles))
                 if work.on_started is None:  # a supervisor logs its own address
                     logging.get_logger("seapost.monitor").info(LogEvent.SERVER_STARTED, address=base_url(host, port))
+        await start_intake(stack, settings)
         if work.maintain:
             from seapost.runtime.maintenance import maintaining  # noqa: PLC0415 - loads archives and projections
 

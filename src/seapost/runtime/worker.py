@@ -26,7 +26,8 @@ class Worker:
     """Delivers outbox events to the given inboxes and to the destinations in the settings.
 
     `async with worker` delivers in the background of the running event loop, and leaves signals and logging alone.
-    `worker.run()` takes over the process. Any number of workers can share a database.
+    `worker.run()` takes over the process. Any number of workers can share a database. It also takes the streams of
+    the `[subscriptions]` settings into the outbox.
 
     Args:
         apps: inboxes to run in this process, and an `Application` if it has its own receipt types.

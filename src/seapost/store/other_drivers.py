@@ -23,6 +23,7 @@ APPEND_FORMAT: Final = "select seapost.outbox_append_prepared_v1(%s, %s)"
 """For Django's cursor, over psycopg 3 or psycopg2; the parameters are those of `store.outbox.append`."""
 APPEND_V2_NAMED: Final = "select seapost.outbox_append_prepared_v2(:envelopes, :generated, :not_before)"
 APPEND_V2_FORMAT: Final = "select seapost.outbox_append_prepared_v2(%s, %s, %s::timestamptz[])"
+INGEST_NAMED: Final = "select seapost.outbox_ingest_v1(:source, :message_id, :envelope, :generated, :not_before)"
 
 _APPEND_V2: Final = "select seapost.outbox_append_prepared_v2($1, $2, $3)"
 _APPEND: Final = "select seapost.outbox_append_prepared_v1($1, $2)"
@@ -85,6 +86,12 @@ async def append(
         if not_before is not None:
             return await connection.fetchval(_APPEND_V2, envelopes, generated, not_before)
         return await connection.fetchval(_APPEND, envelopes, generated)
+
+
+async def ingest(connection: AsyncpgConnection, arguments: Sequence[object]) -> UUID | None:
+    """`store.outbox.ingest_async` on an asyncpg connection."""
+    with translated_cause():
+        return await connection.fetchval("select seapost.outbox_ingest_v1($1, $2, $3, $4, $5)", *arguments)
 
 
 async def receive_at(

@@ -1,4 +1,4 @@
-"""`outbox_append_prepared_v1` and `_v2`, sync and async, because they run inside the caller's own transaction."""
+"""Append and ingest, sync and async, because they run inside the caller's own transaction."""
 
 from __future__ import annotations
 
@@ -8,13 +8,15 @@ from seapost.store.arrays import ByteaArray
 from seapost.store.calls import call, call_async
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
     from datetime import datetime
+    from uuid import UUID
 
     import psycopg
 
 _APPEND: Final = "select seapost.outbox_append_prepared_v1(%b, %s)"
 _APPEND_V2: Final = "select seapost.outbox_append_prepared_v2(%b, %s, %s::timestamptz[])"
+INGEST: Final = "select seapost.outbox_ingest_v1(%s, %s, %s, %s, %s)"
 
 
 def _statement(
@@ -49,3 +51,15 @@ async def append_async(
     """The same as `append`, on an async connection."""
     [(stored,)] = await call_async(connection, *_statement(envelopes, generated, not_before))
     return stored
+
+
+def ingest(connection: psycopg.Connection[Any], arguments: Sequence[object]) -> UUID | None:
+    """Store the event of a foreign message and return its ID; None if the message has been ingested before."""
+    [(event_id,)] = call(connection, INGEST, arguments)
+    return event_id
+
+
+async def ingest_async(connection: psycopg.AsyncConnection[Any], arguments: Sequence[object]) -> UUID | None:
+    """The same as `ingest`, on an async connection."""
+    [(event_id,)] = await call_async(connection, INGEST, arguments)
+    return event_id

@@ -7,6 +7,7 @@ only in the class that owns the setting. The settings reference is generated fro
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cache
@@ -15,14 +16,15 @@ from typing import Annotated, Any, ClassVar, Final, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, SecretStr
 
-from seapost.database.pool import RoleTimeouts, redact_dsn
-from seapost.database.urls import FALLBACK_VARIABLE, fallback_dsn
+from seapost.database.pool import RoleTimeouts
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.settings.layers import MANY, Given, Layer, Place, SettingField, fields_of
+from seapost.runtime.settings.databases import choose_databases
+from seapost.runtime.settings.layers import MANY, Layer, Place, SettingField, fields_of
 from seapost.runtime.settings.loader import find_file, read_layers, validate_section
 from seapost.runtime.settings.maintenance import MaintenanceSettings
-from seapost.transport.nats.settings import NatsSettings
+from seapost.runtime.settings.streams import NAME, SubscriptionSettings
+from seapost.transport.brokers.settings import BrokerSettings
 
 DEFAULT_FILE: Final = Path("seapost.toml")
 FILE_VARIABLE: Final = "SEAPOST_CONFIG"
@@ -96,10 +98,16 @@ class DatabaseSettings(_Section):
         return RoleTimeouts(self.read_timeout_seconds, self.lock_timeout_seconds, self.read_timeout_seconds)
 
 
-class AddressSettings(_Section, NatsSettings):
+class AddressSettings(_Section, BrokerSettings):
     """A destination's URL and network access rules."""
 
     url: str | None = Field(default=None, repr=False, description="HTTP or broker URL; omit for in-process delivery.")
+    stream: str | None = Field(
+        default=None, pattern=NAME, description="Name of the stream to publish to, for any number of subscribers."
+    )
+    stream_heartbeat_seconds: float = Field(
+        default=10.0, ge=0.01, le=3_600, description="Interval between the heartbeats that reveal a lost tail."
+    )
     consumer_key_files: tuple[Path, ...] = Field(
         default=(), description="Public keys (PEM) of consumers behind a broker; if empty, that of the workload's key."
     )
@@ -224,6 +232,7 @@ class Settings:
         file: the TOML file that was read, None when there was none.
         database: the database with the outbox.
         consumer: the consumer's own database, with its receipts.
+        subscriptions: by stream.
     """
 
     file: Path | None
@@ -237,6 +246,7 @@ class Settings:
     display: DisplaySettings
     log: LogSettings
     maintenance: MaintenanceSettings = field(default_factory=MaintenanceSettings)
+    subscriptions: Mapping[str, SubscriptionSettings] = field(default_factory=dict[str, SubscriptionSettings])
 
     @property
     def is_one_database(self) -> bool:
@@ -269,6 +279,7 @@ def _known_fields() -> Iterator[SettingField]:
         yield from fields_of((name,), model)
     yield from fields_of(_DESTINATIONS, AddressSettings)
     yield from fields_of(_DESTINATIONS, DestinationSettings)
+    yield from fields_of(("subscriptions", MANY), SubscriptionSettings)
 
 
 def load_settings(
@@ -298,10 +309,9 @@ def load_settings(
     layer = read_layers(
         known_fields(), file=path, environment=variables, flags=flags, names=destinations, values=values
     )
-    _refuse_two_databases(layer)
-    _drop_foreign_direct_dsn(layer, fallback_dsn(variables))
-    _default_databases(layer, variables)
+    choose_databases(layer, variables, DEV_DIRECTORY)
     named = sorted({place[1] for place in layer if place[0] == "destinations"})
+    streams = sorted({place[1] for place in layer if place[0] == "subscriptions"})
     return Settings(
         file=path,
         database=validate_section(DatabaseSettings, ("database",), layer),
@@ -314,6 +324,7 @@ def load_settings(
         display=validate_section(DisplaySettings, ("display",), layer),
         log=validate_section(LogSettings, ("log",), layer),
         maintenance=validate_section(MaintenanceSettings, ("maintenance",), layer),
+        subscriptions={name: _subscription(name, layer) for name in streams},
     )
 
 
@@ -330,56 +341,10 @@ def resolve_settings(
     return settings
 
 
-def _default_databases(layer: Layer, variables: Mapping[str, str]) -> None:
-    def has_database(section: str) -> bool:
-        return any((section, name) in layer for name in ("dsn", "direct_dsn", "embedded"))
-
-    if not any(("database", name) in layer for name in ("dsn", "embedded")):
-        if dsn := fallback_dsn(variables):
-            layer["database", "dsn"] = Given(dsn, FALLBACK_VARIABLE)
-        elif DEV_DIRECTORY.exists() and not has_database("database"):
-            layer["database", "embedded"] = Given(DEV_DIRECTORY.resolve(), "seapost dev")
-    if not has_database("consumer"):
-        for name in ("dsn", "direct_dsn", "embedded", "name", "behind_pooler"):
-            if given := layer.get(("database", name)):
-                layer.setdefault(("consumer", name), given)
-
-
-def _drop_foreign_direct_dsn(layer: Layer, fallback: str | None) -> None:
-    """If `--dsn` replaces the configured database, the configured `direct_dsn` must not lead back to that one."""
-    for section in ("database", "consumer"):
-        dsn = layer.get((section, "dsn"))
-        if dsn is None or dsn.source != "--dsn":
-            continue
-        replaced = str(dsn.overrides.value) if dsn.overrides else fallback if section == "database" else None
-        direct = layer.get((section, "direct_dsn"))
-        if direct is None or direct.value == dsn.value:
-            continue
-        if replaced:
-            is_foreign = sorted(redact_dsn(str(dsn.value)).split()) != sorted(redact_dsn(replaced).split())
-        else:  # behind a pooler, a lone `direct_dsn` complements `--dsn`
-            pooler = layer.get((section, "behind_pooler"))
-            is_foreign = pooler is None or str(pooler.value).lower() in {"0", "f", "false", "n", "no", "off"}
-        if is_foreign:
-            layer.pop((section, "direct_dsn"), None)
-
-
-def _refuse_two_databases(layer: Layer) -> None:
-    """A higher-priority connection string overrides an embedded server. Setting both at one priority is an error."""
-    for section in ("database", "consumer"):
-        dsn, embedded = layer.get((section, "dsn")), layer.get((section, "embedded"))
-        if dsn is None or embedded is None:
-            continue
-        if dsn.source == embedded.source:
-            raise InvalidSetting(f"{section}.embedded: must not be set together with {section}.dsn ({dsn.source})")
-        overridden = "embedded" if _priority(dsn) >= _priority(embedded) else "dsn"
-        del layer[section, overridden]
-
-
-def _priority(given: Given) -> int:
-    if given.source.startswith("--") or given.source == "values":
-        return 2
-    return 1 if given.source.startswith("SEAPOST_") else 0
+def _subscription(stream: str, layer: Layer) -> SubscriptionSettings:
+    if not re.fullmatch(NAME, stream):
+        raise InvalidSetting(f"subscriptions.{stream}: must be a stream's lower-case name of 1 to 100 characters.")
+    return validate_section(SubscriptionSettings, ("subscriptions", stream), layer)
 
 
 def _destination(name: str, layer: Layer) -> DestinationEntry:

@@ -1,7 +1,7 @@
 -- Purpose: examines the next 5,000 purged events older than `p_days`. For those that were not delivered within that
 -- time, it deletes the index rows, generations and resolved quarantine records, and raises the outbox horizon. Their
 -- archives stay registered. A database with projections keeps its index, which their proofs need. `last_seen` is the
--- next cursor, or null at the end (RET-12).
+-- next cursor, or null at the end. Their ingested message IDs and stream manifests expire with them (RET-12).
 -- Locks: the advisory lock "projection register"; as retention_expiry; the rows deleted; the horizon row.
 -- Errors: as retention_expiry.
 create or replace function seapost.retention_expire_history_v1(
@@ -27,6 +27,7 @@ begin
       and (r.is_repeat or r.acknowledged_at < seapost.clock_now() - (p_days - 1) * interval '24 hours');
     delete from seapost.late_delivery as l
     where l.delivered_at < v_expiry and p_after = '00000000-0000-0000-0000-000000000000';
+    perform seapost.stream_expire();
     if v_expiry is null or exists (select from seapost.projection_version) then
         return;
     end if;
@@ -52,10 +53,12 @@ begin
     insert into seapost.receipt_release (consumer, transaction_id) values ('', pg_current_xact_id());
     delete from seapost.delivery_quarantine as q where q.event_id = any (v_ids);
     delete from seapost.delivery_generation as g where g.event_id = any (v_ids);
+    delete from seapost.ingested_message as m where m.event_id = any (v_ids);
     delete from seapost.archived_event as a where a.event_id = any (v_ids);
     delete from seapost.receipt_release as r where r.consumer = '';
     insert into seapost.outbox_horizon as h (event_id) values (v_ids[deleted])
     on conflict (only_row) do update set event_id = greatest(h.event_id, excluded.event_id);
+    perform seapost.stream_expire();
     perform seapost.audit_append(p_actor, 'retention.expire_history',
         format('%s events up to %s', deleted, v_ids[deleted]), null);
 end $$;

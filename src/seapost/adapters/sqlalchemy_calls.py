@@ -1,0 +1,93 @@
+"""Runs append and ingest in the transaction of a SQLAlchemy Session or Connection."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+from uuid import UUID
+
+from sqlalchemy import Connection, bindparam, text
+from sqlalchemy.engine import TwoPhaseTransaction
+from sqlalchemy.orm import Session, scoped_session
+from sqlalchemy.types import UserDefinedType
+
+from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
+from seapost.outbox.append import Batch
+from seapost.outbox.ingest import Ingestion
+from seapost.store.arrays import ByteaArray
+from seapost.store.other_drivers import APPEND_NAMED, APPEND_V2_NAMED, INGEST_NAMED, translated_cause
+
+DRIVERS: Final = frozenset({"psycopg", "psycopg_async", "asyncpg"})
+
+Target = Session | scoped_session[Any] | Connection
+
+
+class _Envelopes(UserDefinedType[list[bytes]]):
+    """bytea[], passed unchanged to the driver, which sends it in binary format."""
+
+    cache_ok = True
+
+    def get_col_spec(self, **_: object) -> str:
+        """The name of the type."""
+        return "BYTEA[]"
+
+
+_APPEND: Final = text(APPEND_NAMED).bindparams(bindparam("envelopes", type_=_Envelopes()))
+_APPEND_V2: Final = text(APPEND_V2_NAMED).bindparams(bindparam("envelopes", type_=_Envelopes()))
+_INGEST: Final = text(INGEST_NAMED)
+
+
+def append(target: Target, batch: Batch) -> int:
+    """Append a batch, and return how many of its events were new."""
+    connection = _connection(target)
+    if not batch.envelopes:
+        return 0
+    with translated_cause():
+        parameters = batch._asdict() | {"envelopes": ByteaArray(batch.envelopes)}
+        return int(connection.execute(_APPEND_V2 if batch.not_before else _APPEND, parameters).scalar_one())
+
+
+def ingest(target: Target, arguments: Ingestion) -> UUID | None:
+    """Ingest a message, and return its event's ID; None for a repeat."""
+    connection = _connection(target)
+    with translated_cause():
+        return connection.execute(_INGEST, arguments._asdict()).scalar_one()
+
+
+def _connection(target: Target) -> Connection:
+    if not isinstance(target, Connection):
+        target = _flushed(target() if isinstance(target, scoped_session) else target)
+    require_driver(target)
+    if is_autocommit(target):
+        raise AppendOutsideTransaction(
+            "Append needs an open transaction: the connection has the isolation level AUTOCOMMIT; "
+            "use another one for the business change and the append"
+        )
+    if isinstance(target.get_transaction(), TwoPhaseTransaction):
+        raise AppendOutsideTransaction(
+            "Append does not support two-phase transactions: PostgreSQL cannot prepare a transaction that has run "
+            "NOTIFY"
+        )
+    return target
+
+
+def _flushed(session: Session) -> Connection:
+    if not session.autobegin and not session.in_transaction():
+        raise AppendOutsideTransaction(
+            "Append needs an open transaction: this Session has autobegin disabled; use `with session.begin():` "
+            "around the business change and the append"
+        )
+    if session.autoflush:
+        session.flush()
+    return session.connection()
+
+
+def require_driver(connection: Connection) -> None:
+    if connection.dialect.name != "postgresql" or connection.dialect.driver not in DRIVERS:
+        raise InvalidSetting(
+            "The engine must use PostgreSQL with psycopg or asyncpg, not "
+            f"{connection.dialect.name}+{connection.dialect.driver}."
+        )
+
+
+def is_autocommit(connection: Connection) -> bool:
+    return bool(getattr(connection.connection.dbapi_connection, "autocommit", False))

@@ -1,0 +1,70 @@
+"""Decides which database each section names when several sources of settings give one, or none does."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+
+from seapost.database.pool import redact_dsn
+from seapost.database.urls import FALLBACK_VARIABLE, fallback_dsn
+from seapost.model.errors import InvalidSetting
+from seapost.runtime.settings.layers import Given, Layer
+
+
+def choose_databases(layer: Layer, variables: Mapping[str, str], dev_directory: Path) -> None:
+    """Leave one database in each of the sections `database` and `consumer`, if there is any."""
+    _refuse_two_databases(layer)
+    _drop_foreign_direct_dsn(layer, fallback_dsn(variables))
+    _default_databases(layer, variables, dev_directory)
+
+
+def _default_databases(layer: Layer, variables: Mapping[str, str], dev_directory: Path) -> None:
+    def has_database(section: str) -> bool:
+        return any((section, name) in layer for name in ("dsn", "direct_dsn", "embedded"))
+
+    if not any(("database", name) in layer for name in ("dsn", "embedded")):
+        if dsn := fallback_dsn(variables):
+            layer["database", "dsn"] = Given(dsn, FALLBACK_VARIABLE)
+        elif dev_directory.exists() and not has_database("database"):
+            layer["database", "embedded"] = Given(dev_directory.resolve(), "seapost dev")
+    if not has_database("consumer"):
+        for name in ("dsn", "direct_dsn", "embedded", "name", "behind_pooler"):
+            if given := layer.get(("database", name)):
+                layer.setdefault(("consumer", name), given)
+
+
+def _drop_foreign_direct_dsn(layer: Layer, fallback: str | None) -> None:
+    """If `--dsn` replaces the configured database, the configured `direct_dsn` must not lead back to that one."""
+    for section in ("database", "consumer"):
+        dsn = layer.get((section, "dsn"))
+        if dsn is None or dsn.source != "--dsn":
+            continue
+        replaced = str(dsn.overrides.value) if dsn.overrides else fallback if section == "database" else None
+        direct = layer.get((section, "direct_dsn"))
+        if direct is None or direct.value == dsn.value:
+            continue
+        if replaced:
+            is_foreign = sorted(redact_dsn(str(dsn.value)).split()) != sorted(redact_dsn(replaced).split())
+        else:  # behind a pooler, a lone `direct_dsn` complements `--dsn`
+            pooler = layer.get((section, "behind_pooler"))
+            is_foreign = pooler is None or str(pooler.value).lower() in {"0", "f", "false", "n", "no", "off"}
+        if is_foreign:
+            layer.pop((section, "direct_dsn"), None)
+
+
+def _refuse_two_databases(layer: Layer) -> None:
+    """A higher-priority connection string overrides an embedded server. Setting both at one priority is an error."""
+    for section in ("database", "consumer"):
+        dsn, embedded = layer.get((section, "dsn")), layer.get((section, "embedded"))
+        if dsn is None or embedded is None:
+            continue
+        if dsn.source == embedded.source:
+            raise InvalidSetting(f"{section}.embedded: must not be set together with {section}.dsn ({dsn.source})")
+        overridden = "embedded" if _priority(dsn) >= _priority(embedded) else "dsn"
+        del layer[section, overridden]
+
+
+def _priority(given: Given) -> int:
+    if given.source.startswith("--") or given.source == "values":
+        return 2
+    return 1 if given.source.startswith("SEAPOST_") else 0

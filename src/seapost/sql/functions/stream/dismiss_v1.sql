@@ -1,0 +1,50 @@
+-- Purpose: clears one kind of a subscription's problems for an operator, and returns how many there were. `gaps` gives
+-- up the overdue events and manifests, and lets held events go on in revision order. `rejected` deletes the rejected
+-- messages. `silent` stops expecting heartbeats from the producers that are silent now.
+-- Locks: the stream_subscription row.
+-- Errors: SP013 invalid argument.
+create or replace function seapost.stream_dismiss_v1(p_stream text, p_what text, p_case_id text, p_actor text)
+returns bigint
+language plpgsql
+security definer
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+    v_subscription seapost.stream_subscription;
+    v_late timestamptz;
+    v_count bigint;
+begin
+    perform seapost.audit_check_actor(p_actor);
+    select s.* into v_subscription from seapost.stream_subscription as s where s.stream = p_stream for update;
+    if not found then
+        raise exception using errcode = 'SP013', message = format('this database has no subscription to %s', p_stream);
+    elsif (length(p_case_id) between 1 and 200 and p_what in ('gaps', 'rejected', 'silent')) is not true then
+        raise exception using errcode = 'SP013',
+            message = 'the case must have 1 to 200 characters, and p_what must be gaps, rejected or silent';
+    end if;
+    v_late := v_subscription.checked_at - v_subscription.grace;
+    if p_what = 'rejected' then
+        delete from seapost.stream_rejection as r where r.stream = p_stream;
+        get diagnostics v_count = row_count;
+    elsif p_what = 'silent' then
+        update seapost.stream_source as c set heard_at = null
+        where c.stream = p_stream and c.heard_at < seapost.clock_now() - 2 * v_subscription.grace;
+        get diagnostics v_count = row_count;
+    else
+        with events as (
+            delete from seapost.stream_event as e
+            where e.stream = p_stream and e.envelope is null and e.noticed_at <= v_late returning 1),
+        manifests as (  -- as if they listed nothing; the next intake links them and their successors
+            update seapost.stream_link as l set state = 'ready', document = '{"events": [], "ordered": true}'
+            where l.stream = p_stream and l.state = 'missing' and l.noticed_at <= v_late returning 1)
+        select (select count(*) from events) + (select count(*) from manifests) + count(*) into v_count
+        from seapost.stream_event as e where e.stream = p_stream and e.place is null and e.noticed_at <= v_late;
+        -- Below every place of the sequence. Events that have only just arrived wait for their manifests.
+        update seapost.stream_event as e
+        set place = (convert_from(e.envelope, 'UTF8')::jsonb #>> '{aggregate,revision}')::bigint - 9007199254740992
+        where v_count > 0 and e.stream = p_stream and e.envelope is not null and e.noticed_at <= v_late;
+    end if;
+    perform seapost.audit_append(p_actor, 'stream.dismiss',
+        format('%s: %s %s, case %s', p_stream, v_count, p_what, p_case_id), null);
+    return v_count;
+end $$;

@@ -1,0 +1,45 @@
+-- Purpose: stores a manifest or a heartbeat, and records its predecessor as missing if that is owed and unknown.
+-- Manifests are matched by ID, never by position, so a restored producer's new ones cannot stand in for lost ones.
+-- Locks: the caller holds the subscription's row.
+-- Errors: none.
+create or replace function seapost.stream_note(p_subscription seapost.stream_subscription, p_document jsonb)
+returns void
+language plpgsql
+set search_path = pg_catalog, pg_temp
+set enable_seqscan = off
+as $$
+declare
+    v_now constant timestamptz := seapost.clock_now();
+    v_stream constant text := p_subscription.stream;
+    v_chain constant uuid := p_document ->> 'chain';
+    v_id constant uuid := p_document ->> 'id';
+    v_previous constant uuid := p_document ->> 'previous';
+    v_previous_at constant timestamptz := p_document ->> 'previousAt';
+    v_floor timestamptz;
+    v_own seapost.stream_link;
+    v_before text;
+begin
+    insert into seapost.stream_source as c (stream, chain_id, floor_at, heard_at)
+    values (v_stream, v_chain, p_subscription.start_at, v_now)
+    on conflict (stream, chain_id) do update set heard_at = v_now returning c.floor_at into v_floor;
+    select l.* into v_own from seapost.stream_link as l where l.manifest_id = v_id and l.stream = v_stream;
+    if v_own.state <> 'missing' then
+        return;
+    end if;
+    select l.state into v_before from seapost.stream_link as l where l.manifest_id = v_previous and l.stream = v_stream;
+    if v_before is null and v_previous_at >= v_floor then
+        v_before := 'missing';  -- for as long as its successor was, so that a partial repair does not clear the alarm
+        insert into seapost.stream_link (manifest_id, chain_id, recorded_at, noticed_at, stream, state)
+        values (v_previous, v_chain, v_previous_at, coalesce(v_own.noticed_at, v_now), v_stream, 'missing');
+    end if;
+    if v_id is null then
+        perform seapost.stream_prune(v_stream, v_chain);
+        return;
+    end if;
+    insert into seapost.stream_link (manifest_id, chain_id, previous_id, recorded_at, noticed_at, stream, state,
+        document)
+    values (v_id, v_chain, v_previous, (p_document ->> 'at')::timestamptz, v_now, v_stream,
+        case when v_before <> 'linked' then 'waiting' else 'ready' end, p_document)
+    on conflict (manifest_id, stream) do update
+    set previous_id = excluded.previous_id, state = excluded.state, document = excluded.document;
+end $$;

@@ -1,0 +1,139 @@
+"""Moves a stream's messages into the subscriber's own outbox, and only then acknowledges them (STR-02, STR-03)."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import time
+from collections import Counter
+from collections.abc import AsyncGenerator, Iterable
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Final
+
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
+
+from seapost.dispatcher.session import Pool
+from seapost.store import streams as store
+from seapost.store.streams import Batch, Progress
+from seapost.streams.messages import Reader
+from seapost.streams.session import Runner
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
+from seapost.transport.brokers.interface import Broker, BrokerUnavailable, Message, Subscription
+
+WAIT_SECONDS: Final = 0.5
+PAUSE_SECONDS: Final = 0.1
+LAG_SECONDS: Final = 2.0
+CLOCK_SKEW: Final = timedelta(minutes=1)
+"""The broker is read from this much before the start, which SQL then applies to the times in the event IDs."""
+
+_LOG: Final = get_logger("seapost.streams")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class IntakeOptions:
+    """The fields of a `[subscriptions.NAME]` section that no broker needs."""
+
+    stream: str
+    subscriber: str
+    start: str
+    batch_size: int
+    backlog_max: int
+    gap_seconds: float
+
+
+class Intake:
+    """One process's share of a subscription. Any number of processes can run one."""
+
+    def __init__(self, pool: Pool, broker: Broker, keys: Iterable[Ed25519PublicKey], options: IntakeOptions) -> None:
+        self._broker, self._options = broker, options
+        self._reader = Reader(options.stream, keys)
+        self._runner = Runner(pool, options.stream)
+        self._subscription: Subscription | None = None
+        self._is_registered = self._is_stopping = False
+        self._lag: int | None = None
+        self._lag_due_at = 0.0
+
+    @asynccontextmanager
+    async def running(self) -> AsyncGenerator[None]:
+        """Take messages in the background, and close the broker afterwards. It need not be reachable at the start."""
+        try:
+            _ = await self._start(is_joined=False)
+            task = asyncio.create_task(self._run(), name=f"seapost-intake-{self._options.stream}")
+            try:
+                yield
+            finally:
+                self._is_stopping = True
+                await self._runner.stop(task)
+        finally:
+            if self._subscription is not None:
+                await self._subscription.close()
+            await self._broker.close()
+
+    async def _run(self) -> None:
+        progress: Progress = "more"  # nothing is fetched before the database has accepted a call
+        while not self._is_stopping:
+            try:
+                subscription = await self._joined()
+                progress = await self._step(subscription, progress)
+                self._runner.succeeded()
+            except Exception as error:  # noqa: BLE001 - the broker delivers again what was not acknowledged
+                progress, self._lag = "more", None
+                if isinstance(error, BrokerUnavailable) and self._is_registered:
+                    with suppress(Exception):  # what is already stored does not wait for the broker
+                        _ = await self._take(Batch())
+                await self._runner.failed(error)
+
+    async def _step(self, subscription: Subscription, progress: Progress) -> Progress:
+        if self._lag is None or time.monotonic() >= self._lag_due_at:
+            self._lag, self._lag_due_at = await subscription.lag(), time.monotonic() + LAG_SECONDS
+        if progress != "idle":
+            await asyncio.sleep(PAUSE_SECONDS if progress == "full" else 0)
+            return await self._take(Batch())
+        received = await subscription.fetch(self._options.batch_size, min(WAIT_SECONDS, self._options.gap_seconds / 4))
+        batch = self._reader.read(one.message for one in received)
+        if not received and self._lag:
+            self._lag = await subscription.lag()
+        progress = await self._take(batch)
+        if received:
+            await subscription.acknowledge(received)
+        for reason, count in Counter(reason for _, reason, _ in batch.rejected).items():
+            _LOG.warning(LogEvent.EVENT_REFUSED, stream=self._options.stream, reason=reason, count=count)
+        return progress
+
+    async def _joined(self) -> Subscription:
+        if self._subscription is None:
+            start = await self._start(is_joined=False)
+            at = "beginning" if start is None else start - CLOCK_SKEW
+            self._subscription = await self._broker.subscribe(self._options.subscriber, at)
+        if not self._is_registered:
+            _ = await self._start(is_joined=True)
+            await self._verify_again()
+            self._is_registered = True
+        return self._subscription
+
+    async def _start(self, *, is_joined: bool) -> datetime | None:
+        given = self._options
+        async with self._runner.session() as connection:
+            return await store.subscribe(
+                connection, given.stream, given.subscriber, given.start, given.gap_seconds, is_joined=is_joined
+            )
+
+    async def _verify_again(self) -> None:
+        """This process may trust keys that the one which rejected a message did not."""
+        after = b""
+        while True:
+            async with self._runner.session() as connection:
+                rows = await store.unverified(connection, self._options.stream, after)
+            if not rows:
+                return
+            _ = await self._take(self._reader.read(Message.of(body, json.loads(headers)) for _, headers, body in rows))
+            after = rows[-1][0]
+
+    async def _take(self, batch: Batch) -> Progress:
+        async with self._runner.session() as connection:
+            return await store.take(
+                connection, self._options.stream, batch, lag=self._lag, backlog_max=self._options.backlog_max
+            )

@@ -1,0 +1,128 @@
+"""The transport of a stream destination: publishes each event once, and lists it in a manifest (STR-01, STR-04)."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import datetime
+from typing import Final
+
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+from seapost.contracts.receipt_registry import PUBLISH_RECEIPT
+from seapost.dispatcher.session import Pool
+from seapost.model.delivery import Claim
+from seapost.model.outcome import ErrorCode, Outcome, Retryable
+from seapost.store import streams as store
+from seapost.streams.messages import Entry, Writer
+from seapost.streams.session import Runner
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger, new_reference
+from seapost.transport.brokers.interface import Broker, BrokerUnavailable, Confirmed, Unconfirmed
+from seapost.transport.publish_receipt import published
+
+MANIFEST_EVENTS_MAX: Final = 200
+SEND_SECONDS: Final = 4.0
+"""Less than the lease of a manifest."""
+POLL_SECONDS: Final = 1.0
+
+_MISROUTED: Final = "the event was appended for a route without publish_only=True"
+_LOG: Final = get_logger("seapost.streams")
+
+
+class Publisher:
+    """Completes a delivery once the broker has confirmed its event and the database has recorded a manifest with it.
+
+    A background task sends the manifests and heartbeats. Create it in a running event loop. It closes the broker.
+    """
+
+    def __init__(
+        self, pool: Pool, broker: Broker, key: Ed25519PrivateKey, *, destination: str, stream: str, heartbeat: float
+    ) -> None:
+        self._broker, self._destination, self._heartbeat_seconds = broker, destination, heartbeat
+        self._writer = Writer(stream, key)
+        self._runner = Runner(pool, stream)
+        self._recorded = asyncio.Event()
+        self._is_closing = False
+        self._task = asyncio.create_task(self._send_manifests(), name=f"seapost-manifests-{destination}")
+
+    async def aclose(self) -> None:
+        """Send the last manifests if that is quick, and disconnect. Another dispatcher sends any that are left."""
+        self._is_closing = True
+        self._recorded.set()
+        try:
+            await self._runner.stop(self._task)
+        finally:
+            await self._broker.close()
+
+    async def deliver(self, claims: Sequence[Claim], *, timeout_seconds: float) -> Sequence[Outcome]:
+        """Return one outcome per claim. An outage backs off without counting towards `max_attempts`."""
+        routed = [claim for claim in claims if claim.member.receipt_type == PUBLISH_RECEIPT.name]
+        written = [self._writer.event(claim) for claim in routed]
+        results = await self._broker.publish([one for one, _ in written], timeout_seconds=timeout_seconds * 0.75)
+        entries = [entry for (_, entry), result in zip(written, results, strict=True) if isinstance(result, Confirmed)]
+        try:
+            await self._record(entries, timeout_seconds * 0.25)
+        except Exception as error:  # noqa: BLE001 - becomes the outcome; a repeated publication is harmless
+            results = [Unconfirmed("unavailable", f"the manifest was not recorded: {type(error).__name__}")] * len(
+                routed
+            )
+        failures = {one: self._failure(one) for one in set(results) if isinstance(one, Unconfirmed)}
+        outcomes: dict[object, Outcome] = {
+            claim.fence: failures[result]
+            if isinstance(result, Unconfirmed)
+            else published(claim, f"stream-{result.position}-{claim.fence.attempt_id}")
+            for claim, result in zip(routed, results, strict=True)
+        }
+        if len(routed) < len(claims):
+            misrouted = Retryable(ErrorCode.ACK_INVALID, self._reference("route_mismatch", _MISROUTED))
+            return [outcomes.get(claim.fence, misrouted) for claim in claims]
+        return list(outcomes.values())
+
+    async def _record(self, entries: Sequence[Entry], seconds_max: float) -> None:
+        parts = [entries[at : at + MANIFEST_EVENTS_MAX] for at in range(0, len(entries), MANIFEST_EVENTS_MAX)]
+        if parts:
+            async with self._runner.session(seconds_max) as connection:
+                manifests = [json.dumps(part, separators=(",", ":")) for part in parts]
+                await store.record(connection, self._destination, manifests)
+            self._recorded.set()
+
+    def _failure(self, result: Unconfirmed) -> Retryable:
+        reference = self._reference(f"broker_{result.kind}", result.reason)
+        if result.kind == "too_large":
+            return Retryable(ErrorCode.EVENT_TOO_LARGE, reference)
+        return Retryable(ErrorCode.DEFERRED, reference, reached=False)
+
+    def _reference(self, label: str, reason: str) -> str:
+        reference = new_reference(label)
+        _LOG.warning(LogEvent.TRANSPORT_FAILED, destination=self._destination, reason=reason, reference=reference)
+        return reference
+
+    async def _send_manifests(self) -> None:
+        sent: list[datetime] = []
+        while True:
+            self._recorded.clear()
+            is_last = self._is_closing
+            try:
+                async with self._runner.session() as connection:
+                    due = await store.outgoing(connection, self._destination, sent, self._heartbeat_seconds)
+                sent = []
+                if due:
+                    messages = [self._writer.manifest(body) for _, body in due]
+                    results = await self._broker.publish(messages, timeout_seconds=SEND_SECONDS)
+                    sent = [at for (at, _), one in zip(due, results, strict=True) if at and isinstance(one, Confirmed)]
+                    if failure := next((one for one in results if isinstance(one, Unconfirmed)), None):
+                        raise BrokerUnavailable(failure.reason)
+                self._runner.succeeded()
+            except Exception as error:  # noqa: BLE001 - the manifests stay queued
+                if is_last:
+                    return
+                await self._runner.failed(error)
+            if not sent:
+                if is_last:
+                    return
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(min(POLL_SECONDS, self._heartbeat_seconds)):
+                        _ = await self._recorded.wait()

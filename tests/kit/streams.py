@@ -1,0 +1,194 @@
+"""Producers and subscribers of one stream on an in-memory broker, each with its own database."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+import json
+import shlex
+from collections.abc import Iterator
+from contextlib import redirect_stderr, redirect_stdout
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+from uuid import UUID
+
+import psycopg
+import pytest
+
+import seapost
+from seapost.cli import main
+from seapost.database.installer import GuardLevel
+from seapost.runtime import Worker, apply_routes, load_settings
+from seapost.runtime.keys import ensure_pair
+from seapost.testing.databases import DatabaseServer, TestDatabase
+from seapost.transport.brokers.interface import Message
+from tests.kit.eventually import eventually_async
+from tests.kit.memory_broker import MemoryBroker
+
+FAST = {"backoff_min_seconds": 0.01, "backoff_base_seconds": 0.01, "backoff_max_seconds": 0.05, "lanes": 2}
+APPLIED = "create table public.applied (position int generated always as identity, key text, step int)"
+
+
+class Changed(seapost.Event, type="order.changed@1", producer="shop"):
+    """Routed by every subscriber."""
+
+    step: int
+
+
+class ChangedAgain(seapost.Event, type="order.changed@2", producer="shop"):
+    """A version that subscribers do not route at first."""
+
+    step: int
+
+
+class Noted(seapost.Event, type="order.noted@1", producer="shop"):
+    """Routed by no subscriber."""
+
+    step: int
+
+
+def is_manifest(message: Message) -> bool:
+    """Manifests and heartbeats."""
+    return message.headers.get("ce-type") == "seapost.manifest"
+
+
+def has_step(*steps: int):
+    """A test for the messages of these steps."""
+    return lambda message: not is_manifest(message) and json.loads(message.body)["payload"]["step"] in steps
+
+
+class Service:
+    """One database and its settings."""
+
+    def __init__(self, server: DatabaseServer, database: TestDatabase, values: dict[str, Any]) -> None:
+        self.server, self.database, self.values = server, database, values
+        self.inboxes: list[seapost.Inbox] = []
+        self.connection = psycopg.connect(database.dsn, autocommit=True)
+
+    def worker(self) -> Worker:
+        """A process of this service."""
+        values = {"database": {"dsn": self.database.dsn}, "dispatcher": {"poll_seconds": (0.005, 0.01, 0.05)}}
+        return Worker(*self.inboxes, settings=load_settings(values | self.values, environment={}))
+
+    def rows(self, query: str, *values: object) -> list[tuple]:
+        """The result of a query."""
+        return self.connection.execute(query, values or None).fetchall()
+
+    def append(self, key: str, *steps: int, kind: type[seapost.Event] = Changed, **options) -> list[UUID]:
+        """Append one event for each step, which is also its revision."""
+        with self.connection.transaction():
+            return [seapost.append(self.connection, kind(step=n), key=key, revision=n, **options) for n in steps]
+
+    def applied(self, key: str | None = None) -> list[int]:
+        """The steps that handlers have written, in order."""
+        rows = self.rows("select key, step from public.applied order by position")
+        return [step for its, step in rows if key in {None, its}]
+
+    def status(self) -> dict[str, Any]:
+        """The subscription's row; empty before it has started."""
+        rows = self.rows("select to_jsonb(s) from seapost.stream_subscriptions as s")
+        return rows[0][0] if rows else {}
+
+    async def reaches(self, **expected: object) -> None:
+        """Wait for these values in the subscription's row."""
+        try:
+            await eventually_async(lambda: expected.items() <= self.status().items(), deadline_seconds=15)
+        except AssertionError:
+            raise AssertionError(f"expected {expected}, but the status is {self.status()}") from None
+
+    async def applies(self, count: int) -> None:
+        """Wait until the handlers have written this many rows."""
+        try:
+            await eventually_async(lambda: len(self.applied()) >= count, deadline_seconds=15)
+        except AssertionError:
+            raise AssertionError(f"expected {count}, but applied {self.applied()}; {self.status()}") from None
+
+    async def publishes(self) -> None:
+        """Wait until the broker has confirmed every event and manifest."""
+        query = "select from seapost.delivery_queue union all select from seapost.stream_unsent"
+        await eventually_async(lambda: not self.rows(query), what="publishing", deadline_seconds=15)
+
+    async def run(self, line: str) -> tuple[int, dict[str, Any]]:
+        """Run a command on this database, and return its exit code and JSON output."""
+
+        def call() -> tuple[int, dict[str, Any]]:
+            with redirect_stdout(io.StringIO()) as out, redirect_stderr(io.StringIO()):
+                code = main.run([*shlex.split(line), "--json", "--dsn", self.database.dsn])
+            return int(code), json.loads(out.getvalue())
+
+        return await asyncio.to_thread(call)
+
+    def back_up(self) -> TestDatabase:
+        """Copy the database, whose workers have stopped."""
+        self.connection.close()
+        backup = self.server.copy(self.database)
+        self.connection = psycopg.connect(self.database.dsn, autocommit=True)
+        return backup
+
+    def restore(self, backup: TestDatabase) -> None:
+        """Go on with a backup instead of the database."""
+        self.close()
+        self.database, self.connection = backup, psycopg.connect(backup.dsn, autocommit=True)
+
+    def close(self) -> None:
+        """Drop the database."""
+        self.connection.close()
+        self.server.drop(self.database)
+
+
+class Stream:
+    """The stream `orders`, and the services around it."""
+
+    def __init__(self, server: DatabaseServer, folder: Path) -> None:
+        self.server, self.folder, self.broker = server, folder, MemoryBroker()
+        self.private, self.public = folder / "private.pem", folder / "public.pem"
+        self.services: list[Service] = []
+        ensure_pair(self.private, self.public)
+
+    async def producer(self, *, ordered: bool = True) -> Service:
+        """A database that publishes all three event classes."""
+        destination = FAST | {"url": "nats://unused", "stream": "orders", "stream_heartbeat_seconds": 0.05}
+        values = {"workload": {"private_key_file": self.private}, "destinations": {"out": destination}}
+        service, application = self._service(values, GuardLevel.LEAN), seapost.Application("shop")
+        for event in (Changed, ChangedAgain, Noted):
+            application.route(event, seapost.Destination("out", publish_only=True, ordered=ordered))
+        await asyncio.to_thread(apply_routes, application, service.database.dsn)
+        return service
+
+    async def subscriber(self, *, ordered: bool = True, guard: GuardLevel = GuardLevel.LEAN, **settings) -> Service:
+        """A database whose inbox writes each `Changed` to `public.applied`."""
+        subscription = {"url": "nats://unused", "subscriber": f"s{len(self.services)}", "gap_seconds": 0.4}
+        subscription |= {"public_key_files": [self.public]} | settings
+        service = self._service({"subscriptions": {"orders": subscription}, "destinations": {"books": FAST}}, guard)
+        service.connection.execute(APPLIED)
+        await self.route(service, Changed, ordered=ordered)
+        return service
+
+    async def route(self, service: Service, *events: type[seapost.Event], ordered: bool = True) -> None:
+        """Deploy a subscriber's routes and handlers."""
+        application, inbox = seapost.Application("books"), seapost.Inbox("books")
+
+        async def write(transaction, event, received):
+            query = "insert into public.applied (key, step) values (%s, %s)"
+            await transaction.execute(query, (received.aggregate.id, event.step))
+
+        for event in events:
+            application.route(event, seapost.Destination("books", ordered=ordered))
+            inbox.consumer(event)(write)
+        service.inboxes = [inbox]
+        await asyncio.to_thread(apply_routes, application, service.database.dsn)
+
+    def _service(self, values: dict[str, Any], guard: GuardLevel) -> Service:
+        self.services.append(Service(self.server, self.server.create(guard), values))
+        return self.services[-1]
+
+
+@pytest.fixture
+def stream(database_server: DatabaseServer, tmp_path: Path) -> Iterator[Stream]:
+    """Every broker URL leads to the stream's in-memory broker."""
+    made = Stream(database_server, tmp_path)
+    with patch("seapost.runtime.streaming.open_broker", lambda *_, **__: made.broker):
+        yield made
+    for service in made.services:
+        service.close()
