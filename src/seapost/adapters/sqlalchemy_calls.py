@@ -82,6 +82,7 @@ def _flushed(session: Session) -> Connection:
 
 
 def require_driver(connection: Connection) -> None:
+    """Raise `InvalidSetting` unless the engine uses a supported driver."""
     if connection.dialect.name != "postgresql" or connection.dialect.driver not in DRIVERS:
         raise InvalidSetting(
             "The engine must use PostgreSQL with psycopg or asyncpg, not "
@@ -90,4 +91,5 @@ def require_driver(connection: Connection) -> None:
 
 
 def is_autocommit(connection: Connection) -> bool:
+    """Whether each statement commits by itself."""
     return bool(getattr(connection.connection.dbapi_connection, "autocommit", False))

@@ -225,7 +225,8 @@ async def test_purged_events_are_republished_from_archives_and_recognized(stream
             "create or replace function seapost.clock_now() returns timestamptz language sql volatile"
             " as $$select clock_timestamp() + interval '200 days'$$"
         )
-        assert (await service.run("maintain"))[0] == 0
+        code, report = await service.run("maintain")
+        assert code == 0, report
         assert not service.rows("select from seapost.event")
     async with shop.worker(), books.worker():
         shop.append("a", 2, event_id=identifier(datetime.now(UTC) - timedelta(days=399)))

@@ -49,7 +49,7 @@ def dispatch(
         int, typer.Option("--processes", min=1, max=64, help="Dispatcher processes to run; crashed ones are restarted.")
     ] = 1,
 ) -> ExitCode:
-    """Run the dispatcher, which delivers outbox events to consumers and takes in the streams of \\[subscriptions].
+    """Run the dispatcher, which delivers outbox events to consumers and takes in subscribed streams.
 
     SIGTERM or SIGINT starts a graceful shutdown: the dispatcher starts no new work, gives running calls
     dispatcher.drain_seconds to finish and releases its remaining leases. A second signal releases them immediately.
