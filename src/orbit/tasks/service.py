@@ -73,7 +73,7 @@ class Tasks:
     async def get(self, token: TokenDigest, *, task_id: str) -> str:
         """Return the body of a task; in fenced mode, only after that state is on disk."""
         body = await self._database.run(lambda connection: store.get(connection, token.sha256, task_id))
-        await self._on_disk()
+        await self.on_disk()
         return body
 
     async def claim(self, token: TokenDigest, *, queue: str, worker_id: str, maximum: int) -> str:
@@ -140,7 +140,7 @@ class Tasks:
                 self._wakes.wake_queue(queue_id)
             return [one if isinstance(one, OrbitError) else one.answer for one in outcomes]
         finally:
-            await self._on_disk()
+            await self.on_disk()
 
     async def cancel(
         self,
@@ -226,9 +226,10 @@ class Tasks:
             self._wakes.wake_queue(settled.wake_queue_id)
             return settled.answer
         finally:
-            await self._on_disk()
+            await self.on_disk()
 
-    async def _on_disk(self) -> None:
+    async def on_disk(self) -> None:
+        """Return when every result that has been read so far is flushed."""
         if self._fence is not None:
             await self._fence.passed()
 

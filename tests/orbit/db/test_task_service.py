@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager
 from typing import Any, Final, TypedDict
 
 import pytest
+from fastapi import Request
 from psycopg import AsyncConnection
 from psycopg.conninfo import make_conninfo
 
@@ -16,13 +17,14 @@ from orbit.access.token import TokenDigest, secret_digest
 from orbit.journal.wake import WakeHub
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
+from orbit.server.http import task_queries
 from orbit.store import tasks as store
 from orbit.store.answer import Answer
 from orbit.store.database import Database
 from orbit.tasks.fence import CommitMode, session_dsn
 from orbit.tasks.service import Tasks
 from tests.kit.database import TestDatabase
-from tests.orbit.kit.platform import ANY_REQUEST, Platform, assert_tasks_whole, found
+from tests.orbit.kit.platform import ANY_REQUEST, TASK_ACTIONS, Platform, assert_tasks_whole, found
 
 RECORD_COMMITS: Final = """
 create table public.commits (action text, synchronous text);
@@ -83,7 +85,7 @@ class Desk:
 @asynccontextmanager
 async def _desk(database: TestDatabase, mode: CommitMode = CommitMode.PLAIN) -> AsyncGenerator[Desk]:
     owner = database.connect(autocommit=True)
-    platform = Platform(owner, found(owner))
+    platform = Platform(owner, found(owner, actions=[*TASK_ACTIONS, "tasks:inspect"]))
     wakes = WakeHub()
     dsn = session_dsn(make_conninfo(database.dsn, options=SYNCHRONOUS), mode)
     async with Database(dsn, size_max=4, role="orbit_server") as opened:
@@ -197,6 +199,16 @@ async def test_only_results_commit_early_and_only_with_the_fence(
         assert rows == [(action, early if action in results else "on") for action, _ in rows]
 
 
+@pytest.mark.req("orbit:JRN-17")
+@pytest.mark.parametrize(("session", "fence"), [("off", "on"), ("local", "on"), ("remote_apply", "remote_apply")])
+def test_the_fence_never_lowers_the_commit_level(orbit_scene, session, fence) -> None:
+    """A standby that serves reads must have applied the result."""
+    with orbit_scene.connection.transaction():
+        orbit_scene.run("select set_config('synchronous_commit', %s, true)", session)
+        orbit_scene.run("select orbit.journal_fence_v1()")
+        assert orbit_scene.row("show synchronous_commit") == (fence,)
+
+
 @pytest.mark.req("orbit:JRN-17", "orbit:SRC-07")
 async def test_no_answer_of_a_result_leaves_before_the_fence(
     orbit_database: TestDatabase, monkeypatch: pytest.MonkeyPatch
@@ -219,7 +231,12 @@ async def test_no_answer_of_a_result_leaves_before_the_fence(
         replay = asyncio.create_task(desk.confirm(claimed, result_json="1"))
         conflict = asyncio.create_task(desk.confirm(claimed, result_json="2"))
         reading = asyncio.create_task(desk.tasks.get(desk.token, task_id=claimed["task_id"]))
-        done, _ = await asyncio.wait([answer, replay, conflict, reading], timeout=0.2)
+        queries = task_queries.TaskQueryEndpoints(desk.tasks._database, desk.tasks.on_disk)
+        for name in ("bearer", "read_caller"):  # this platform has only the token's digest
+            monkeypatch.setattr(task_queries, name, lambda _: desk.token)
+        scope = {"type": "http", "query_string": b"", "path_params": claimed}
+        listing, details = (asyncio.create_task(read(Request(scope))) for read in (queries.list, queries.details))
+        done, _ = await asyncio.wait([answer, replay, conflict, reading, listing, details], timeout=0.2)
         assert done == set()
         assert len(desk.platform.journal()) == 1
         held.set()
@@ -229,3 +246,4 @@ async def test_no_answer_of_a_result_leaves_before_the_fence(
             await conflict
         assert refused.value.code is ErrorCode.RESULT_CONFLICT
         assert '"state":"succeeded"' in await reading
+        assert all(b'"state":"succeeded"' in one.body for one in await asyncio.gather(listing, details))

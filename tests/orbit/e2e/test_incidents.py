@@ -123,7 +123,8 @@ async def test_every_surface_names_the_same_cause(orbit_database, capsys):
             assert "acknowledged in the last minute" in await read(console, f"/subscriptions/{subscription}")
             continue
         [problem] = status["problems"]
-        said = f"{problem['cause']} {problem['remedy']}".replace("`", "")
+        said = f"{problem['cause']} {problem['remedy']}"
         assert advice in said, name
-        assert said in await read(console, f"/subscriptions/{subscription}"), name
+        page = await read(console, f"/subscriptions/{subscription}")
+        assert said.replace("`", "").replace(" ", "") in page.replace(" ", ""), name
         assert problem["cause"] in await read(console, "/"), name

@@ -57,7 +57,7 @@ def _handlers(services: Services) -> Mapping[str, Handler]:
     tasks = TaskEndpoints(services.tasks)
     subscriptions = SubscriptionEndpoints(services.subscriptions)
     health = HealthEndpoints(services.readiness, services.metrics)
-    queries = TaskQueryEndpoints(services.database)
+    queries = TaskQueryEndpoints(services.database, services.tasks.on_disk)
     return {
         "confirmAttempt": tasks.confirm,
         "confirmAttempts": batches.confirm,

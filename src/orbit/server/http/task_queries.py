@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Awaitable, Callable
 from functools import partial
 
 from fastapi import Request, Response
@@ -20,14 +22,21 @@ from orbit.wire.times import time_text
 
 
 class TaskQueryEndpoints:
-    """Read-only views of the tasks of the caller's application."""
+    """Read-only views of the tasks of the caller's application.
 
-    def __init__(self, database: Database) -> None:
+    Args:
+        on_disk: awaited before a response, so that it shows no result that a crash could undo (JRN-17).
+    """
+
+    def __init__(self, database: Database, on_disk: Callable[[], Awaitable[None]] | None = None) -> None:
         self._database = database
+        self._on_disk = on_disk or partial(asyncio.sleep, 0)
 
     async def details(self, request: Request) -> Response:
         """Read a task with its input."""
-        return ok(await store.details(self._database, read_caller(request).sha256, path_id(request, "task_id")))
+        body = await store.details(self._database, read_caller(request).sha256, path_id(request, "task_id"))
+        await self._on_disk()
+        return ok(body)
 
     async def list(self, request: Request) -> Response:
         """List tasks by creation time and ID."""
@@ -43,5 +52,6 @@ class TaskQueryEndpoints:
             await page(limit=1, after=None)  # an authorization error takes precedence
             raise
         rows = await page(limit=limit + 1, after=after)
+        await self._on_disk()
         following = scope.write(time_text(rows[limit - 1][0]), rows[limit - 1][1]) if len(rows) > limit else None
         return page_response([body for _, _, body in rows[:limit]], following)
