@@ -1,4 +1,4 @@
-"""What a stream needs from a broker. `tests/brokers/test_conformance.py` holds every broker to it.
+"""What a stream needs from a broker. `tests/brokers/conformance.py` holds every broker to it.
 
 A broker delivers at least once while it keeps its data, and may lose any of it. Publishers and subscribers then
 recreate what they need and go on; noticing the loss is the caller's task.
@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Final, Literal, Protocol
 
 ID: Final = "ce-id"
@@ -137,3 +137,10 @@ class Broker(Protocol):
     async def close(self) -> None:
         """Disconnect. Close the subscriptions first."""
         ...
+
+
+def start_time(start: Start) -> datetime | None:
+    """The time from which a subscription reads; None for the beginning."""
+    if isinstance(start, datetime):
+        return start.astimezone(UTC)
+    return datetime.now(UTC) if start == "now" else None

@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import binascii
 import re
-import ssl
 from dataclasses import dataclass, field
 from importlib.util import find_spec
 from pathlib import Path
@@ -16,6 +15,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from seapost.model.errors import InvalidSetting
 from seapost.transport.nats.settings import NatsSettings
+from seapost.transport.tls import tls_context
 
 SCHEMES: Final = ("nats", "tls")
 PORT: Final = 4222
@@ -29,11 +29,15 @@ _JWT: Final = re.compile(r"BEGIN NATS USER JWT-+\s+([\w=-]+\.[\w=-]+\.[\w=-]+)")
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """One destination on one NATS system. `options` are the client's arguments, including credentials."""
+    """One destination on one NATS system. `options` are the client's arguments, including credentials.
+
+    `kind` is the last part of the stream's name: `requests` or `events` as `nats_mode` says, or `stream`.
+    """
 
     destination: str
     settings: NatsSettings
     options: dict[str, Any] = field(repr=False)
+    kind: str
 
     @classmethod
     def of(cls, destination: str, url: str, settings: NatsSettings, ca_file: Path | None = None) -> Self:
@@ -41,11 +45,11 @@ class Address:
         parsed = [_server(part.strip()) for part in url.split(",")]
         servers = [server for server, _ in parsed]
         options: dict[str, Any] = {"servers": servers, **_login(settings, [login for _, login in parsed if login])}
-        if settings.nats_key_file and not settings.nats_certificate_file:
-            raise InvalidSetting("nats_certificate_file: must be set together with nats_key_file.")
-        if ca_file or settings.nats_certificate_file or any(server.startswith("tls:") for server in servers):
-            options["tls"] = _tls(settings, ca_file)
-        return cls(destination, settings, options)
+        is_tls = settings.nats_tls_first or any(server.startswith("tls:") for server in servers)
+        if is_tls or ca_file or settings.nats_certificate_file or settings.nats_key_file:
+            options["tls"] = tls_context(ca_file, "nats", settings.nats_certificate_file, settings.nats_key_file)
+            options["tls_handshake_first"] = settings.nats_tls_first
+        return cls(destination, settings, options, "requests" if settings.nats_mode == "receipts" else "events")
 
     def subject(self, rest: str) -> str:
         """A subject of this destination, whose name is always one token."""
@@ -60,9 +64,14 @@ class Address:
         return f"_INBOX.{self.subject('replies')}"
 
     @property
+    def api_prefix(self) -> str:
+        """The prefix of the JetStream API's subjects."""
+        return f"$JS.{self.settings.nats_domain}.API" if self.settings.nats_domain else "$JS.API"
+
+    @property
     def stream(self) -> str:
         """The name of the destination's stream."""
-        return self.subject("requests" if self.settings.nats_mode == "receipts" else "events").replace(".", "_")
+        return self.subject(self.kind).replace(".", "_")
 
 
 def _server(url: str) -> tuple[str, dict[str, object]]:
@@ -110,28 +119,26 @@ def _credentials(path: Path) -> dict[str, object]:
     raw = base64.b32decode(seed[0] + "======")  # two bytes of prefix, an Ed25519 key, and a CRC-16
     if binascii.crc_hqx(raw[:-2], 0) != int.from_bytes(raw[-2:], "little"):
         raise InvalidSetting("nats_credentials_file: the seed's checksum is wrong.")
-    if jwt is None:
-        if find_spec("nkeys") is None:
-            raise InvalidSetting("nats_credentials_file: a seed without a user JWT needs: pip install nkeys")
-        return {"nkeys_seed_str": seed[0]}
-    key = Ed25519PrivateKey.from_private_bytes(raw[2:-2])
-
-    def sign(nonce: str) -> bytes:
-        return base64.b64encode(key.sign(nonce.encode()))
-
-    return {"user_jwt_cb": jwt[1].encode, "signature_cb": sign}
+    signer = Signer(Ed25519PrivateKey.from_private_bytes(raw[2:-2]))
+    if jwt is not None:
+        return {"user_jwt_cb": jwt[1].encode, "signature_cb": signer}
+    if find_spec("nkeys") is None:
+        raise InvalidSetting("nats_credentials_file: a seed without a user JWT needs: pip install nkeys")
+    return {"nkeys_seed_str": seed[0], "signature_cb": signer}
 
 
-def _tls(settings: NatsSettings, ca_file: Path | None) -> ssl.SSLContext:
-    try:
-        context = ssl.create_default_context(cafile=ca_file)
-    except OSError:
-        raise InvalidSetting("ca_file: must be a readable file of PEM certificates.") from None
-    if settings.nats_certificate_file is not None:
-        try:  # without a password, OpenSSL would prompt for one
-            context.load_cert_chain(settings.nats_certificate_file, settings.nats_key_file, password="")
-        except OSError:
-            raise InvalidSetting(
-                "nats_certificate_file: must be a PEM certificate whose unencrypted key is in nats_key_file."
-            ) from None
-    return context
+@dataclass(frozen=True, slots=True)
+class Signer:
+    """A user's NKey, which signs the server's nonce."""
+
+    key: Ed25519PrivateKey
+
+    def __call__(self, nonce: str) -> bytes:
+        """The signature as the server expects it."""
+        return base64.b64encode(self.key.sign(nonce.encode()))
+
+    @property
+    def public_key(self) -> str:
+        """The public key in NKey form: the prefix of a user, the key and a CRC-16."""
+        raw = b"\xa0" + self.key.public_key().public_bytes_raw()
+        return base64.b32encode(raw + binascii.crc_hqx(raw, 0).to_bytes(2, "little")).decode()

@@ -76,8 +76,7 @@ class CloudEventsTransport:
             return Retryable(ErrorCode.ACK_INVALID, self._connection.reference("route_mismatch", reason))
         body = body_of(claim.envelope, "cloudevents")
         if (size := len(body) + HEADER_BYTES) > bytes_max:
-            self._stream.forget()  # so that a raised limit is noticed
-            reason = f"event {claim.fence.event_id} needs {size} bytes; the server or stream allows {bytes_max}"
+            reason = f"event {claim.fence.event_id} {self._stream.refuse(size, bytes_max)}"
             return Retryable(ErrorCode.EVENT_TOO_LARGE, self._connection.reference("max_payload", reason))
         tokens = [token or "~" for token in claim.member.event_type.split(".")]  # a subject has no empty token
         subject = self._connection.address.subject(".".join(["events", *tokens]))

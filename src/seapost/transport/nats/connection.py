@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Collection
-from contextlib import suppress
+from collections.abc import AsyncGenerator, Awaitable, Callable, Collection
+from contextlib import asynccontextmanager, suppress
 from typing import Any, Final
 
 from nats import errors
@@ -16,13 +16,16 @@ from nats.js.errors import APIError, NoStreamResponseError
 from seapost.model.outcome import ErrorCode, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
+from seapost.transport.brokers.interface import BrokerUnavailable
 from seapost.transport.causes import network_cause
+from seapost.transport.nats.account import account_max_payload
 from seapost.transport.nats.address import Address
 
 _log = get_logger("seapost.transport.nats")
 
 RETRY_SECONDS: Final = 0.5
 API_SECONDS: Final = 2.0
+OPEN_SECONDS: Final = 5.0
 PING_SECONDS: Final = 5
 STUCK_SECONDS: Final = 10.0
 """Longer than one attempt to reconnect takes."""
@@ -32,7 +35,14 @@ HEADER_BYTES_MAX: Final = 2_048
 
 STORE_FAILED: Final = 10077
 
-_PHRASES: Final = ("authorization violation", "authentication expired", "permissions violation", "maximum connections")
+_REFUSED: Final = "permissions violation"
+_PHRASES: Final = (
+    "authorization violation",
+    "authentication expired",
+    _REFUSED,
+    "maximum connections",
+    "maximum payload violation",
+)
 
 
 class Connection:
@@ -41,6 +51,7 @@ class Connection:
     Attributes:
         interruptions: how often the server was lost or did not answer.
         problem: the latest failure, safe to show.
+        is_limit_stale: set it to have the account's `max_payload` read again soon.
     """
 
     def __init__(self, address: Address, on_open: Callable[[Client], Awaitable[None]] | None = None) -> None:
@@ -48,6 +59,8 @@ class Connection:
         self.client = Client()
         self.interruptions = 0
         self.problem = "not connected"
+        self.is_limit_stale = False
+        self._account_limit: int | None = None
         self._on_open = on_open
         self._is_subscribed = False
         self._task: asyncio.Task[None] | None = None
@@ -62,18 +75,40 @@ class Connection:
     @property
     def jetstream(self) -> JetStreamContext:
         """The JetStream API of the current client."""
-        return JetStreamContext(self.client, timeout=API_SECONDS)
+        return JetStreamContext(self.client, domain=self.address.settings.nats_domain, timeout=API_SECONDS)
+
+    @property
+    def max_payload(self) -> int:
+        """The server's limit for one message with its headers, or the account's if that is lower."""
+        return min(self.client.max_payload, self._account_limit or self.client.max_payload)
 
     @property
     def body_bytes_max(self) -> int:
         """The largest body of one signed message."""
-        return max(self.client.max_payload - HEADER_BYTES_MAX, 256)
+        return max(self.max_payload - HEADER_BYTES_MAX, 256)
 
     async def opened(self) -> None:
         """Wait for the connection, without a time limit."""
         self._task = self._task or asyncio.create_task(self._keep_open())
         while not self.is_open:  # noqa: ASYNC110 - the client does not report every change of state
             await asyncio.sleep(0.02)
+
+    @asynccontextmanager
+    async def calling(self) -> AsyncGenerator[None]:
+        """Wait briefly for the connection, and turn the client's errors into `BrokerUnavailable`."""
+        try:
+            async with asyncio.timeout(OPEN_SECONDS):
+                await self.opened()
+            yield
+        except (errors.Error, OSError) as error:
+            raise BrokerUnavailable(self.explain(error)) from None
+
+    def explain(self, error: Exception | None) -> str:
+        """Why a call failed. The server does not answer a request that it refuses, but reports that separately."""
+        if not self.is_open:
+            return self.problem
+        is_refused = time.monotonic() - self._reported.get(_REFUSED, -REPORT_SECONDS) < REPORT_SECONDS + API_SECONDS
+        return _REFUSED if is_refused and isinstance(error, TimeoutError) else describe(error or TimeoutError())
 
     async def aclose(self) -> None:
         """Send what is buffered and disconnect."""
@@ -106,8 +141,7 @@ class Connection:
     def unpublished(self, error: Exception | None) -> Retryable:
         """The outcome of a message that the stream did not acknowledge."""
         is_full = isinstance(error, APIError) and error.err_code == STORE_FAILED
-        reason = describe(error or TimeoutError()) if self.is_open else self.problem
-        return self.deferred("stream_full" if is_full else "broker_unavailable", reason)
+        return self.deferred("stream_full" if is_full else "broker_unavailable", self.explain(error))
 
     async def _keep_open(self) -> None:
         """The client reconnects by itself, except after an error from the server."""
@@ -125,6 +159,7 @@ class Connection:
             self.client = Client()
             try:
                 await self.client.connect(**options, **self.address.options)
+                await self._read_limit()
                 if self._on_open is not None:
                     await self._on_open(self.client)
                 self._is_subscribed = True
@@ -140,11 +175,20 @@ class Connection:
         while not self.client.is_closed:
             if self.client.is_connected:
                 self._idle_seconds = 0.0
+                if self.is_limit_stale:
+                    await self._read_limit()
             elif self._idle_seconds > STUCK_SECONDS:
                 self.interruptions += 1
                 return
             await asyncio.sleep(RETRY_SECONDS)
             self._idle_seconds += RETRY_SECONDS  # not the clock, which also runs while a handler blocks the loop
+
+    async def _read_limit(self) -> None:
+        """If this fails, the last limit stays. The server closes a client that exceeds it, which leads back here."""
+        self.is_limit_stale = False
+        with suppress(OSError, ValueError):
+            async with asyncio.timeout(OPEN_SECONDS):
+                self._account_limit = await account_max_payload(self.address.options)
 
     async def _close_client(self) -> None:
         self._is_subscribed = False
@@ -158,6 +202,7 @@ class Connection:
 
     async def _interrupted(self) -> None:
         self.interruptions += 1
+        self.is_limit_stale = True
 
 
 def describe(error: BaseException) -> str:

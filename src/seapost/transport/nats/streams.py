@@ -11,6 +11,7 @@ from typing import Final
 from nats.js.api import AckPolicy, ConsumerConfig, DiscardPolicy, RetentionPolicy, StreamConfig, StreamInfo
 from nats.js.errors import APIError, NotFoundError
 
+from seapost.transport.brokers.interface import BrokerUnavailable
 from seapost.transport.nats.address import Address
 from seapost.transport.nats.connection import Connection
 
@@ -37,12 +38,31 @@ class Stream:
         await self._connection.opened()
         async with self._lock:
             config = self._config = self._config or (await self._ensure()).config
-        limits = (self._connection.client.max_payload, config.max_msg_size, config.max_bytes)
+        limits = (self._connection.max_payload, config.max_msg_size, config.max_bytes)
         return min(limit for limit in limits if limit and limit > 0)
 
     def forget(self) -> None:
         """Make the next `prepare` ask the server again."""
         self._config = None
+
+    def refuse(self, size: int, bytes_max: int) -> str:
+        """Explain that a message is too large, and read the limits again so that a raised one is noticed."""
+        self.forget()
+        self._connection.is_limit_stale = True
+        return f"needs {size} bytes; the server, account or stream allows {bytes_max}"
+
+    async def check(self) -> str:
+        """Describe the server and the stream without creating anything; raises `BrokerUnavailable`."""
+        connection, name = self._connection, self._address.stream
+        async with connection.calling():
+            try:
+                info = await connection.jetstream.stream_info(name)
+                state = f"has {info.state.messages} messages and {info.config.num_replicas} replicas"
+            except NotFoundError:
+                if not self._address.settings.nats_provision:
+                    raise BrokerUnavailable(f"the stream {name} is missing, and nats_provision is off") from None
+                state = "does not exist yet"
+        return f"NATS with max_payload {connection.max_payload}; the stream {name} {state}"
 
     async def publish(self, subject: str, body: bytes, headers: dict[str, str], seconds: float) -> int:
         """Store a message and return its sequence number.
@@ -55,32 +75,34 @@ class Stream:
             self.forget()
             raise
 
-    async def ensure_consumer(self) -> None:
-        """Ensure that the stream and its durable consumer exist and agree."""
-        jetstream, name = self._connection.jetstream, self._address.stream
+    async def ensure_consumer(self, config: ConsumerConfig | None = None) -> None:
+        """Ensure that a durable consumer exists and agrees with the stream.
+
+        Without `config` it is the destination's own consumer, for which a missing stream is created too.
+        """
+        jetstream, name, is_own = self._connection.jetstream, self._address.stream, config is None
+        config = config or ConsumerConfig(durable_name=DURABLE, ack_wait=ACK_WAIT_SECONDS)
+        durable = config.durable_name or DURABLE
         if not self._address.settings.nats_provision:
-            await jetstream.consumer_info(name, DURABLE)
+            await jetstream.consumer_info(name, durable)
             return
         try:
-            delivered = (await jetstream.consumer_info(name, DURABLE)).delivered
+            delivered = (await jetstream.consumer_info(name, durable)).delivered
         except NotFoundError:
-            await self._ensure()
+            await self._ensure(may_create=is_own)
         else:
-            if delivered is None or delivered.stream_seq <= (await self._ensure()).state.last_seq:
+            if delivered is None or delivered.stream_seq <= (await self._ensure(may_create=is_own)).state.last_seq:
                 return
             # The stream lost writes that the consumer has seen, so the consumer would skip as many new ones.
-            await jetstream.delete_consumer(name, DURABLE)
-        config = ConsumerConfig(
-            durable_name=DURABLE, ack_policy=AckPolicy.EXPLICIT, ack_wait=ACK_WAIT_SECONDS, max_waiting=PULLS_MAX
-        )
-        await jetstream.add_consumer(name, config)
+            await jetstream.delete_consumer(name, durable)
+        await jetstream.add_consumer(name, replace(config, ack_policy=AckPolicy.EXPLICIT, max_waiting=PULLS_MAX))
 
-    async def _ensure(self) -> StreamInfo:
+    async def _ensure(self, *, may_create: bool = True) -> StreamInfo:
         jetstream, settings = self._connection.jetstream, self._address.settings
         try:
             return await jetstream.stream_info(self._address.stream)
         except NotFoundError:
-            if not settings.nats_provision:
+            if not (may_create and settings.nats_provision):
                 raise
         config = _config(self._address)
         try:
@@ -92,11 +114,10 @@ class Stream:
 
 
 def _config(address: Address) -> StreamConfig:
-    settings = address.settings
-    is_queue = settings.nats_mode == "receipts"
+    settings, is_queue = address.settings, address.kind == "requests"
     return StreamConfig(
         name=address.stream,
-        subjects=[address.subject("requests" if is_queue else "events.>")],
+        subjects=[address.subject("events.>" if address.kind == "events" else address.kind)],
         retention=RetentionPolicy.WORK_QUEUE if is_queue else RetentionPolicy.LIMITS,
         discard=DiscardPolicy.NEW,
         max_age=REQUEST_SECONDS_MAX if is_queue else settings.nats_keep_seconds,
