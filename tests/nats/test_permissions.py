@@ -12,7 +12,10 @@ import pytest
 
 from seapost.harness import find_nats_server
 from seapost.model import Acknowledged
+from seapost.transport.brokers.schemes import broker_of
+from seapost.transport.brokers.settings import BrokerSettings
 from seapost.transport.nats import channel
+from tests.brokers.conformance import Stream, numbered, read, until_lag
 from tests.kit.broker import APPLIED, Deployment, Recorder, servers
 from tests.kit.consumer import claim
 from tests.kit.eventually import eventually_async
@@ -24,9 +27,9 @@ BILLING, MAIL = "seapost_billing_requests", "seapost_mail_requests"
 
 
 @contextmanager
-def broker(folder, config="", **options):
-    """A server with the users `billing`, `mail` and the unrestricted `admin`. Yields each one's URL."""
-    users = [{"user": name, "permissions": documented_permissions(name, **options)} for name in ("billing", "mail")]
+def broker(folder, config="", names=("billing", "mail"), **options):
+    """A server with these users and the unrestricted `admin`. Yields each one's URL."""
+    users = [{"user": name, "permissions": documented_permissions(name, **options)} for name in names]
     users = [user | {"password": "secret"} for user in [*users, {"user": "admin"}]]
     authorization = json.dumps({"users": users, "timeout": 20}, indent=1)
     with servers(folder, config=f"authorization {authorization}\n{config}") as server:
@@ -126,6 +129,30 @@ async def test_cloudevents_need_no_more_permissions(tmp_path):
         async with Deployment(tmp_path, urls["billing"]).transport(nats_mode="cloudevents") as transport:
             (outcome,) = await transport.deliver([held], timeout_seconds=30)
     assert isinstance(outcome, Acknowledged)
+
+
+async def test_stream_subscribers_only_read_for_themselves(tmp_path):
+    """The guide's permissions suffice for both sides, and a subscriber can neither publish nor act for another."""
+    name = "seapost_orders_stream"
+    own = [f"$JS.ACK.{name}.mail.1.1.1.1.0", f"$JS.ACK._.hash.{name}.mail.1.1.1.1.0"]
+    foreign = [
+        *(subject.replace("mail", "billing") for subject in own),
+        *(f"$JS.API.CONSUMER.{verb}.{name}.billing" for verb in ("MSG.NEXT", "DELETE", "DURABLE.CREATE")),
+        *(f"$JS.API.STREAM.{verb}.{name}" for verb in ("CREATE", "PURGE", "DELETE")),
+        "seapost.orders.stream",
+    ]
+    with broker(tmp_path, names=("orders", "billing", "mail"), kind="stream") as urls:
+        async with Stream(lambda _, user="orders": broker_of("orders", urls[user], BrokerSettings())) as stream:
+            subscription = await stream.subscribe("billing", user="billing")
+            await stream.publish(numbered(range(3)))
+            await read(subscription, range(3))
+            await until_lag(subscription, 0)
+        assert "Violation" not in (tmp_path / "0.log").read_text()
+        async with watching(urls["mail"]) as (mail, _, errors):
+            for subject in own + foreign:
+                await mail.publish(subject)
+            await round_trip(mail)
+    assert [error.split('"')[1].lower() for error in errors] == [subject.lower() for subject in foreign]
 
 
 @pytest.mark.parametrize("guide", [None, RELEASED], ids=["current", "released"])

@@ -1,0 +1,199 @@
+"""A stream on NATS JetStream: one subject, and one durable pull consumer for each subscription."""
+
+# pyright: reportUnknownMemberType=false
+
+from __future__ import annotations
+
+import asyncio
+import string
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+from urllib.parse import quote, unquote
+
+import orjson
+from nats import errors
+from nats.aio.msg import Msg
+from nats.js.api import ConsumerConfig, DeliverPolicy
+from nats.js.errors import APIError, NotFoundError
+
+from seapost.transport.brokers.interface import (
+    Broker,
+    Confirmed,
+    Message,
+    Received,
+    Start,
+    Subscription,
+    Unconfirmed,
+    start_time,
+)
+from seapost.transport.brokers.publishing import publish_by_key
+from seapost.transport.brokers.settings import BrokerSettings
+from seapost.transport.nats.address import Address
+from seapost.transport.nats.connection import API_SECONDS, STORE_FAILED, Connection
+from seapost.transport.nats.streams import Stream
+
+PUBLISH_SECONDS: Final = 5.0
+ACK_WAIT_SECONDS: Final = 15
+UNACKNOWLEDGED_MAX: Final = 100_000
+FETCH_BYTES_MAX: Final = 32 * 2**20
+VERIFY_SECONDS: Final = 2.0
+"""How often an idle subscription checks that its consumer still exists."""
+
+_NO_STREAM: Final = 10059
+_UNESCAPED: Final = string.punctuation.replace('"', "").replace("%", "")
+
+
+def create(stream: str, url: str, settings: BrokerSettings, ca_file: Path | None) -> Broker:
+    """Validate the settings; nothing connects yet."""
+    return JetStreamBroker(replace(Address.of(stream, url, settings, ca_file), kind="stream"))
+
+
+class JetStreamBroker:
+    """Only publishers create the stream, so that their settings decide how long it keeps messages."""
+
+    keeps_history = True
+
+    def __init__(self, address: Address) -> None:
+        self._connection = Connection(address)
+        self._stream = Stream(self._connection)
+
+    async def publish(self, messages: Sequence[Message], *, timeout_seconds: float) -> list[Confirmed | Unconfirmed]:
+        """Wait for the stream's acknowledgement of each message."""
+        preparing = asyncio.create_task(self._stream.prepare())
+
+        async def send(message: Message) -> Confirmed | Unconfirmed:
+            headers = {name: _escaped(name, value) for name, value in message.all_headers().items()}
+            size = len(message.body) + sum(len(name + value) + 4 for name, value in headers.items()) + 12
+            if size > (bytes_max := await preparing):
+                return Unconfirmed("too_large", f"the message {self._stream.refuse(size, bytes_max)}")
+            subject = self._connection.address.subject("stream")
+            return Confirmed(str(await self._stream.publish(subject, message.body, headers, PUBLISH_SECONDS)))
+
+        try:
+            return await publish_by_key(messages, send, self._unconfirmed, timeout_seconds)
+        finally:
+            preparing.cancel()
+
+    async def subscribe(self, name: str, start: Start) -> Subscription:
+        """Create the durable consumer, or do so as soon as the stream exists."""
+        since = start_time(start)
+        config = ConsumerConfig(
+            durable_name=name.replace(".", "~"),
+            deliver_policy=DeliverPolicy.BY_START_TIME if since else DeliverPolicy.ALL,
+            opt_start_time=since,
+            ack_wait=ACK_WAIT_SECONDS,
+            max_ack_pending=UNACKNOWLEDGED_MAX,
+        )
+        subscription = _Subscription(self._connection, self._stream, config)
+        async with self._connection.calling():
+            await subscription.verify()
+        return subscription
+
+    async def check(self) -> str:
+        """Describe the server and the stream."""
+        return await self._stream.check()
+
+    async def close(self) -> None:
+        """Disconnect."""
+        await self._connection.aclose()
+
+    def _unconfirmed(self, error: Exception | None) -> Unconfirmed:
+        self._stream.forget()
+        is_full = isinstance(error, APIError) and error.err_code == STORE_FAILED
+        return Unconfirmed("full" if is_full else "unavailable", self._connection.explain(error))
+
+
+class _Subscription:
+    def __init__(self, connection: Connection, stream: Stream, config: ConsumerConfig) -> None:
+        self._connection, self._stream, self._config = connection, stream, config
+        self._names = (connection.address.stream, config.durable_name or "")
+        self._held: dict[Received, str] = {}
+        self._verified_at: float | None = None
+
+    async def verify(self) -> bool:
+        """Ensure that the consumer exists. False while the stream does not."""
+        self._verified_at = None
+        try:
+            await self._stream.ensure_consumer(self._config)
+        except NotFoundError as error:
+            if error.err_code != _NO_STREAM:
+                raise
+            self._connection.report(f"the stream {self._names[0]} does not exist; its first publisher creates it")
+            return False
+        self._verified_at = time.monotonic()
+        return True
+
+    async def fetch(self, limit: int, wait_seconds: float) -> list[Received]:
+        async with self._connection.calling():
+            await self._give_back()
+            if self._verified_at is None and not await self.verify():
+                await asyncio.sleep(wait_seconds)
+                return []
+            await self._pull(limit, 0)
+            if not self._held and wait_seconds > 0:
+                await self._pull(1, wait_seconds)  # a larger pull would wait until it is full
+                if self._held and limit > 1:
+                    await self._pull(limit - 1, 0)
+            if not self._held and time.monotonic() - (self._verified_at or 0) > VERIFY_SECONDS:
+                await self.verify()
+            return list(self._held)
+
+    async def acknowledge(self, received: Sequence[Received]) -> None:
+        if replies := [self._held.pop(one) for one in received if one in self._held]:
+            async with self._connection.calling():
+                for reply in replies[:-1]:
+                    await self._connection.client.publish(reply)
+                await self._connection.client.request(replies[-1], timeout=API_SECONDS)
+
+    async def lag(self) -> int:
+        async with self._connection.calling():
+            if not await self.verify():
+                return 0
+            info = await self._connection.jetstream.consumer_info(*self._names)
+            return (info.num_pending or 0) + (info.num_ack_pending or 0)
+
+    async def close(self) -> None:
+        with suppress(errors.Error, OSError):
+            await self._give_back()
+
+    async def _give_back(self) -> None:
+        held, self._held = self._held, {}
+        for reply in held.values():
+            await self._connection.client.publish(reply, b"-NAK")
+
+    async def _pull(self, limit: int, seconds: float) -> None:
+        """Add messages to `_held` until the server ends the pull with a status, which has no reply subject."""
+        client = self._connection.client
+        request = {"batch": limit, "max_bytes": max(FETCH_BYTES_MAX, 2 * client.max_payload)}
+        request |= {"expires": max(round(seconds * 1e9), 10**6)} if seconds else {"no_wait": True}
+        subject = ".".join([self._connection.address.api_prefix, "CONSUMER.MSG.NEXT", *self._names])
+        inbox = await client.subscribe(client.new_inbox())
+        try:
+            await client.publish(subject, orjson.dumps(request), reply=inbox.subject)
+            for _ in range(limit):
+                raw = await inbox.next_msg(seconds + API_SECONDS)
+                if not raw.reply:
+                    if (raw.headers or {}).get("Status") not in ("404", "408"):
+                        self._verified_at = None
+                    break
+                self._held[_received(raw)] = raw.reply
+        except TimeoutError:
+            self._verified_at = None
+        finally:
+            with suppress(errors.Error):
+                await inbox.unsubscribe()
+
+
+def _escaped(name: str, value: str) -> str:
+    """Attributes are percent-encoded, as the CloudEvents bindings for NATS and HTTP say."""
+    return quote(value, _UNESCAPED) if name.startswith("ce-") else value
+
+
+def _received(raw: Msg) -> Received:
+    headers = {name.lower(): value for name, value in (raw.headers or {}).items()}
+    headers = {name: unquote(value) if name.startswith("ce-") else value for name, value in headers.items()}
+    return Received(Message.of(raw.data, headers), str(raw.metadata.sequence.stream))

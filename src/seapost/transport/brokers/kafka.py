@@ -1,0 +1,181 @@
+"""A stream on Kafka: one topic, with the message's key as record key.
+
+The client blocks, so every call that can wait runs in a thread. A client that has failed is replaced: after a wipe,
+it would go on expecting the lost cluster's topic IDs and leader epochs.
+"""
+
+# pyright: reportUnknownMemberType=false, reportUnknownVariableType=false
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+import confluent_kafka
+from confluent_kafka import KafkaError, KafkaException, Producer
+from confluent_kafka.admin import AdminClient
+from confluent_kafka.cimpl import NewTopic
+
+from seapost.transport.brokers.interface import (
+    Broker,
+    BrokerUnavailable,
+    Confirmed,
+    Message,
+    Start,
+    Subscription,
+    Unconfirmed,
+    start_time,
+)
+from seapost.transport.brokers.kafka_options import client_options, describe
+from seapost.transport.brokers.kafka_subscription import CALL_SECONDS, KafkaSubscription, Problems, partitions_of
+from seapost.transport.brokers.settings import BrokerSettings
+
+POLL_SECONDS: Final = 0.002
+REPLICAS: Final = 3
+
+_PRODUCER: Final = {
+    "acks": "all",
+    "enable.idempotence": True,
+    "partitioner": "murmur2_random",  # as the Java client, so that both put a key into the same partition
+    "linger.ms": 2,
+    "message.timeout.ms": 30_000,
+    "topic.metadata.propagation.max.ms": 3_000,
+}
+_TOO_LARGE: Final = (KafkaError.MSG_SIZE_TOO_LARGE, KafkaError.RECORD_LIST_TOO_LARGE)
+
+Results = list[Confirmed | Unconfirmed | None]
+
+
+def create(stream: str, url: str, settings: BrokerSettings, ca_file: Path | None) -> Broker:
+    """Validate the settings; nothing connects yet."""
+    return KafkaBroker(f"seapost.{stream}", client_options(url, settings, ca_file), settings)
+
+
+class KafkaBroker:
+    """Only publishers create the topic, so that their settings decide its shape."""
+
+    keeps_history = True
+
+    def __init__(self, topic: str, options: dict[str, Any], settings: BrokerSettings) -> None:
+        self._topic, self._options, self._settings = topic, options, settings
+        self._problems = Problems()
+        self._starting: asyncio.Task[Producer | Unconfirmed] | None = None
+
+    async def publish(self, messages: Sequence[Message], *, timeout_seconds: float) -> list[Confirmed | Unconfirmed]:
+        """Wait until all in-sync replicas have each message."""
+        deadline = time.monotonic() + timeout_seconds
+        starting = self._starting = self._starting or asyncio.create_task(asyncio.to_thread(self._start))
+        if not (await asyncio.wait([starting], timeout=timeout_seconds))[0]:
+            return [Unconfirmed("unavailable", self._problems.explain())] * len(messages)
+        producer = starting.result()
+        if isinstance(producer, Unconfirmed):
+            results = [producer] * len(messages)
+        else:
+            results = await self._send(producer, messages, deadline)
+            # The broker refuses a whole batch that is too large, so only a message sent alone is at fault.
+            for index in [index for index, result in enumerate(results) if _kind(result) == "too_large"]:
+                (results[index],) = await self._send(producer, [messages[index]], deadline)
+        if self._starting is starting and (isinstance(producer, Unconfirmed) or "unavailable" in map(_kind, results)):
+            await self.close()
+        return list(results)
+
+    async def subscribe(self, name: str, start: Start) -> Subscription:
+        """Join the consumer group, or do so as soon as the topic exists."""
+        subscription = KafkaSubscription(self._topic, f"{self._topic}:{name}", self._options, start_time(start))
+        await subscription.join()
+        return subscription
+
+    async def check(self) -> str:
+        """Describe the cluster and the topic."""
+        partitions = await asyncio.to_thread(self._ensure_topic, may_create=False)
+        state = f"has {partitions} partitions" if partitions else "does not exist yet"
+        return f"Kafka; the topic {self._topic} {state}"
+
+    async def close(self) -> None:
+        """Drop what has not been sent, and the producer."""
+        starting, self._starting = self._starting, None
+        if starting is not None and starting.done() and not isinstance(producer := starting.result(), Unconfirmed):
+            producer.purge(blocking=False)
+            producer.poll(0)
+
+    def _start(self) -> Producer | Unconfirmed:
+        limit = self._settings.kafka_message_bytes_max
+        try:
+            self._ensure_topic(may_create=True)
+            return Producer({**self._options, **_PRODUCER, "message.max.bytes": limit, "error_cb": self._problems.add})
+        except BrokerUnavailable as error:
+            return Unconfirmed("unavailable", str(error))
+        except KafkaException as error:
+            return Unconfirmed("unavailable", describe(error.args[0]))
+
+    def _ensure_topic(self, *, may_create: bool) -> int:
+        """The number of partitions that the topic had before."""
+        settings, admin = self._settings, None
+        try:
+            admin = AdminClient({**self._options, "error_cb": self._problems.add})
+            partitions, brokers = partitions_of(admin, self._topic)
+            if not partitions and not settings.kafka_provision:
+                raise BrokerUnavailable(f"the topic {self._topic} is missing, and kafka_provision is off")
+            if not partitions and may_create:
+                replicas = settings.kafka_replicas or min(REPLICAS, brokers)
+                config = {"min.insync.replicas": replicas // 2 + 1, "max.message.bytes": _topic_limit(settings)}
+                texts = {name: str(value) for name, value in config.items()}
+                topic = NewTopic(self._topic, settings.kafka_partitions, replicas, config=texts)
+                admin.create_topics([topic], request_timeout=CALL_SECONDS)[self._topic].result()
+            return len(partitions)
+        except KafkaException as error:
+            if error.args[0].code() == KafkaError.TOPIC_ALREADY_EXISTS:
+                return 0
+            if admin is not None:
+                admin.poll(0)
+            raise BrokerUnavailable(self._problems.explain(error.args[0])) from None
+
+    async def _send(
+        self, producer: Producer, messages: Sequence[Message], deadline: float
+    ) -> list[Confirmed | Unconfirmed]:
+        results: Results = [None] * len(messages)
+        for index, message in enumerate(messages):
+            headers = [(_spelled(name), value.encode()) for name, value in message.all_headers().items()]
+            report = partial(_report, results, index)
+            try:
+                key = message.key.encode() or None
+                producer.produce(self._topic, message.body, key, headers=list(headers), on_delivery=report)
+            except KafkaException as error:
+                results[index] = _failure(error.args[0])
+            except BufferError:
+                results[index] = Unconfirmed("unavailable", "too many messages are waiting for the broker")
+        try:
+            producer.poll(0)  # an outage that was reported while the producer was idle may be over
+            self._problems.is_down = False
+            while None in results and time.monotonic() < deadline and not self._problems.is_down:
+                await asyncio.sleep(POLL_SECONDS)
+                producer.poll(0)
+        except (KafkaException, SystemError):  # the client raises a fatal error from within its callback
+            self._problems.is_down = True
+        return [result or Unconfirmed("unavailable", self._problems.explain()) for result in results]
+
+
+def _spelled(name: str) -> str:
+    """A header's name in the CloudEvents binding for Kafka."""
+    return f"ce_{name[3:]}" if name.startswith("ce-") else name
+
+
+def _topic_limit(settings: BrokerSettings) -> int:
+    """The topic's limit also counts the headers of a batch."""
+    return settings.kafka_message_bytes_max + 1_024
+
+
+def _kind(result: Confirmed | Unconfirmed) -> str | None:
+    return result.kind if isinstance(result, Unconfirmed) else None
+
+
+def _report(results: Results, index: int, error: KafkaError | None, record: confluent_kafka.Message) -> None:
+    results[index] = Confirmed(f"{record.partition()}-{record.offset() or 0}") if error is None else _failure(error)
+
+
+def _failure(error: KafkaError) -> Unconfirmed:
+    return Unconfirmed("too_large" if error.code() in _TOO_LARGE else "unavailable", describe(error))

@@ -1,0 +1,219 @@
+"""A subscription on Kafka: a consumer group whose offsets never pass a message that was not acknowledged."""
+
+# pyright: reportUnknownMemberType=false, reportUnknownVariableType=false
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from datetime import datetime
+from typing import Any, Final, TypeVar
+
+import confluent_kafka
+from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
+from confluent_kafka.admin import AdminClient
+
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
+from seapost.transport.brokers.interface import KEY, BrokerUnavailable, Message, Received
+from seapost.transport.brokers.kafka_options import describe
+
+_log = get_logger("seapost.transport.kafka")
+
+CALL_SECONDS: Final = 5.0
+POLL_SECONDS: Final = 0.2
+REPORT_SECONDS: Final = 10.0
+CONSUMER: Final = {
+    "enable.auto.commit": False,
+    "auto.offset.reset": "earliest",
+    "session.timeout.ms": 15_000,
+    "heartbeat.interval.ms": 2_000,
+    "fetch.wait.max.ms": 100,
+    "fetch.queue.backoff.ms": 20,
+    "queued.max.messages.kbytes": 16_384,
+    "topic.metadata.refresh.interval.ms": 30_000,
+}
+
+ResultT = TypeVar("ResultT")
+
+
+class Problems:
+    """What a client reports in the background, which explains a timeout better than the timeout does."""
+
+    def __init__(self) -> None:
+        self.is_down = False
+        self._latest, self._until = "", 0.0
+
+    def add(self, error: KafkaError) -> None:
+        """The client's `error_cb`."""
+        if error.name() == "_ALL_BROKERS_DOWN":
+            self.is_down = True
+        else:
+            self._latest, self._until = describe(error), time.monotonic() + REPORT_SECONDS
+
+    def explain(self, error: KafkaError | None = None) -> str:
+        """Why a call failed with this error, or without an answer."""
+        is_vague = error is None or error.name() in ("_TRANSPORT", "_TIMED_OUT")
+        if is_vague and time.monotonic() < self._until:
+            return self._latest
+        return "the brokers did not answer in time" if error is None else describe(error)
+
+
+def partitions_of(client: AdminClient | Consumer, topic: str) -> tuple[list[int], int]:
+    """The partitions of a topic, none if it is missing, and the number of brokers."""
+    cluster = client.list_topics(topic, timeout=CALL_SECONDS)
+    found = cluster.topics[topic]
+    if found.error is not None and found.error.code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
+        raise KafkaException(found.error)
+    return list(found.partitions), len(cluster.brokers)
+
+
+class KafkaSubscription:
+    """All work and all changes of state happen in one thread, so a cancelled call cannot lose track of a message."""
+
+    def __init__(self, topic: str, group: str, options: dict[str, Any], since: datetime | None) -> None:
+        self._topic, self._options, self._since = topic, {**options, **CONSUMER, "group.id": group}, since
+        self._thread = ThreadPoolExecutor(1, "seapost-kafka")
+        self._problems = Problems()
+        self._consumer: Consumer | None = None
+        self._is_joined = False
+        self._reported_at = -REPORT_SECONDS
+        self._held: dict[Received, tuple[int, int]] = {}
+        self._ends: dict[int, int] = {}
+
+    async def join(self) -> None:
+        """Join the group if the topic exists."""
+        await self._call(self._join)
+
+    async def fetch(self, limit: int, wait_seconds: float) -> list[Received]:
+        """Poll in short steps, so that the thread is soon free after a cancellation."""
+        deadline = time.monotonic() + wait_seconds
+        if not await self._call(self._join):
+            await asyncio.sleep(wait_seconds)
+            return []
+        while True:
+            seconds = min(max(deadline - time.monotonic(), 0), POLL_SECONDS)
+            batch = await self._call(lambda consumer, seconds=seconds: self._poll(consumer, limit, seconds))
+            if batch or time.monotonic() >= deadline:
+                return batch
+
+    async def acknowledge(self, received: Sequence[Received]) -> None:
+        """Commit each partition up to its first message that is still held."""
+
+        def commit(consumer: Consumer) -> None:
+            if done := {self._held.pop(one)[0] for one in received if one in self._held}:
+                offsets = self._ends | self._first_held()
+                self._commit(consumer, {partition: offsets[partition] for partition in done})
+
+        await self._call(commit)
+
+    async def lag(self) -> int:
+        """The distance between the committed offsets and the ends of the partitions."""
+
+        def measure(consumer: Consumer) -> int:
+            marks = [(one.offset, *self._watermarks(consumer, one.partition)) for one in self._committed(consumer)]
+            return sum(high - (offset if low <= offset <= high else low) for offset, low, high in marks)
+
+        return await self._call(measure)
+
+    async def close(self) -> None:
+        """Leave the group. Without a broker that takes a while, and goes on in the background."""
+        with suppress(RuntimeError):  # closed before
+            leaving = asyncio.wrap_future(self._thread.submit(self._leave))
+            self._thread.shutdown(wait=False)
+            await asyncio.wait([leaving], timeout=CALL_SECONDS)
+
+    async def _call(self, work: Callable[[Consumer], ResultT]) -> ResultT:
+        def run() -> ResultT:
+            try:
+                if self._consumer is None:
+                    self._problems.is_down = False
+                    self._consumer = Consumer({**self._options, "error_cb": self._problems.add})
+                return work(self._consumer)
+            except KafkaException as error:
+                self._leave()
+                raise BrokerUnavailable(self._problems.explain(error.args[0])) from None
+
+        return await asyncio.wrap_future(self._thread.submit(run))
+
+    def _leave(self) -> None:
+        """The next consumer starts at the committed offsets."""
+        consumer, self._consumer, self._is_joined, self._held, self._ends = self._consumer, None, False, {}, {}
+        if consumer is not None:
+            with suppress(KafkaException):
+                consumer.close()
+
+    def _join(self, consumer: Consumer) -> bool:
+        """A new group first commits its start, so that it also holds for partitions from which nothing is read."""
+        if self._is_joined:
+            return True
+        if not (committed := self._committed(consumer)):
+            if time.monotonic() - self._reported_at > REPORT_SECONDS:
+                self._reported_at = time.monotonic()
+                reason = f"the topic {self._topic} does not exist; its first publisher creates it"
+                _log.warning(LogEvent.TRANSPORT_FAILED, destination=self._topic, reason=reason)
+            return False
+        if self._since is not None and all(one.offset < 0 for one in committed):
+            ends = {one.partition: self._watermarks(consumer, one.partition)[1] for one in committed}
+            since_ms = max(int(self._since.timestamp() * 1000), 0)
+            asked = [TopicPartition(self._topic, partition, since_ms) for partition in ends]
+            found = _checked(consumer.offsets_for_times(asked, timeout=CALL_SECONDS))
+            self._commit(consumer, ends | {one.partition: one.offset for one in found if one.offset >= 0})
+        consumer.subscribe([self._topic])
+        self._is_joined = True
+        return True
+
+    def _poll(self, consumer: Consumer, limit: int, seconds: float) -> list[Received]:
+        for partition, offset in self._first_held().items():
+            consumer.seek(TopicPartition(self._topic, partition, offset))
+        self._held, self._ends = {}, {}
+        first = consumer.poll(seconds)  # `consume` would wait until it has `limit` records
+        if first is None and self._problems.is_down:
+            raise KafkaException(KafkaError(KafkaError.BROKER_NOT_AVAILABLE, self._problems.explain()))
+        for record in [] if first is None else [first, *(consumer.consume(limit - 1, 0) if limit > 1 else ())]:
+            if (error := record.error()) is not None:
+                raise KafkaException(error)
+            partition, offset = record.partition() or 0, record.offset() or 0
+            self._held[Received(_message(record), f"{partition}-{offset}")] = partition, offset
+            self._ends[partition] = offset + 1
+        return list(self._held)
+
+    def _first_held(self) -> dict[int, int]:
+        return dict(sorted(self._held.values(), reverse=True))
+
+    def _committed(self, consumer: Consumer) -> list[TopicPartition]:
+        asked = [TopicPartition(self._topic, partition) for partition in partitions_of(consumer, self._topic)[0]]
+        return _checked(consumer.committed(asked, timeout=CALL_SECONDS)) if asked else []
+
+    def _watermarks(self, consumer: Consumer, partition: int) -> tuple[int, int]:
+        marks = consumer.get_watermark_offsets(TopicPartition(self._topic, partition), timeout=CALL_SECONDS)
+        if not marks:
+            raise KafkaException(KafkaError(KafkaError.REQUEST_TIMED_OUT))
+        return marks
+
+    def _commit(self, consumer: Consumer, offsets: dict[int, int]) -> None:
+        positions = [TopicPartition(self._topic, partition, offset) for partition, offset in offsets.items()]
+        _checked(consumer.commit(offsets=positions, asynchronous=False))
+
+
+def _checked(partitions: list[TopicPartition]) -> list[TopicPartition]:
+    if failed := [one.error for one in partitions if one.error is not None]:
+        raise KafkaException(failed[0])
+    return partitions
+
+
+def _message(record: confluent_kafka.Message) -> Message:
+    headers = {KEY: _text(record.key())}
+    try:
+        for name, value in dict(record.headers() or ()).items():
+            headers[f"ce-{name[3:].lower()}" if name.lower().startswith("ce_") else name.lower()] = _text(value)
+    except (UnicodeDecodeError, SystemError):  # a header's name is not UTF-8; the body is still kept
+        headers = {}
+    return Message.of(record.value() or b"", headers)
+
+
+def _text(value: bytes | str | None) -> str:
+    return value.decode(errors="replace") if isinstance(value, bytes) else value or ""

@@ -1,0 +1,306 @@
+"""A stream on RabbitMQ: a fanout exchange, and one quorum queue for each subscription.
+
+A queue holds only what is published after it is bound. Messages are `mandatory`: without a queue, none is confirmed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import ssl
+import time
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final
+
+import aio_pika
+from aio_pika import exceptions
+from aio_pika.abc import AbstractChannel, AbstractConnection, AbstractExchange, AbstractIncomingMessage, AbstractQueue
+from yarl import URL
+
+from seapost.model.errors import InvalidSetting
+from seapost.transport.brokers.interface import (
+    CONTENT_TYPE,
+    Broker,
+    BrokerUnavailable,
+    Confirmed,
+    Message,
+    Received,
+    Start,
+    Subscription,
+    Unconfirmed,
+)
+from seapost.transport.brokers.publishing import publish_by_key
+from seapost.transport.brokers.settings import BrokerSettings
+from seapost.transport.causes import network_cause
+from seapost.transport.tls import tls_context
+
+CALL_SECONDS: Final = 10.0
+CLOSE_SECONDS: Final = 1.0
+HEARTBEAT_SECONDS: Final = 10
+VERIFY_SECONDS: Final = 2.0
+"""How often an idle subscription checks that its queue is still bound."""
+LIMIT_SECONDS: Final = 60.0
+"""How long the server's `max_message_size` is remembered. It tells it only by closing the channel."""
+
+_URL_RULE: Final = "url: must be amqp://HOST[:PORT][/VHOST] or amqps://…, or several of these separated by commas."
+_TOO_LARGE: Final = re.compile(r"larger than (?:configured )?max size (\d+)")
+# RabbitMQ 4 drops a message after 20 deliveries by default, and RabbitMQ 3 has no value for "never".
+_QUEUE: Final = {"x-queue-type": "quorum", "x-delivery-limit": 2**31 - 1}
+
+
+def create(stream: str, url: str, settings: BrokerSettings, ca_file: Path | None) -> Broker:
+    """Validate the settings; nothing connects yet."""
+    urls = [_server(part.strip(), settings) for part in url.split(",")]
+    certificate, key = settings.amqp_certificate_file, settings.amqp_key_file
+    context = None
+    if ca_file or certificate or key or any(one.scheme == "amqps" for one in urls):
+        if any(one.scheme != "amqps" for one in urls):
+            raise InvalidSetting("url: must use amqps:// for every server if any of them or a setting needs TLS.")
+        context = tls_context(ca_file, "amqp", certificate, key)
+    return RabbitBroker(_Address(f"seapost.{stream}", urls, context))
+
+
+def _server(text: str, settings: BrokerSettings) -> URL:
+    try:
+        url = URL(text)
+        if url.scheme not in ("amqp", "amqps") or not url.host or url.port == 0 or url.query_string or url.fragment:
+            raise InvalidSetting(_URL_RULE)
+    except ValueError:
+        raise InvalidSetting(_URL_RULE) from None
+    if (settings.amqp_user is None) != (settings.amqp_password is None):
+        raise InvalidSetting("amqp_user: must be set together with amqp_password.")
+    if settings.amqp_password is not None:
+        if url.user or url.password:
+            raise InvalidSetting("url: use only one of credentials in the URL and amqp_user.")
+        url = url.with_user(settings.amqp_user).with_password(settings.amqp_password.get_secret_value())
+    return url.with_query(heartbeat=HEARTBEAT_SECONDS)
+
+
+@dataclass(frozen=True, slots=True)
+class _Address:
+    exchange: str
+    urls: list[URL] = field(repr=False)
+    context: ssl.SSLContext | None
+
+
+class _Link:
+    """A connection with one channel, which is replaced as a whole after any failure."""
+
+    def __init__(self, address: _Address) -> None:
+        self._address = address
+        self._lock = asyncio.Lock()
+        self._connection: AbstractConnection | None = None
+        self._channel: AbstractChannel | None = None
+        self._exchange: AbstractExchange | None = None
+
+    async def channel(self) -> AbstractChannel:
+        async with self._lock:
+            if self._channel is None or self._channel.is_closed:
+                await self.close()
+                url = self._address.urls[0]
+                self._address.urls.append(self._address.urls.pop(0))  # the next attempt goes to the next server
+                self._connection = await aio_pika.connect(url, ssl_context=self._address.context)
+                self._channel = await self._connection.channel(publisher_confirms=True, on_return_raises=True)
+            return self._channel
+
+    async def exchange(self, *, declare: bool = False) -> AbstractExchange:
+        channel = await self.channel()
+        if self._exchange is None or declare:
+            name, kind = self._address.exchange, aio_pika.ExchangeType.FANOUT
+            self._exchange = await channel.declare_exchange(name, kind, durable=True)
+        return self._exchange
+
+    async def reach(self) -> AbstractChannel:
+        """The channel, after trying each server if there is none."""
+        for _ in self._address.urls[1:]:
+            with suppress(OSError):
+                async with asyncio.timeout(CALL_SECONDS / len(self._address.urls)):
+                    return await self.channel()
+        return await self.channel()
+
+    @asynccontextmanager
+    async def calling(self, seconds: float = 0) -> AsyncGenerator[None]:
+        """Limit the time, and turn a failure into `BrokerUnavailable`."""
+        try:
+            async with asyncio.timeout(seconds + CALL_SECONDS):
+                yield
+        except (Exception, asyncio.CancelledError) as error:
+            if (task := asyncio.current_task()) and task.cancelling():
+                raise
+            await self.close()  # the client also cancels calls, when their connection is lost
+            raise BrokerUnavailable(_describe(error)) from None
+
+    async def close(self) -> None:
+        connection, self._connection, self._channel, self._exchange = self._connection, None, None, None
+        if connection is not None:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(CLOSE_SECONDS):
+                    await asyncio.gather(connection.close(), return_exceptions=True)
+
+
+class RabbitBroker:
+    """Publishes on one connection, and gives each subscription another."""
+
+    keeps_history = False
+
+    def __init__(self, address: _Address) -> None:
+        self._address, self._link = address, _Link(address)
+        self._bytes_max, self._limit_until = 0, 0.0
+
+    async def publish(self, messages: Sequence[Message], *, timeout_seconds: float) -> list[Confirmed | Unconfirmed]:
+        """Wait for the publisher confirm of each message, which follows its write to every bound queue's quorum."""
+        deadline, limit_until = time.monotonic() + timeout_seconds, self._limit_until
+        results = await self._publish(messages, timeout_seconds)
+        if self._limit_until != limit_until:  # one message closed the channel under the others
+            again = [index for index, result in enumerate(results) if isinstance(result, Unconfirmed)]
+            repeated = await self._publish([messages[index] for index in again], deadline - time.monotonic())
+            for index, result in zip(again, repeated, strict=True):
+                results[index] = result
+        return results
+
+    async def subscribe(self, name: str, start: Start) -> Subscription:  # noqa: ARG002 - there is no history
+        """Declare the queue and bind it."""
+        subscription = _Subscription(_Link(self._address), f"{self._address.exchange}:{name}")
+        await subscription.lag()
+        return subscription
+
+    async def check(self) -> str:
+        """Log in and look for the exchange."""
+        link, name = _Link(self._address), self._address.exchange
+        async with link.calling():
+            try:
+                await (await link.reach()).get_exchange(name, ensure=True)
+                state = "exists"
+            except exceptions.ChannelNotFoundEntity:
+                state = "does not exist yet"
+        await link.close()
+        return f"RabbitMQ; the exchange {name} {state}"
+
+    async def close(self) -> None:
+        """Disconnect."""
+        await self._link.close()
+
+    async def _publish(self, messages: Sequence[Message], seconds: float) -> list[Confirmed | Unconfirmed]:
+        began = time.monotonic()
+        try:
+            async with self._link.calling(), asyncio.timeout(seconds):
+                await self._link.reach()
+                exchange = await self._link.exchange()
+        except BrokerUnavailable as error:
+            return [Unconfirmed("unavailable", str(error))] * len(messages)
+        failures: list[Exception | None] = []
+
+        async def send(message: Message) -> Confirmed | Unconfirmed:
+            if time.monotonic() < self._limit_until and (size := len(message.body)) > self._bytes_max:
+                return Unconfirmed("too_large", f"the message has {size} bytes; the server allows {self._bytes_max}")
+            try:
+                await exchange.publish(_outgoing(message), routing_key="", mandatory=True)
+            except exceptions.ChannelPreconditionFailed as error:
+                if found := _TOO_LARGE.search(str(error)):
+                    self._bytes_max, self._limit_until = int(found[1]), time.monotonic() + LIMIT_SECONDS
+                raise
+            return Confirmed("")
+
+        def explain(error: Exception | None) -> Unconfirmed:
+            if isinstance(error, exceptions.PublishError):
+                return Unconfirmed("unavailable", f"no subscriber has bound a queue to {exchange.name} yet")
+            if isinstance(error, exceptions.DeliveryError):
+                return Unconfirmed("full", "a subscriber's queue refused the message")
+            failures.append(error)
+            return Unconfirmed("unavailable", _describe(error or TimeoutError()))
+
+        results = await publish_by_key(messages, send, explain, seconds - (time.monotonic() - began))
+        if failures:
+            await self._link.close()
+        return results
+
+
+class _Subscription:
+    def __init__(self, link: _Link, name: str) -> None:
+        self._link, self._name = link, name
+        self._arrived: asyncio.Queue[AbstractIncomingMessage] = asyncio.Queue()
+        self._held: dict[Received, AbstractIncomingMessage] = {}
+        self._consumer: tuple[AbstractChannel, str] | None = None
+        self._prefetch = 0
+        self._verified_at = 0.0
+
+    async def fetch(self, limit: int, wait_seconds: float) -> list[Received]:
+        async with self._link.calling(wait_seconds):
+            if limit > self._prefetch or not await self._is_consuming():
+                await self._consume(limit)
+            held, self._held = self._held, {}
+            for raw in held.values():
+                await raw.nack(requeue=True)
+            batch: list[AbstractIncomingMessage] = []
+            with suppress(TimeoutError):
+                async with asyncio.timeout(wait_seconds):
+                    batch.append(await self._arrived.get())
+            batch += [self._arrived.get_nowait() for _ in range(min(limit - len(batch), self._arrived.qsize()))]
+            self._held = {_received(raw): raw for raw in batch}
+            if not batch and time.monotonic() - self._verified_at > VERIFY_SECONDS:
+                await self._declare()
+            return list(self._held)
+
+    async def acknowledge(self, received: Sequence[Received]) -> None:
+        async with self._link.calling():
+            for raw in [self._held.pop(one) for one in received if one in self._held]:
+                await raw.ack()
+
+    async def lag(self) -> int:
+        """The server does not count what it has sent to other processes."""
+        async with self._link.calling():
+            ready = (await self._declare()).declaration_result.message_count or 0
+            return ready + (self._arrived.qsize() + len(self._held) if await self._is_consuming() else 0)
+
+    async def close(self) -> None:
+        await self._link.close()
+
+    async def _is_consuming(self) -> bool:
+        if self._consumer is None or self._consumer[0].is_closed:
+            return False
+        return self._consumer[1] in (await self._consumer[0].get_underlay_channel()).consumers
+
+    async def _consume(self, limit: int) -> None:
+        """Start on a new channel, which gives back everything that was delivered on the old one."""
+        if self._consumer is not None:
+            await self._link.close()
+        self._consumer, self._held, self._arrived = None, {}, asyncio.Queue()
+        queue, channel = await self._declare(), await self._link.channel()
+        await channel.set_qos(prefetch_count=min(2 * limit, 65_535))
+        self._consumer, self._prefetch = (channel, await queue.consume(self._arrived.put)), limit
+
+    async def _declare(self) -> AbstractQueue:
+        channel = await self._link.reach()
+        queue = await channel.declare_queue(self._name, durable=True, arguments=dict(_QUEUE))
+        await queue.bind(await self._link.exchange(declare=True), routing_key="")
+        self._verified_at = time.monotonic()
+        return queue
+
+
+def _outgoing(message: Message) -> aio_pika.Message:
+    """The client matches a returned message by `message_id`, so that is left to it: our IDs can repeat."""
+    headers = message.all_headers()
+    content_type = headers.pop(CONTENT_TYPE, None)
+    persistent = aio_pika.DeliveryMode.PERSISTENT
+    return aio_pika.Message(message.body, headers=dict(headers), content_type=content_type, delivery_mode=persistent)
+
+
+def _received(raw: AbstractIncomingMessage) -> Received:
+    headers = {
+        name.lower(): value.decode(errors="replace") if isinstance(value, bytes | bytearray) else str(value)
+        for name, value in raw.headers.items()
+        if not name.startswith("x-")  # the server's own, such as a count of deliveries
+    }
+    return Received(Message.of(raw.body, headers | ({CONTENT_TYPE: raw.content_type} if raw.content_type else {})), "")
+
+
+def _describe(error: BaseException) -> str:
+    """Only the server's own replies are quoted, since the client's messages can hold a URL or a payload."""
+    if reply := re.search(r"\b(ACCESS_REFUSED|NOT_ALLOWED|NOT_FOUND|PRECONDITION_FAILED) - [^\"\n]{1,200}", str(error)):
+        return reply[0]
+    if isinstance(error, TimeoutError):
+        return "the server did not answer in time"
+    return network_cause(error.__cause__ or error.__context__ or error) or f"connection lost ({type(error).__name__})"
