@@ -143,8 +143,9 @@ def _ranges(value: object) -> list[tuple[int, dict[str, Any]]]:
     found: list[tuple[int, dict[str, Any]]] = []
     end = Decimal(0)
     for tier in map(_members, cast("list[object]", value) if isinstance(value, list) else []):
-        match tier.get("range"):
-            case [Decimal() as start, Decimal() as stop] if start == end < stop < 10**12 and stop % 1 == 0:
+        bounds = tier.get("range")
+        match [_number(one) for one in cast("list[object]", bounds)] if isinstance(bounds, list) else None:
+            case [Decimal() as start, Decimal() as stop] if start == end < stop and stop % 1 == 0:
                 found.append((int(start), tier))
                 end = stop
             case _:
