@@ -1,10 +1,10 @@
-"""Accounts, top-ups and cases."""
+"""Accounts, their funds and their cases."""
 
 from __future__ import annotations
 
 from oceanway.api.store import Session
 from oceanway.billing import admission as billing
-from oceanway.client.models import Account, Case, NewAccount, TopUp
+from oceanway.client.models.accounts import Account, Case, Credit, Entry, LowBalance, NewAccount, Refund, TopUp, Void
 from oceanway.contracts.errors import NotFound
 
 
@@ -16,15 +16,56 @@ def create_account(session: Session, new: NewAccount) -> Account:
 
 def read_account(session: Session, account: str) -> Account:
     """An account's balances."""
-    for row in session.call("account_read_v1", session.stored(account)):
+    for row in session.call("account_read_v2", session.stored(account)):
         return Account(id=account, **row)
     raise NotFound(f"account: {account} does not exist")
 
 
+def list_accounts(session: Session, after: str, limit: int) -> list[Account]:
+    """A page of accounts, in the order of their IDs."""
+    rows = session.call("account_list_v1", session.stored(""), after, limit)
+    return [Account(**session.shown(row, "id")) for row in rows]
+
+
 def top_up(session: Session, account: str, payment: TopUp) -> Account:
     """Credit a payment once."""
-    billing.deposit(session.connection, session.stored(payment.reference), session.stored(account), payment.amount)
+    names = session.stored(account), session.stored(payment.reference)
+    session.call("account_fund_v1", *names, "top_up", payment.amount, payment.occurred_at, None)
     return read_account(session, account)
+
+
+def grant_credit(session: Session, account: str, credit: Credit) -> Account:
+    """Grant promotional credit once."""
+    names = session.stored(account), session.stored(credit.reference)
+    session.call("account_fund_v1", *names, "credit", credit.amount, credit.occurred_at, credit.expires_at)
+    return read_account(session, account)
+
+
+def refund(session: Session, account: str, payment: Refund) -> Account:
+    """Take cash out of the account once."""
+    names = session.stored(account), session.stored(payment.reference)
+    origin = payment.top_up and session.stored(payment.top_up)
+    session.call("account_refund_v1", *names, "refund", payment.amount, origin, payment.occurred_at)
+    return read_account(session, account)
+
+
+def void(session: Session, account: str, entry: Void) -> Account:
+    """Take back a top-up, or end a credit."""
+    session.call("account_void_v1", session.stored(account), session.stored(entry.reference))
+    return read_account(session, account)
+
+
+def set_low_balance(session: Session, account: str, alert: LowBalance) -> Account:
+    """Set or remove the threshold of the low-balance webhook."""
+    session.call("account_alert_v1", session.tenant, session.stored(account), alert.threshold)
+    return read_account(session, account)
+
+
+def list_entries(session: Session, account: str, offset: int, limit: int) -> list[Entry]:
+    """A page of an account's funding entries, in the order of posting."""
+    read_account(session, account)
+    rows = session.call("account_entries_v1", session.stored(account), offset, limit)
+    return [Entry(**session.shown(row, *(name for name in ("reference", "origin") if row[name]))) for row in rows]
 
 
 def list_cases(session: Session, offset: int, limit: int) -> list[Case]:

@@ -155,6 +155,9 @@ class RetentionSettings(_Section):
     archive_to: str | None = Field(
         default=None, min_length=1, description="`s3://` URL, or directory relative to the settings file, for archives."
     )
+    id_days: int | None = Field(
+        default=None, ge=1, le=18_300, description="Days to keep the IDs of purged calls. Forever, if unset."
+    )
     partition_days: int = Field(default=7, ge=1, le=366, description="Days of events that are purged together.")
     drill_dsn: SecretStr | None = Field(
         default=None, description="A server on which archives are test-restored. If unset, an embedded one."
@@ -165,6 +168,8 @@ class RetentionSettings(_Section):
     def _is_complete(self) -> Self:
         if (self.keep_days is None) != (self.archive_to is None):
             raise ValueError("keep_days and archive_to must be set together")
+        if self.id_days is not None and (self.keep_days is None or self.id_days < self.keep_days):
+            raise ValueError("id_days requires keep_days, and must be at least that")
         return self
 
 

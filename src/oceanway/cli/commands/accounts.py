@@ -1,47 +1,217 @@
-"""`oceanway statement`, a client of the API."""
+"""`oceanway account`, `oceanway period` and `oceanway statement`, which are clients of the API."""
 # ruff: noqa: PLC0415
 
 from __future__ import annotations
 
-from datetime import datetime
-from typing import Annotated
+from collections.abc import Callable, Sequence
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 
 import typer
+from pydantic import BaseModel
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import JsonOption
 from seapost.runtime.cli import Fields, Output, Table, write_stdout
 
+if TYPE_CHECKING:
+    from oceanway.client import Client
+
+ResultT = TypeVar("ResultT")
+
+account_app = typer.Typer(help="Manage accounts and their funds through the API.", no_args_is_help=True)
+period_app = typer.Typer(help="Close months through the API.", no_args_is_help=True)
+
+_LINE: Final = ("price_book", "price_book_version", "unit", "quantity", "unit_price", "amount", "debt", "waived")
+_PERIOD: Final = ("period", "time_zone", "start", "end", "closed_at")
+_SUMMARY: Final = (
+    *("opening_balance", "top_ups", "credits", "refunds", "voids", "expired_credit", "charged", "debt", "total"),
+    *("total_rounded", "adjusted", "billed", "billed_rounded", "closing_balance"),
+)
+
+
+def _time(text: str) -> datetime:
+    value = datetime.fromisoformat(text)
+    return value if value.tzinfo else value.replace(tzinfo=UTC)
+
+
+_Account = Annotated[str, typer.Argument(metavar="ACCOUNT", help="Account ID.")]
+_Amount = Annotated[str, typer.Argument(metavar="AMOUNT", help="In the account's currency.")]
+_Reference = Annotated[str, typer.Option(metavar="TEXT", help="Identifies the entry; a repeat changes nothing.")]
+_Date = Annotated[
+    datetime | None,
+    typer.Option(parser=_time, metavar="TIME", help="Its date on statements; UTC without an offset. Default: now."),
+]
+
+
+@account_app.command("list")
+def list_accounts(
+    after: Annotated[str, typer.Option(metavar="ID", help="Start after this account.")] = "",
+    limit: Annotated[int | None, typer.Option(min=1, help="Maximum number of accounts. Default: all.")] = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """List accounts with their balances."""
+    found = _documents(_send(lambda client: client.accounts(after=after, limit=limit)))
+    names = ("id", "currency", "balance", "available", "reserved", "debt", "credit", "low_balance")
+    Output(as_json=as_json).emit({"accounts": found}, _table(names, found))
+    return ExitCode.DONE
+
+
+@account_app.command("create")
+def create(
+    account: _Account,
+    currency: Annotated[str, typer.Option(metavar="CODE", help="ISO 4217 code.")] = "USD",
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Create an account unless it exists."""
+    return _show(lambda client: client.create_account(account, currency), as_json=as_json)
+
+
+@account_app.command("show")
+def show(account: _Account, as_json: JsonOption = False) -> ExitCode:
+    """Show an account's balances, with its top-ups, refunds, voids, credit and expiries."""
+    [found, *entries] = _documents(_send(lambda client: [client.account(account), *client.entries(account)]))
+    names = ("occurred_at", "kind", "amount", "reference", "origin", "expires_at")
+    Output(as_json=as_json).emit(found | {"entries": entries}, _fields(found), _table(names, entries))
+    return ExitCode.DONE
+
+
+@account_app.command("top-up")
+def top_up(
+    account: _Account, amount: _Amount, reference: _Reference, occurred_at: _Date = None, as_json: JsonOption = False
+) -> ExitCode:
+    """Credit a payment."""
+    return _show(
+        lambda client: client.top_up(account, amount, reference=reference, occurred_at=occurred_at), as_json=as_json
+    )
+
+
+@account_app.command("refund")
+def refund(
+    account: _Account,
+    amount: _Amount,
+    reference: _Reference,
+    top_up: Annotated[str | None, typer.Option(metavar="REFERENCE", help="The top-up that it refunds.")] = None,
+    occurred_at: _Date = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Record that cash is paid back."""
+    return _show(
+        lambda client: client.refund(account, amount, reference=reference, top_up=top_up, occurred_at=occurred_at),
+        as_json=as_json,
+    )
+
+
+@account_app.command("void")
+def void(
+    account: _Account,
+    reference: Annotated[str, typer.Argument(metavar="REFERENCE", help="Reference of a top-up or credit.")],
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Take back a top-up, or end a credit now."""
+    return _show(lambda client: client.void(account, reference), as_json=as_json)
+
+
+@account_app.command("credit")
+def credit(
+    account: _Account,
+    amount: _Amount,
+    reference: _Reference,
+    expires_at: Annotated[
+        datetime | None, typer.Option(parser=_time, metavar="TIME", help="UTC without an offset. Default: never.")
+    ] = None,
+    occurred_at: _Date = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Grant promotional credit, which is spent first and is never refundable."""
+    times = {"expires_at": expires_at, "occurred_at": occurred_at}
+    return _show(lambda client: client.grant_credit(account, amount, reference=reference, **times), as_json=as_json)
+
+
+@account_app.command("low-balance")
+def low_balance(
+    account: _Account,
+    threshold: Annotated[str, typer.Argument(metavar="AMOUNT", help="The threshold, or `off`.")],
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Send the low-balance webhook when the balance falls below a threshold."""
+    amount = None if threshold == "off" else threshold
+    return _show(lambda client: client.set_low_balance(account, amount), as_json=as_json)
+
+
+@period_app.command("close")
+def close(
+    period: Annotated[str, typer.Argument(metavar="MONTH", help="Such as 2026-01.")],
+    time_zone: Annotated[
+        str | None, typer.Option(metavar="NAME", help="IANA time zone. Default: the previous period's, or UTC.")
+    ] = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Close a month for all accounts. This cannot be undone."""
+    return _show(lambda client: client.close_period(period, time_zone=time_zone), as_json=as_json)
+
+
+@period_app.command("list")
+def list_periods(as_json: JsonOption = False) -> ExitCode:
+    """List the closed months."""
+    found = _documents(_send(lambda client: client.periods()))
+    Output(as_json=as_json).emit({"periods": found}, _table(_PERIOD, found))
+    return ExitCode.DONE
+
 
 def statement(
-    account: Annotated[str, typer.Argument(metavar="ACCOUNT", help="Account ID.")],
+    account: _Account,
     start: Annotated[
         datetime | None, typer.Option(formats=["%Y-%m-%d"], metavar="DATE", help="First day (UTC).")
     ] = None,
     end: Annotated[
         datetime | None, typer.Option(formats=["%Y-%m-%d"], metavar="DATE", help="Day after the last one (UTC).")
     ] = None,
+    period: Annotated[str | None, typer.Option(metavar="MONTH", help="A month such as 2026-01, instead.")] = None,
     as_csv: Annotated[bool, typer.Option("--csv", help="Write CSV.")] = False,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Show an account's charges for a period. Finds the API as `oceanway import` does."""
-    from oceanway.client import Client
-    from oceanway.client.models import STATEMENT_TOTALS
-
+    """Show an account's statement. Finds the API as `oceanway import` does."""
     if as_csv and as_json:
         raise typer.BadParameter("cannot be combined with --json", param_hint="--csv")
-    period = (start and start.date(), end and end.date())
-    with Client() as client:
-        if as_csv:
-            write_stdout(client.statement_csv(account, *period))
-            return ExitCode.DONE
-        found = client.statement(account, *period).model_dump(mode="json")
-    names = ("price_book", "price_book_version", "unit", "quantity", "unit_price", "amount", "debt", "waived")
-    headings = ("price book", "version", "unit", "quantity", "unit price", "amount", "debt", "waived")
-    totals = {name.replace("_", " "): f"{found[name]} {found['currency']}" for name in STATEMENT_TOTALS}
+    days = (start and start.date(), end and end.date())
+    if as_csv:
+        write_stdout(_send(lambda client: client.statement_csv(account, *days, period=period)))
+        return ExitCode.DONE
+    found = _send(lambda client: client.statement(account, *days, period=period)).model_dump(mode="json")
+    heading = {name: found[name] for name in _PERIOD} | {"closed_at": found["closed_at"] or "not closed"}
+    totals = {name: f"{found[name]} {found['currency']}" for name in _SUMMARY}
     Output(as_json=as_json).emit(
         found,
-        Table(headings, [[line[name] for name in names] for line in found["lines"]]),
-        Fields(totals | {"pending runs": found["pending_runs"]}),
+        *([_fields(heading)] if period else []),
+        _table(_LINE, found["lines"]),
+        *(["Adjustments", _table(("period", *_LINE), found["adjustments"])] if found["adjustments"] else []),
+        _fields(totals | {"pending_runs": found["pending_runs"]}),
     )
     return ExitCode.DONE
+
+
+def _send(request: Callable[[Client], ResultT]) -> ResultT:
+    from oceanway.client import Client
+
+    with Client() as client:
+        return request(client)
+
+
+def _show(request: Callable[[Client], BaseModel], *, as_json: bool) -> ExitCode:
+    found = _send(request).model_dump(mode="json")
+    Output(as_json=as_json).emit(found, _fields(found))
+    return ExitCode.DONE
+
+
+def _documents(models: Sequence[BaseModel]) -> list[dict[str, Any]]:
+    return [one.model_dump(mode="json") for one in models]
+
+
+def _fields(document: dict[str, Any]) -> Fields:
+    return Fields({name.replace("_", " "): value for name, value in document.items()})
+
+
+def _table(names: Sequence[str], documents: Sequence[dict[str, Any]]) -> Table:
+    headings = [name.replace("price_book_", "").replace("_", " ") for name in names]
+    return Table(headings, [[one[name] for name in names] for one in documents])

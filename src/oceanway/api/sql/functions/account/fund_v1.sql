@@ -1,0 +1,31 @@
+-- Purpose: posts a top-up or a promotional credit, once per reference, and re-arms the low-balance alert if the balance
+--   reaches its threshold.
+-- Locks: the account, then its alert.
+-- Errors: as billing.account_post; OW003 new credit that has already expired.
+create or replace function api.account_fund_v1(
+    p_account text, p_reference text, p_kind text, p_amount numeric, p_occurred_at timestamptz, p_expires_at timestamptz
+)
+returns void
+language plpgsql
+security definer
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+    if p_kind not in ('top_up', 'credit') then
+        raise exception using errcode = 'OW003', message = 'kind: must be top_up or credit';
+    end if;
+    if not billing.account_post(p_reference, p_account, p_kind, p_amount, null, p_occurred_at, p_expires_at) then
+        return;
+    end if;
+    if p_kind = 'credit' then
+        if p_expires_at <= now() then
+            raise exception using errcode = 'OW003', message = 'expires_at: must be in the future';
+        end if;
+        insert into api.credit (credit_ref, account, amount, ends_at)
+        values (p_reference, p_account, p_amount, coalesce(p_expires_at, 'infinity'));
+        perform api.credit_plan(p_account);
+    end if;
+    update api.balance_alert as l set is_armed = true
+    where l.account = p_account and not l.is_armed
+      and l.threshold <= (select b.balance from api.account_read_v2(p_account) as b);
+end $$;

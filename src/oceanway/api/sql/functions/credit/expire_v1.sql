@@ -1,0 +1,38 @@
+-- Purpose: posts the expiry of credit that is past its end. With p_sweep it also visits the accounts whose charges a
+--   correction has lowered into ranges that are already paid, which reads every account with credit.
+-- Locks: the accounts, skipping locked ones after the first.
+-- Errors: none.
+-- Returns: how many accounts it visited.
+create or replace function api.credit_expire_v1(p_limit integer, p_sweep boolean)
+returns integer
+language plpgsql
+security definer
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+    v_account text;
+    v_count integer := 0;
+begin
+    for v_account in
+        (select c.account from api.credit as c
+         where not c.is_ended and c.ends_at <= now()
+           and exists (select from api.account_read_v1(c.account) as b
+               where b.available > 0 or api.credit_left(c, b.charged) = 0)
+         order by c.ends_at limit p_limit)
+        union
+        (select c.account from (select account, max(planned_at_total) as total from api.credit group by account) as c
+         where p_sweep and c.total > (select b.charged from api.account_read_v1(c.account) as b) limit p_limit)
+    loop
+        -- Waiting is safe for the first account only, and a busy account would otherwise be skipped again and again.
+        if v_count = 0 then
+            perform from billing.account as a where a.billing_account_id = v_account for no key update;
+        else
+            perform from billing.account as a where a.billing_account_id = v_account for no key update skip locked;
+        end if;
+        if found then
+            perform api.credit_plan(v_account);
+            v_count := v_count + 1;
+        end if;
+    end loop;
+    return v_count;
+end $$;
