@@ -16,6 +16,7 @@ from .token import (
     load_private_key,
     load_public_key,
 )
+from .webhook import WebhookTransport
 from .wire import decode_request, decode_response, encode_request, encode_response
 
 __all__ = [
@@ -35,6 +36,7 @@ __all__ = [
     "TokenSigner",
     "TokenVerifier",
     "Transport",
+    "WebhookTransport",
     "decode_request",
     "decode_response",
     "encode_request",
