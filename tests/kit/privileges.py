@@ -7,6 +7,9 @@ ROLES = ("producer", "dispatcher", "consumer", "operator", "auditor", "verifier"
 READS_FOR_ALL = {"schema_versions"}
 DEFINITIONS = {"delivery_set_versions", "delivery_set_members", "delivery_set_copies", "route_declarations"}
 OPERATIONS = {
+    "stream_missing_events",
+    "stream_rejections",
+    "stream_subscriptions",
     "destination_activity",
     "live_dispatchers",
     "outbox_event_summaries",
@@ -47,7 +50,7 @@ HORIZONS = {"retention_expirable_v1", "retention_holders_v1", "retention_horizon
 
 SELECT: dict[str, set[str]] = {
     "producer": READS_FOR_ALL | DEFINITIONS,
-    "dispatcher": READS_FOR_ALL | DEFINITIONS | {"bootstrap_status", "destination_status"},
+    "dispatcher": READS_FOR_ALL | DEFINITIONS | {"bootstrap_status", "destination_status", "stream_subscriptions"},
     "consumer": READS_FOR_ALL
     | DEFINITIONS
     | {"archives", "projection_rebuilds", "projection_switches", "projection_versions"},
@@ -64,6 +67,10 @@ SELECT: dict[str, set[str]] = {
 EXECUTE: dict[str, set[str]] = {
     "producer": {
         "canonical_json_v1",
+        "outbox_ingest_v1",
+        "stream_subscribe_v1",
+        "stream_take_v1",
+        "stream_unverified_v1",
         "outbox_append_v1",
         "outbox_append_v2",
         "outbox_append_prepared_v1",
@@ -89,6 +96,8 @@ EXECUTE: dict[str, set[str]] = {
         "dispatcher_wake_v1",
         "reconcile_latest_receipts_v1",
         "reconcile_require_v1",
+        "stream_outgoing_v1",
+        "stream_record_v1",
         "retention_status_v1",
     },
     "consumer": {
@@ -122,6 +131,9 @@ EXECUTE: dict[str, set[str]] = {
     "operator": {
         *RECONCILIATION,
         "reconcile_waive_v1",
+        "stream_dismiss_v1",
+        "stream_listed_v1",
+        "stream_resend_v1",
         *HORIZONS,
         "destination_failure_v1",
         "inbox_lookup_v1",

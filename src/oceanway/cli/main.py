@@ -18,6 +18,7 @@ from oceanway.cli.commands import (
     gate,
     init,
     keys,
+    prices,
     processes,
     prove,
     status,
@@ -39,6 +40,9 @@ app = new_program(
 app.command("up")(up.up)
 app.command("import")(usage.import_file)
 app.command("statement")(accounts.statement)
+app.add_typer(accounts.account_app, name="account")
+app.add_typer(accounts.period_app, name="period")
+app.add_typer(prices.prices_app, name="prices")
 app.add_typer(keys.key_app, name="key")
 app.command("init")(init.init)
 app.command("api")(up.api)

@@ -3,21 +3,36 @@
 from oceanway.client.async_client import AsyncClient, AsyncMeteredCall
 from oceanway.client.client import Client, MeteredCall
 from oceanway.client.errors import ApiError, Conflict, InsufficientFunds, InvalidRequest, NotFound, Unavailable
-from oceanway.client.models import Account, Case, Line, PriceBook, RecordResult, Run, Statement, UsageRecord
+from oceanway.client.models import (
+    Account,
+    Adjustment,
+    Case,
+    Entry,
+    Line,
+    Period,
+    PriceBook,
+    RecordResult,
+    Run,
+    Statement,
+    UsageRecord,
+)
 
 __all__ = [
     "Account",
+    "Adjustment",
     "ApiError",
     "AsyncClient",
     "AsyncMeteredCall",
     "Case",
     "Client",
     "Conflict",
+    "Entry",
     "InsufficientFunds",
     "InvalidRequest",
     "Line",
     "MeteredCall",
     "NotFound",
+    "Period",
     "PriceBook",
     "RecordResult",
     "Run",

@@ -63,7 +63,8 @@ with call_unit as (
         w.calls <> coalesce(n.calls, 0) or w.amount <> coalesce(s.cost, 0)
             or (a.run_id is null) <> (r.run_id is null) or (a.run_id is not null and w.state in ('open', 'closed'))
             or r.billing_account_id is distinct from a.account or a.account <> w.account
-            or (w.due_at is null and coalesce(s.report, '{}') <> coalesce((a.reports -> -1) - 'digest', '{}'))
+            or (w.due_at is null
+                and coalesce(s.report, '{}') <> coalesce((a.reports -> -1) - 'digest' - 'amount', '{}'))
             or (w.due_at is null and w.state = 'posted' and a.run_id is not null
                 and n.digest is distinct from a.reports -> -1 ->> 'digest') as is_wrong,
         w.state = 'closed' or w.due_at < now() or (w.state <> 'open' and (

@@ -1,6 +1,16 @@
 """The request and response bodies of the API. Numbers are sent as decimal strings."""
 
-from oceanway.client.models.accounts import STATEMENT_TOTALS, Account, Case, NewAccount, Statement, TopUp
+from oceanway.client.models.accounts import (
+    STATEMENT_TOTALS,
+    Account,
+    Adjustment,
+    Case,
+    Entry,
+    NewAccount,
+    Period,
+    Statement,
+    TopUp,
+)
 from oceanway.client.models.fields import (
     BATCH_MAX,
     PAGE_MAX,
@@ -29,10 +39,12 @@ __all__ = [
     "UNITS_MAX",
     "YEARS",
     "Account",
+    "Adjustment",
     "Admission",
     "Case",
     "Closure",
     "Currency",
+    "Entry",
     "Id",
     "Instant",
     "Line",
@@ -43,6 +55,7 @@ __all__ = [
     "Number",
     "Outcome",
     "OwnRun",
+    "Period",
     "PositiveAmount",
     "Price",
     "PriceBook",
