@@ -6,163 +6,208 @@ they are billed one by one or combined into a run.
 
 from __future__ import annotations
 
+import json
+import secrets
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from decimal import Decimal
-from uuid import uuid4
+from zlib import crc32
 
-from psycopg.types.json import Jsonb
+from psycopg.errors import SerializationFailure
+from psycopg.types.json import Json, Jsonb
 
-from oceanway.api import runs
+from oceanway.api import imports, repeats, runs
 from oceanway.api.prices import PriceBooks
-from oceanway.api.problems import REJECTIONS, problem_of
-from oceanway.api.store import Session
+from oceanway.api.problems import REJECTIONS
+from oceanway.api.store import Row, Session
 from oceanway.client.models import PriceBook, RecordResult, UsageBatch, UsageRecord
+from oceanway.client.models.records import EarlierRecord, SimilarRecords
 from oceanway.contracts import money, usage
 from oceanway.contracts.errors import InvalidValue, OwnerConflict
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class _Item:
-    index: int
-    id: str
-    account: str
+    record: UsageRecord
     book: PriceBook
     quantities: usage.Quantities
     amount: Decimal
     occurred_at: datetime
-    fingerprint: bytes
-
-
-_Group = tuple[str, list[_Item]]
-"""A run's ID and its records."""
+    identity: dict[str, str]
+    run: str = ""
+    result: RecordResult | None = None
+    """None while the record is on its way to being billed."""
 
 
 def record(session: Session, batch: UsageBatch) -> list[RecordResult]:
     """Bill the records that are new. Records that share a run are rejected together if funds do not cover it."""
-    books = PriceBooks(session)
-    now = datetime.now(UTC)
-    results: dict[int, RecordResult] = {}
-    first: dict[str, _Item] = {}
-    repeats: list[_Item] = []
-    for index, one in enumerate(batch.records):
-        try:
-            item = _price(index, one, books.find(one), now)
-        except REJECTIONS as error:
-            is_unreadable = isinstance(error, InvalidValue) and error.field.startswith("usage")
-            earlier = is_unreadable and _billed_by_0_2(session, one, books.find(one))
-            results[index] = earlier or _rejected(one.id, error)
-            continue
-        if first.setdefault(one.id, item) is not item:
-            repeats.append(item)
+    if batch.dry_run:
+        with session.connection.transaction(force_rollback=True):
+            return record(session, batch.model_copy(update={"dry_run": False}))
+    ordinal = None if batch.import_id is None else imports.join(session, batch.import_id)
+    records = repeats.for_expired(session, batch.records) if batch.bill_expired else batch.records
+    books, now = PriceBooks(session), datetime.now(UTC)
+    priced = [_price(one, books, now) for one in records]
+    first = {item.record.id: item for item in reversed(priced) if isinstance(item, _Item)}
     if first:
-        groups = _groups(list(first.values()), combine=batch.combine)
-        results |= _store_or_split(session, groups, own_run=batch.own_run)
-    for item in repeats:
-        original = first[item.id]
-        result = results[original.index]
-        if item.fingerprint != original.fingerprint:
-            result = _rejected(item.id, OwnerConflict(runs.ID_REUSED))
-        results[item.index] = result if result.problem else result.model_copy(update={"status": "duplicate"})
-    return [results[index] for index in range(len(batch.records))]
+        _bill(session, books, list(first.values())[::-1], batch, ordinal)
+    # What is left are invalid records and repeated IDs. Either may repeat a record that is stored by now.
+    others = [one for one, item in zip(records, priced, strict=True) if item is not first.get(one.id)]
+    stored = repeats.read(session, others)
+    results: list[RecordResult] = []
+    for one, item in zip(records, priced, strict=True):
+        if isinstance(item, _Item) and item.result is not None:
+            result = item.result
+        elif one.id in stored:
+            result = repeats.answer(session, books, one, stored[one.id])
+            if isinstance(item, Exception) and result.problem and not result.metered:
+                result = repeats.rejected(one, item)
+        elif isinstance(item, Exception):
+            result = repeats.rejected(one, item)
+        else:
+            result = first[one.id].result or repeats.rejected(one, OwnerConflict(runs.ID_REUSED))
+        if one.id.endswith(repeats.EXPIRED):
+            result = result.model_copy(update={"id": one.id.removesuffix(repeats.EXPIRED), "metered": "expired"})
+        results.append(result)
+    if ordinal is not None:
+        imports.count(session, ordinal, results)
+    return results
 
 
-def _price(index: int, one: UsageRecord, book: PriceBook, now: datetime) -> _Item:
-    quantities = usage.priced(usage.parse(one.usage, book.prices), book.prices)
-    amount = usage.cost(quantities, book.prices)
-    return _Item(index, one.id, one.account, book, quantities, amount, one.occurred_at or now, _fingerprint(one, book))
+def similar(session: Session, records: Sequence[UsageRecord]) -> list[SimilarRecords]:
+    """For each valid record whose ID is free, the nearest imported records with its account and quantities."""
+    books, given = PriceBooks(session), dict[str, Row]()
+    for one in records:
+        with suppress(*REJECTIONS):
+            likeness = _likeness(session, one, usage.identity(one.usage, books.find(one).prices))
+            given[one.id] = {"record_id": session.stored(one.id), "occurred_at": _time(one), "likeness": likeness}
+    found: dict[str, list[EarlierRecord]] = {}
+    for row in session.call("record_similar_v1", Json(list(given.values()))):
+        earlier = found.setdefault(session.shown(row, "id")["id"], [])
+        if row["earlier"] is not None:
+            name = session.shown(row, "earlier")["earlier"]
+            earlier.append(EarlierRecord(id=name, occurred_at=row["occurred_at"], import_id=row["import_id"]))
+    return [SimilarRecords(id=name, earlier=earlier) for name, earlier in found.items()]
 
 
-def _fingerprint(one: UsageRecord, book: PriceBook) -> bytes:
-    time = one.occurred_at and one.occurred_at.isoformat()
-    return runs.fingerprint("record", one.account, one.price_book, time, usage.identity(one.usage, book.prices))
+def _price(one: UsageRecord, books: PriceBooks, now: datetime) -> _Item | Exception:
+    try:
+        book = books.find(one)
+        quantities = usage.priced(usage.parse(one.usage, book.prices), book.prices)
+        amount = usage.cost(quantities, book.prices)
+        return _Item(one, book, quantities, amount, one.occurred_at or now, usage.identity(one.usage, book.prices))
+    except REJECTIONS as error:
+        return error
 
 
-def _billed_by_0_2(session: Session, one: UsageRecord, book: PriceBook) -> RecordResult | None:
-    """The result for a record that is refused now, if release 0.2.0 has billed it."""
-    if usage.billed_by_0_2(one.usage, book.prices) is None:
-        return None
-    item = _Item(0, one.id, one.account, book, {}, Decimal(0), datetime.now(UTC), _fingerprint(one, book))
-    with session.connection.transaction(force_rollback=True):
-        (result,) = _claim(session, [(one.id, [item])]).values()
-    return result if result.status == "duplicate" else None
+def _time(one: UsageRecord) -> str | None:
+    return one.occurred_at and one.occurred_at.isoformat()
 
 
-def _groups(items: list[_Item], *, combine: bool) -> list[_Group]:
-    items.sort(key=lambda item: item.account)  # the order in which billing locks accounts
-    if not combine:
-        return [(item.id, [item]) for item in items]
-    groups: dict[object, list[_Item]] = {}
+def _likeness(session: Session, one: UsageRecord, identity: dict[str, str]) -> int:
+    """What a record keeps when a spreadsheet alters its ID or time. It is stored: keep the format."""
+    return crc32(json.dumps([session.stored(one.account), identity]).encode()) - 2**31
+
+
+def _bill(session: Session, books: PriceBooks, items: list[_Item], batch: UsageBatch, ordinal: int | None) -> None:
+    """Give each item its result."""
+    items.sort(key=lambda item: item.record.account)  # the order in which billing locks accounts
+    _name_runs(items, combine=batch.combine)
+    _claim(session, books, items, ordinal)
+    groups: dict[str, list[_Item]] = {}
     for item in items:
-        minute = item.occurred_at.replace(second=0, microsecond=0)
-        groups.setdefault((item.account, item.book.name, item.book.version, minute), []).append(item)
-    return [(f"combined-{uuid4()}", group) for group in groups.values()]
+        if item.result is None:
+            groups.setdefault(item.run, []).append(item)
+    refused = _store(session, list(groups.values()), own_run=batch.own_run) if groups else {}
+    for run, group in groups.items():
+        for item in group:
+            item.result = (
+                repeats.rejected(item.record, refused[run])
+                if run in refused
+                else RecordResult(
+                    id=item.record.id,
+                    status="accepted",
+                    run=run,
+                    amount=item.amount,
+                    currency=item.book.currency,
+                    is_settled=not batch.own_run,
+                )
+            )
+    if refused:
+        session.call("record_release_v1", [session.stored(item.record.id) for run in refused for item in groups[run]])
 
 
-def _store_or_split(session: Session, groups: Sequence[_Group], *, own_run: bool) -> dict[int, RecordResult]:
+def _name_runs(items: Sequence[_Item], *, combine: bool) -> None:
+    names: dict[object, str] = {}
+    for item in items:
+        one = item.record
+        if combine:
+            minute = item.occurred_at.timestamp() // 60
+            key = one.account, item.book.name, item.book.version, minute, one.tags and frozenset(one.tags.items())
+            item.run = names.get(key) or names.setdefault(key, f"combined-{secrets.token_urlsafe(15)}")
+        else:
+            item.run = f"expired-{secrets.token_urlsafe(15)}" if one.id.endswith(repeats.EXPIRED) else one.id
+
+
+def _claim(session: Session, books: PriceBooks, items: Sequence[_Item], ordinal: int | None) -> None:
+    """Store the items' IDs, and give a result to those that are not new."""
+    by_id = {session.stored(item.record.id): item for item in items}
+    rows = [
+        {
+            "record_id": record_id,
+            "fingerprint": "\\x" + repeats.fingerprint(item.record, item.identity).hex(),
+            "run_id": session.stored(item.run),
+            "amount": str(item.amount),
+            "occurred_at": _time(item.record),
+            "likeness": None if ordinal is None else _likeness(session, item.record, item.identity),
+        }
+        for record_id, item in by_id.items()
+    ]
+    taken: list[_Item] = []
+    for row in session.call("record_claim_v2", ordinal, Json(rows)):
+        item = by_id[row["id"]]
+        if row["run"] is not None:
+            item.run = session.shown(row, "run")["run"]
+        elif row["horizon"] is not None:
+            horizon = row["horizon"].astimezone(UTC).isoformat()
+            rule = f"is before {horizon}, and the IDs of such usage have expired, so it may be billed already"
+            item.result = repeats.rejected(item.record, InvalidValue("occurred_at", rule))
+        else:
+            taken.append(item)
+    stored = repeats.read(session, (item.record for item in taken))
+    for item in taken:
+        if item.record.id not in stored:
+            raise SerializationFailure("an ID was freed while the request ran")  # answered with 503, and retried
+        item.result = repeats.answer(session, books, item.record, stored[item.record.id])
+
+
+def _store(session: Session, groups: Sequence[Sequence[_Item]], *, own_run: bool) -> dict[str, Exception]:
+    """Create a run for each group, and return why the others were refused, by run."""
     try:
         with session.connection.transaction():
-            return _store(session, groups, own_run=own_run)
+            new = {session.stored(group[0].run): _run(group) for group in groups}
+            if own_run:
+                runs.create(session, list(new.values()))
+                return {}
+            rows = session.call("call_record_v1", Jsonb([runs.to_row(session, run) for run in new.values()]))
+            return {new[row["value"]].id: runs.not_covered([new[row["value"]]]) for row in rows}
     except REJECTIONS as error:
-        if len(groups) > 1:
-            parts = [_store_or_split(session, [group], own_run=own_run) for group in groups]
-            return {index: result for part in parts for index, result in part.items()}
-        with session.connection.transaction(force_rollback=True):
-            results = _claim(session, groups)  # records that were billed earlier are still duplicates
-        return {index: _rejected(one.id, error) if one.status == "accepted" else one for index, one in results.items()}
+        if len(groups) == 1:
+            return {groups[0][0].run: error}
+        return {run: why for group in groups for run, why in _store(session, [group], own_run=own_run).items()}
 
 
-def _store(session: Session, groups: Sequence[_Group], *, own_run: bool) -> dict[int, RecordResult]:
-    results = _claim(session, groups)
-    accepted = ((run, [item for item in items if results[item.index].status == "accepted"]) for run, items in groups)
-    new = {session.stored(run_id): (_run(run_id, items), items) for run_id, items in accepted if items}
-    if own_run:
-        runs.create(session, [run for run, _ in new.values()])
-        return results
-    calls = [
-        runs.to_row(session, run) | {"records": [session.stored(item.id) for item in items]}
-        for run, items in new.values()
-    ]
-    for refused in session.call("call_record_v1", Jsonb(calls)):
-        run, items = new[refused["value"]]
-        results |= {item.index: _rejected(item.id, runs.not_covered([run])) for item in items}
-    return results
-
-
-def _claim(session: Session, groups: Sequence[_Group]) -> dict[int, RecordResult]:
-    items = {session.stored(item.id): item for _, group in groups for item in group}
-    rows = session.call(
-        "record_claim_v1",
-        list(items),
-        [item.fingerprint for item in items.values()],
-        [session.stored(run_id) for run_id, group in groups for _ in group],
-        [item.amount for item in items.values()],
-    )
-    results: dict[int, RecordResult] = {}
-    for row in rows:
-        item = items[row["id"]]
-        if row["fingerprint"] != item.fingerprint:
-            results[item.index] = _rejected(item.id, OwnerConflict(runs.ID_REUSED))
-            continue
-        results[item.index] = RecordResult(
-            id=item.id,
-            status="accepted" if row["is_new"] else "duplicate",
-            run=session.shown(row, "run")["run"],
-            amount=row["amount"],
-            currency=item.book.currency,
-        )
-    return results
-
-
-def _run(run_id: str, items: Sequence[_Item]) -> runs.NewRun:
-    quantities = {
-        unit: money.parse_quantity(money.total(one.quantities.get(unit, Decimal(0)) for one in items), f"usage.{unit}")
-        for unit in {unit for item in items for unit in item.quantities}
-    }
-    amount, start = money.total(item.amount for item in items), min(item.occurred_at for item in items)
-    return runs.NewRun(run_id, items[0].account, items[0].book, amount, start, quantities)
-
-
-def _rejected(record_id: str, error: Exception) -> RecordResult:
-    return RecordResult(id=record_id, status="rejected", problem=problem_of(error))
+def _run(items: Sequence[_Item]) -> runs.NewRun:
+    first = items[0]
+    quantities, amount, start = first.quantities, first.amount, first.occurred_at
+    if len(items) > 1:
+        quantities = {
+            unit: money.parse_quantity(
+                money.total(one.quantities.get(unit, Decimal(0)) for one in items), f"usage.{unit}"
+            )
+            for unit in {unit for item in items for unit in item.quantities}
+        }
+        amount, start = money.total(item.amount for item in items), min(item.occurred_at for item in items)
+    return runs.NewRun(first.run, first.record.account, first.book, amount, start, quantities, tags=first.record.tags)

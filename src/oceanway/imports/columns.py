@@ -4,25 +4,46 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Sequence
-from typing import Final
+from typing import Any, Final, NamedTuple
 
 from oceanway.contracts.usage import DETAILS, SYNONYMS
+from oceanway.imports import unmapped
 from oceanway.imports.options import Options, UnreadableFile
 
 HEADINGS: Final = {
     "id": ("id", "request_id", "run_id"),
     "account": ("account", "account_id", "customer", "customer_id"),
     "price_book": ("price_book", "model"),
+    "price_book_version": ("price_book_version", "price_version"),
     "time": ("time", "timestamp", "date", "datetime", "occurred_at", "created", "created_at"),
 }
 """The fields that are not usage, with the headings recognized for each."""
 NESTED: Final = "usage"
 CACHED_SUBSET: Final = "cached_tokens"
 """OpenAI's count of the input tokens that were cached."""
+TIER: Final = "service_tier"
+TAG: Final = "tag "
+"""Precedes a tag's name among the fields of a row."""
+SAMPLES_MAX: Final = 20
+_KINDS: Final = {"time": "a time", "price_book_version": "a price version", TIER: "a service tier"}
 
 
 def _key(heading: str) -> str:
     return re.sub(r"[\W_]+", "", heading.casefold()) or heading
+
+
+class Layout(NamedTuple):
+    """The position of each field and unit, and of each unknown column with the values seen in it."""
+
+    positions: dict[str, int]
+    unknown: list[tuple[int, list[object]]]
+
+    def cells(self, values: Sequence[Any]) -> dict[str, Any]:
+        """A row's values by field or unit."""
+        for position, samples in self.unknown:
+            if len(samples) < SAMPLES_MAX and values[position] not in (None, "", "0", 0):
+                samples.append(values[position])
+        return {name: values[position] for name, position in self.positions.items()}
 
 
 class Columns:
@@ -33,7 +54,7 @@ class Columns:
     """
 
     def __init__(self, options: Options, units: Collection[str]) -> None:
-        usage = {*units, *SYNONYMS, *SYNONYMS.values(), *DETAILS, CACHED_SUBSET, NESTED}
+        usage = {*units, *SYNONYMS, *SYNONYMS.values(), *DETAILS, CACHED_SUBSET, NESTED, TIER}
         if unknown := options.columns.keys() - usage - HEADINGS.keys():
             raise UnreadableFile(f"--column {min(unknown)}: must be one of {', '.join([*HEADINGS, *sorted(units)])}.")
         chosen = {_key(heading): name for name, heading in options.columns.items()}
@@ -48,23 +69,31 @@ class Columns:
             for heading in headings
             if name not in options.columns and _key(heading) not in self._ignore
         } | chosen
+        self._units = units
+        self._tags = {TAG + name: _key(heading) for name, heading in options.tags.items()}
+        self._samples: dict[str, list[object]] = {}
         self.ignored: set[str] = set()
 
     def count_known(self, headings: Sequence[str]) -> int:
         """How many of the headings have a meaning."""
         return sum(_key(heading) in self._meanings for heading in headings)
 
-    def match(self, headings: Sequence[str]) -> dict[str, int]:
-        """The position of each field and unit."""
+    def match(self, headings: Sequence[str]) -> Layout:
+        """The meaning of each position."""
         found: dict[str, int] = {}
+        unknown: list[tuple[int, list[object]]] = []
         for position, heading in enumerate(headings):
             key = _key(heading)
+            tags = [name for name, wanted in self._tags.items() if wanted == key]
+            found |= dict.fromkeys(tags, position)
             if name := self._meanings.get(key):
                 if found.setdefault(name, position) != position:
                     raise UnreadableFile(
                         f"Both {headings[found[name]]!r} and {heading!r} could be {name}; choose with "
                         f"--column {name}=HEADING, or remove one."
                     )
+            elif tags:
+                continue
             elif "token" in key and key not in self._ignore and not re.search("^totaltoken|^max|details$", key):
                 raise UnreadableFile(
                     f"Column {heading!r} seems to count tokens; pass --column UNIT={heading!r} to bill it, or "
@@ -72,15 +101,33 @@ class Columns:
                 )
             elif heading:
                 self.ignored.add(heading)
-        return found
+                if key not in self._ignore and "token" not in key:
+                    unknown.append((position, self._samples.setdefault(heading, [])))
+        return Layout(found, unknown)
+
+    def check_unknown(self) -> None:
+        """Raise if the values of an unknown column seem to matter, unless the options settle that field."""
+        settled = {*self._options.columns, *(["price_book_version"] if self._options.price_version else [])}
+        for heading, samples in self._samples.items():
+            name = unmapped.meaning(heading, samples, self._units)
+            if name is not None and name not in settled:
+                raise UnreadableFile(
+                    f"Column {heading!r} looks like {_KINDS.get(name, 'a quantity')}; pass --column {name}={heading!r} "
+                    f"to use it, or --ignore {heading!r}."
+                )
 
     def check(self, found: Collection[str]) -> None:
         """Raise unless a file with these fields and units can be billed."""
         options = self._options
-        for name, heading in options.columns.items():
-            if name not in found:
-                raise UnreadableFile(f"--column {name}: the file has no column {heading!r}.")
-        if not set(found) - HEADINGS.keys():
+        for option, prefix, chosen in (("--column", "", options.columns), ("--tag", TAG, options.tags)):
+            for name, heading in chosen.items():
+                if prefix + name not in found:
+                    raise UnreadableFile(f"{option} {name}: the file has no column {heading!r}.")
+        if options.price_version is not None and "price_book_version" in found:
+            raise UnreadableFile(
+                "The file has its own price version column; omit --price-version, or --ignore the column."
+            )
+        if not set(found) - {*HEADINGS, *self._tags, TIER}:
             raise UnreadableFile("The file has no usage column; name one with --column input_tokens=HEADING.")
         if "id" not in found and "time" not in found:
             raise UnreadableFile("Rows cannot be told apart; pass --column id=HEADING or --column time=HEADING.")

@@ -6,7 +6,7 @@ import json
 import re
 import unicodedata
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -17,13 +17,19 @@ from zoneinfo import ZoneInfo
 
 from oceanway.contracts import usage
 from oceanway.contracts.errors import InvalidValue
+from oceanway.contracts.providers.counts import TOKEN_UNITS
+from oceanway.contracts.tiers import UnpricedTier
 from oceanway.imports import files, values
-from oceanway.imports.columns import CACHED_SUBSET, HEADINGS, NESTED, Columns
+from oceanway.imports.columns import CACHED_SUBSET, HEADINGS, NESTED, TAG, TIER, Columns
 from oceanway.imports.files import BadRow
 from oceanway.imports.options import DateOrder, Options, UnreadableFile
 
 CELL_LENGTH_MAX: Final = 200
 USAGE_LENGTH_MAX: Final = 50_000
+ROWS_KEPT_MAX: Final = 200_000
+"""A longer file is parsed again instead of being kept in memory."""
+SAMPLE_MAX: Final = 500
+_COUNT: Final = re.compile(r"[0-9]{1,18}")
 _SURROGATE: Final = re.compile(r"[\ud800-\udfff]")
 _SUMMARY: Final = re.compile(r"((grand |sub-?)?totals?|sum):?", re.IGNORECASE)
 _ROUNDED_ID: Final = re.compile(r"\d([.,]\d+)?E\+\d+")
@@ -31,7 +37,7 @@ _ROUNDED_ID: Final = re.compile(r"\d([.,]\d+)?E\+\d+")
 ValueT = TypeVar("ValueT")
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Row:
     """A row that can be sent for billing. `quantities` is the provider's object if the server must read it."""
 
@@ -41,28 +47,61 @@ class Row:
     price_book: str
     time: datetime | None
     quantities: dict[str, Any]
+    price_version: str | None = None
+    tags: dict[str, str] | None = None
 
 
 class Export:
     """A file's rows. Construction reads all of them, so `UnreadableFile` is raised before any is billed.
 
     Args:
-        units: the units that have a price.
+        units: the units that have a price, or those of each price book.
+
+    Attributes:
+        ids: the first line and a hash of the content of each ID.
+        sample: evenly spaced rows.
     """
 
-    def __init__(self, path: Path, options: Options, units: Collection[str]) -> None:
+    def __init__(self, path: Path, options: Options, units: Collection[str] | Mapping[str, Collection[str]]) -> None:
         try:
             self._zone = UTC if options.timezone == "UTC" else ZoneInfo(options.timezone)
         except (KeyError, ValueError, OSError):
             raise UnreadableFile("--timezone: must be an IANA name, such as Europe/Berlin.") from None
         self._options = options
-        self._units = units
-        self.columns = Columns(options, units)
+        self._book_units = cast("Mapping[str, Collection[str]]", units if isinstance(units, Mapping) else {})
+        self._units = {unit for book in self._book_units.values() for unit in book} or set[str](units)
+        self.columns = Columns(options, self._units)
         self._text = files.read_text(path, options.encoding)
-        self._order = options.date_order or self._proven_order()
-        self.row_count = sum(1 for _ in self)
+        self._order = options.date_order
+        self.ids: dict[str, tuple[int, int]] = {}
+        try:
+            self.row_count, self._kept, self.sample = self._scan()
+        except UnreadableFile:
+            if self._order is not None or (order := self._proven_order()) is None:
+                raise
+            self._order = order
+            self.row_count, self._kept, self.sample = self._scan()
+
+    @property
+    def digest(self) -> str:
+        """Identifies the file together with the options that it is read with."""
+        return sha256(ascii(self._options).encode() + self._text.encode(errors="replace")).hexdigest()
 
     def __iter__(self) -> Iterator[Row | BadRow]:
+        return iter(self._kept) if len(self._kept) == self.row_count else self._parse()
+
+    def _scan(self) -> tuple[int, list[Row | BadRow], list[Row]]:
+        count, kept, sample, step = 0, list[Row | BadRow](), list[Row](), 1
+        for count, row in enumerate(self._parse(), start=1):
+            if count <= ROWS_KEPT_MAX:
+                kept.append(row)
+            if count % step == 0 and isinstance(row, Row):
+                sample.append(row)
+                if len(sample) > SAMPLE_MAX:
+                    sample, step = sample[::2], step * 2
+        return count, kept if count <= ROWS_KEPT_MAX else [], sample
+
+    def _parse(self) -> Iterator[Row | BadRow]:
         occurrences: Counter[str] = Counter()
         for row in files.split(self._text, self.columns):
             if isinstance(row, BadRow):
@@ -84,49 +123,83 @@ class Export:
     def _row(self, line: int, cells: dict[str, Any], occurrences: Counter[str]) -> Row:
         account = self._options.account or _cell(cells, "account", str)
         book = self._options.price_book or _cell(cells, "price_book", str)
+        version = _cell(cells, "price_book_version", str) if "price_book_version" in cells else None
+        tags = {name: text for name in self._options.tags if (text := _tag(cells.pop(TAG + name, None), name))} or None
         time = None
         if "time" in cells or "id" not in cells:
-            time = _cell(cells, "time", lambda text: values.instant(text, self._order, self._zone))
-        quantities, identity = self._read(self._usage(cells))
+            time = _cell(cells, "time", self._instant)
+        units = self._book_units.get(book, self._units)
+        quantities, identity = _plain_counts(cells, units) or _read(self._usage(cells), units)
         if "id" in cells:
-            return Row(line, _cell(cells, "id", _given_id), account, book, time, quantities)
-        # IDs are stored, so changing this format would bill old files again. --price-book is left out so that
-        # importing a file again at other prices is a conflict instead of a second charge.
-        own_book = None if self._options.price_book else book
-        content = [account, own_book, time and time.isoformat(), identity]
-        digest = sha256(json.dumps(content).encode()).hexdigest()[:32]
-        occurrences[digest] += 1
-        return Row(line, f"row-{digest}-{occurrences[digest]}", account, book, time, quantities)
+            name = _cell(cells, "id", _given_id)
+        else:
+            # IDs are stored, so changing this format would bill old files again. --price-book is left out so that
+            # importing a file again at other prices is a conflict instead of a second charge.
+            own_book = None if self._options.price_book else book
+            content = [account, own_book, time and time.isoformat(), identity]
+            digest = sha256(json.dumps(content).encode()).hexdigest()[:32]
+            occurrences[digest] += 1
+            name = f"row-{digest}-{occurrences[digest]}"
+        # Batches overlap, so the server cannot tell which of two rows with one ID came first.
+        content_hash = hash((account, book, version, time, *identity.items(), *(tags or {}).items()))
+        first_line, first_hash = self.ids.setdefault(name, (line, content_hash))
+        if first_hash != content_hash:
+            raise InvalidValue("id", f"already used with different content in line {first_line}")
+        return Row(line, name, account, book, time, quantities, version, tags)
 
-    def _read(self, reported: dict[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
-        """What to send for a row's usage, and its identity."""
-        try:
-            quantities = usage.parse(reported, self._units)
-        except InvalidValue:
-            if usage.billed_by_0_2(reported, self._units) is None:
-                raise
-            quantities = None  # the server knows whether that release has billed the row
-        identity = usage.identity(reported, self._units)
-        if quantities is not None and usage.canonical(quantities) == identity:
-            return quantities, identity
-        text = json.dumps(reported, default=str, ensure_ascii=False)
-        if len(text) > USAGE_LENGTH_MAX or _SURROGATE.search(text):
-            raise InvalidValue(NESTED, f"must be valid Unicode of at most {USAGE_LENGTH_MAX:,} characters")
-        return reported, identity
+    def _instant(self, text: str) -> datetime:
+        return values.instant(text, self._order, self._zone)
 
     def _usage(self, cells: dict[str, Any]) -> dict[str, Any]:
         usage.require_input(cells)
         found = {name: value for name, value in cells.items() if name not in HEADINGS and value not in (None, "")}
+        tier = {TIER: found.pop(TIER)} if TIER in found else {}
         if NESTED in found:
             if len(found) > 1 or not isinstance(found[NESTED], dict):
                 raise InvalidValue(NESTED, "must be a JSON object that holds all quantities of the row")
-            return cast("dict[str, Any]", found[NESTED])
+            nested = cast("dict[str, Any]", found[NESTED])
+            return nested if nested.get(TIER) else nested | tier
         for name, value in found.items():
             if isinstance(value, str):
                 found[name] = _cell(cells, name, lambda text: values.number(text, self._options.decimal))
         if CACHED_SUBSET in found:
             found["input_tokens_details"] = {CACHED_SUBSET: found.pop(CACHED_SUBSET)}
-        return found
+        return found | tier
+
+
+def _plain_counts(cells: dict[str, Any], units: Collection[str]) -> tuple[dict[str, Any], dict[str, str]] | None:
+    """As `_read`, but faster, for a row whose usage is only whole numbers of priced tokens."""
+    counts: dict[str, int] = {}
+    for name, value in cells.items():
+        if name in HEADINGS:
+            continue
+        if name not in units or name not in TOKEN_UNITS or type(value) is not str or not _COUNT.fullmatch(value):
+            return None
+        counts[name] = int(value)
+    return (counts, {name: str(count) for name, count in sorted(counts.items()) if count}) if counts else None
+
+
+def _read(reported: dict[str, Any], units: Collection[str]) -> tuple[dict[str, Any], dict[str, str]]:
+    """What to send for a row's usage, and its identity."""
+    try:
+        quantities = usage.parse(reported, units)
+    except InvalidValue as error:
+        if not isinstance(error, UnpricedTier) and usage.billed_by_0_2(reported, units) is None:
+            raise
+        quantities = None  # the server knows the row's version, and whether the row is billed already
+    identity = usage.identity(reported, units)
+    if quantities is not None and usage.canonical(quantities) == identity:
+        return quantities, identity
+    text = json.dumps(reported, default=str, ensure_ascii=False)
+    if len(text) > USAGE_LENGTH_MAX or _SURROGATE.search(text):
+        raise InvalidValue(NESTED, f"must be valid Unicode of at most {USAGE_LENGTH_MAX:,} characters")
+    return reported, identity
+
+
+def _tag(value: object, name: str) -> str:
+    if isinstance(value, dict | list):
+        raise InvalidValue(f"tags.{name}", "must be text or a number")
+    return "" if value is None else str(value).strip()
 
 
 def _cell(cells: dict[str, Any], name: str, parse: Callable[[str], ValueT]) -> ValueT:

@@ -82,10 +82,11 @@ def _json_lines(text: str, columns: Columns) -> Iterator[Cells | BadRow]:
             yield BadRow(line, "must be one JSON object, without repeated keys")
             continue
         row = cast("dict[str, Any]", document)
-        positions, values = match(tuple(row)), list(row.values())
-        found.update(positions)
-        yield line, {name: values[position] for name, position in positions.items()}
+        layout = match(tuple(row))
+        found.update(layout.positions)
+        yield line, layout.cells(list(row.values()))
     columns.check(found)
+    columns.check_unknown()
 
 
 def _without_repeats(pairs: list[tuple[str, object]]) -> dict[str, object]:
@@ -99,8 +100,8 @@ def _csv(text: str, columns: Columns) -> Iterator[Cells | BadRow]:
     skipped, delimiter = _find_header(text, columns)
     rows = _csv_rows(text, skipped, delimiter)
     _, header = next(rows)
-    positions = columns.match(header)
-    columns.check(positions)
+    layout = columns.match(header)
+    columns.check(layout.positions)
     width = max(position for position, heading in enumerate(header, start=1) if heading)
     for line, cells in rows:
         if not any(cells) or cells == header:
@@ -108,7 +109,8 @@ def _csv(text: str, columns: Columns) -> Iterator[Cells | BadRow]:
         if len(cells) < width or any(cells[width:]):
             yield BadRow(line, f"has {len(cells)} cells, but the header has {width}")
         else:
-            yield line, {name: cells[position] for name, position in positions.items()}
+            yield line, layout.cells(cells)
+    columns.check_unknown()
 
 
 def _find_header(text: str, columns: Columns) -> tuple[int, str]:

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import time
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from decimal import Decimal
+from functools import partial
+from itertools import islice
 from typing import Final
 
 from pydantic import ValidationError
 
-from oceanway.client import Client, UsageRecord
+from oceanway.client import Client, RecordResult, UsageRecord
 from oceanway.client.models import BATCH_MAX
 from oceanway.contracts import money
 from oceanway.imports.export import Row
@@ -22,8 +24,21 @@ RUNS_PER_REQUEST_MAX: Final = 100
 """For whole runs. A request locks its accounts until it commits, and must not keep live admissions waiting long."""
 REQUEST_BYTES_MAX: Final = 300_000
 """Under a third of the API's limit, because JSON escapes can triple the size of UTF-8."""
+REQUESTS_MAX: Final = 2
+ROWS_SORTED_MAX: Final = 50_000
 
 Progress = Callable[[int], None]
+Batch = dict[int, UsageRecord]
+"""The records of a request, by line."""
+
+
+@dataclass(slots=True)
+class Total:
+    """The accepted rows of an account."""
+
+    currency: str
+    rows: int = 0
+    amount: Decimal = Decimal(0)
 
 
 @dataclass(slots=True)
@@ -31,15 +46,39 @@ class Imported:
     """The result of an import.
 
     Attributes:
-        amounts: the cost of the accepted rows, by currency.
-        runs: the runs that may not be settled yet, as an ordered set. A new call in a window is settled at once.
+        metered: the rows that have the ID of a metered call, by what had become of it. Those that are `billed` count
+            as duplicates, and the others as rejected, unless the import has billed them.
+        runs: the runs that may not be settled yet, as an ordered set.
     """
 
     accepted: int = 0
     duplicates: int = 0
     rejected: list[BadRow] = field(default_factory=list[BadRow])
-    amounts: dict[str, Decimal] = field(default_factory=dict[str, Decimal])
+    metered: Counter[str] = field(default_factory=Counter[str])
+    accounts: dict[str, Total] = field(default_factory=dict[str, Total])
     runs: dict[str, None] = field(default_factory=dict[str, None])
+
+    @property
+    def amounts(self) -> dict[str, Decimal]:
+        """The cost of the accepted rows, by currency."""
+        totals = self.accounts.values()
+        currencies = sorted({one.currency for one in totals})
+        return {name: money.total(one.amount for one in totals if one.currency == name) for name in currencies}
+
+    def add(self, line: int, account: str, result: RecordResult) -> None:
+        """Count a row."""
+        if result.metered is not None:
+            self.metered[result.metered] += 1
+        if result.status == "duplicate" or result.metered == "billed":
+            self.duplicates += 1
+        elif result.problem is not None:
+            self.rejected.append(BadRow(line, result.problem.detail or result.problem.title))
+        elif result.currency is not None and result.amount is not None:
+            self.accepted += 1
+            total = self.accounts.get(account) or self.accounts.setdefault(account, Total(result.currency))
+            total.rows, total.amount = total.rows + 1, money.total([total.amount, result.amount])
+        if result.run is not None and not result.is_settled:
+            self.runs[result.run] = None
 
 
 def send(
@@ -50,73 +89,98 @@ def send(
     combine: bool,
     progress: Progress,
     own_run: bool = False,
+    import_id: str | None = None,
+    dry_run: bool = False,
+    bill_expired: bool = False,
 ) -> Imported:
-    """Bill the rows that the server has not seen."""
-    imported, done = Imported(), 0
-    bad: list[BadRow] = []
-    for batch in _read_ahead(_batches(_records(rows, version, bad), combine=combine, own_run=own_run)):
-        results = client.record(list(batch.values()), combine=combine, own_run=own_run)
-        for line, result in zip(batch, results, strict=True):
-            if result.problem is not None:
-                imported.rejected.append(BadRow(line, result.problem.detail or result.problem.title))
-            elif result.status == "duplicate":
-                imported.duplicates += 1
-            elif result.currency is not None and result.amount is not None:
-                imported.accepted += 1
-                before = imported.amounts.get(result.currency, Decimal(0))
-                imported.amounts[result.currency] = money.total([before, result.amount])
-            if result.run is not None and (own_run or result.status == "duplicate"):
-                imported.runs[result.run] = None
+    """Bill the rows that the server has not seen. A dry run checks the funds for each batch, not for their sum."""
+    imported, done, bad, tried = Imported(), 0, list[BadRow](), set[str]()
+    record = partial(
+        client.record, combine=combine, own_run=own_run, import_id=import_id, dry_run=dry_run, bill_expired=bill_expired
+    )
+    for batch, results in _overlapped(record, batches(rows, version, bad, combine=combine, own_run=own_run)):
+        for (line, one), result in zip(batch.items(), results, strict=True):
+            if dry_run and result.status == "accepted":  # the server has forgotten the earlier batches
+                if one.id in tried:
+                    imported.duplicates += 1
+                    continue
+                tried.add(one.id)
+            imported.add(line, one.account, result)
         previous, done = done, imported.accepted + imported.duplicates + len(imported.rejected) + len(bad)
         progress(done - previous)
     imported.rejected = sorted(imported.rejected + bad, key=lambda row: row.line)
+    if dry_run:
+        imported.runs.clear()
     return imported
 
 
-def _read_ahead(batches: Iterator[dict[int, UsageRecord]]) -> Iterator[dict[int, UsageRecord]]:
-    """Prepare the next batch while the server bills this one."""
-    with ThreadPoolExecutor(1) as thread:
-        upcoming = thread.submit(next, batches, None)
-        while (batch := upcoming.result()) is not None:
-            upcoming = thread.submit(next, batches, None)
-            yield batch
+def shortfalls(client: Client, imported: Imported) -> dict[str, Decimal]:
+    """After a dry run, how much each account lacks for the rows that were accepted."""
+    found: dict[str, Decimal] = {}
+    for name, total in imported.accounts.items():
+        account = client.account(name)
+        if (lacking := money.difference(money.total([total.amount, account.debt]), account.available)) > 0:
+            found[name] = lacking
+    return found
+
+
+def _overlapped(
+    record: Callable[[list[UsageRecord]], list[RecordResult]], upcoming: Iterable[Batch]
+) -> Iterator[tuple[Batch, list[RecordResult]]]:
+    """Keep this process, the API and its database busy at the same time."""
+    sent: deque[tuple[Batch, Future[list[RecordResult]]]] = deque()
+    threads = ThreadPoolExecutor(REQUESTS_MAX)
+    try:
+        for batch in upcoming:
+            sent.append((batch, threads.submit(record, list(batch.values()))))
+            if len(sent) > REQUESTS_MAX:
+                oldest, results = sent.popleft()
+                yield oldest, results.result()
+        for batch, results in sent:
+            yield batch, results.result()
+    finally:
+        threads.shutdown(cancel_futures=True)
 
 
 def _records(
     rows: Iterable[Row | BadRow], version: str | None, rejected: list[BadRow]
 ) -> Iterator[tuple[int, UsageRecord]]:
-    for row in rows:
-        if isinstance(row, BadRow):
-            rejected.append(row)
-            continue
-        try:
-            record = UsageRecord(
-                id=row.id,
-                account=row.account,
-                price_book=row.price_book,
-                price_book_version=version,
-                usage=row.quantities,
-                occurred_at=row.time,
-            )
-        except ValidationError as error:
-            first = error.errors()[0]
-            rejected.append(BadRow(row.line, f"{first['loc'][0]}: {first['msg'].removeprefix('Value error, ')}"))
-        else:
-            yield row.line, record
+    """The valid rows, with those of an account together, so that a batch locks few accounts and has few runs."""
+    remaining = iter(rows)
+    while part := list(islice(remaining, ROWS_SORTED_MAX)):
+        rejected += [row for row in part if isinstance(row, BadRow)]
+        for row in sorted((row for row in part if isinstance(row, Row)), key=lambda row: row.account):
+            try:
+                record = UsageRecord(
+                    id=row.id,
+                    account=row.account,
+                    price_book=row.price_book,
+                    price_book_version=row.price_version or version,
+                    usage=row.quantities,
+                    occurred_at=row.time,
+                    tags=row.tags,
+                )
+            except ValidationError as error:
+                first = error.errors()[0]
+                rejected.append(BadRow(row.line, f"{first['loc'][0]}: {first['msg'].removeprefix('Value error, ')}"))
+            else:
+                yield row.line, record
 
 
-def _batches(
-    records: Iterable[tuple[int, UsageRecord]], *, combine: bool, own_run: bool
-) -> Iterator[dict[int, UsageRecord]]:
-    batch: dict[int, UsageRecord] = {}
+def batches(
+    rows: Iterable[Row | BadRow], version: str | None, rejected: list[BadRow], *, combine: bool, own_run: bool
+) -> Iterator[Batch]:
+    """The requests for the valid rows. The others are added to `rejected`."""
+    batch: Batch = {}
     runs: set[object] = set()
     size = 0
-    for line, record in records:
+    for line, record in _records(rows, version, rejected):
         batch[line] = record
-        size += len(record.model_dump_json().encode())
-        minute = record.occurred_at and record.occurred_at.replace(second=0, microsecond=0)
-        runs.add((record.account, record.price_book, minute) if combine else line)
-        if len(batch) == BATCH_MAX or (own_run and len(runs) == RUNS_PER_REQUEST_MAX) or size >= REQUEST_BYTES_MAX:
+        size += len(record.model_dump_json(exclude_none=True).encode())
+        if own_run:
+            minute = record.occurred_at and record.occurred_at.replace(second=0, microsecond=0)
+            runs.add((record.account, record.price_book, minute, repr(record.tags)) if combine else line)
+        if len(batch) == BATCH_MAX or len(runs) == RUNS_PER_REQUEST_MAX or size >= REQUEST_BYTES_MAX:
             yield batch
             batch, runs, size = {}, set[object](), 0
     if batch:

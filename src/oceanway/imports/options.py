@@ -34,9 +34,11 @@ class Options:
     Attributes:
         account: for a file without an account column.
         price_book: for a file without a price book column.
-        columns: the heading for `id`, `account`, `price_book`, `time` or a unit.
+        columns: the heading for a field or a unit.
         ignore: headings to leave out.
         timezone: of times without an offset.
+        price_version: for a file without a price version column.
+        tags: the heading for each tag.
     """
 
     account: str | None = None
@@ -47,3 +49,5 @@ class Options:
     decimal: DecimalMark | None = None
     timezone: str = "UTC"
     encoding: str | None = None
+    price_version: str | None = None
+    tags: Mapping[str, str] = field(default_factory=dict[str, str])

@@ -58,6 +58,12 @@ def date_order(text: str) -> DateOrder | None:
 
 def instant(text: str, order: DateOrder | None, zone: tzinfo) -> datetime:
     """A date, a date and time, or Unix time in seconds or milliseconds; in UTC."""
+    if text[4:5] == "-":
+        try:
+            found = datetime.fromisoformat(text)
+            return (found if found.tzinfo else found.replace(tzinfo=zone)).astimezone(UTC)
+        except (ValueError, OverflowError):
+            pass
     if match := re.fullmatch(r"\d{10}(?P<milliseconds>\d{3})?(\.\d+)?", text):
         return _EPOCH + timedelta(microseconds=int(Decimal(text).scaleb(3 if match["milliseconds"] else 6)))
     if re.fullmatch(r"\d{5}([.,]\d+)?", text):
@@ -67,6 +73,15 @@ def instant(text: str, order: DateOrder | None, zone: tzinfo) -> datetime:
         return found.replace(tzinfo=found.tzinfo or zone).astimezone(UTC)
     except (ValueError, OverflowError):
         raise ValueError("must be a date or time, such as 2026-01-31 14:30:00") from None
+
+
+def is_instant(text: str) -> bool:
+    """Whether the text has at least one reading as a date or time."""
+    for order in DateOrder:
+        with suppress(ValueError, Ambiguous):
+            instant(text, order, UTC)
+            return True
+    return False
 
 
 def _datetime(text: str, order: DateOrder | None) -> datetime:

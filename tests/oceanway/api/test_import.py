@@ -125,3 +125,24 @@ def test_a_total_of_one_kind_of_token_is_not_ignored(tmp_path):
     file.write_text("id,input_tokens,Total Tokens,Total Output Tokens\na,1,3,2\n")
     with pytest.raises(UnreadableFile, match="Total Output Tokens"):
         Export(file, Options(account="acme", price_book="mini"), ["input_tokens", "output_tokens"])
+
+
+def test_an_unknown_column_that_matters_stops_the_import(read):
+    """It is judged by its heading and its values, in either format, and `--ignore` lets it pass."""
+    stopping = {
+        "a time": {"startTime": TIME, "Beginn": "16.01.2026", "t": "1768573800", "month": "2026-01", "Day": "46038"},
+        "a price version": {"version": "2026-01-01", "Rate Card": "january"},
+        "a service tier": {"tier": "batch"},
+        "a quantity": {"images": "2", "audioSeconds": "1.5", "Qty": "3", "search_count": "1", "output": "80"},
+    }
+    for kind, columns in stopping.items():
+        for heading, value in columns.items():
+            table = f"id,input_tokens,{heading}\na,1,\nb,1,{value}"
+            for content in (table, json.dumps({"id": "a", "input_tokens": 1, heading: value})):
+                with pytest.raises(UnreadableFile, match=f"'{heading}' looks like {kind}"):
+                    read(content)
+                assert read(content, ignore=[heading])
+    harmless = {"latency_ms": 830, "response_time": "0.8", "status": 200, "user_id": 1768573800, "cost": "0.1"}
+    harmless |= {"api_version": "v1", "images": 0, "prompt": "2 cats", "temperature": "0.7", "tier": "gold"}
+    assert read(json.dumps({"id": "a", "input_tokens": 1} | harmless))
+    assert read(f"start,end,input_tokens\n{TIME},{TIME},1", columns={"time": "start"})

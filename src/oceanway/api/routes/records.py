@@ -1,4 +1,4 @@
-"""The routes for past usage."""
+"""The routes for past usage and imports."""
 
 from __future__ import annotations
 
@@ -6,10 +6,11 @@ from typing import Final
 
 from fastapi import Response
 
-from oceanway.api import records
-from oceanway.api.requests import Meter
-from oceanway.api.routes.base import new_router
+from oceanway.api import imports, records
+from oceanway.api.requests import Meter, Reader
+from oceanway.api.routes.base import Limit, Offset, new_router
 from oceanway.client import models
+from oceanway.client.models.records import Import, NewImport, SimilarRecords, UsageSample
 
 router: Final = new_router()
 
@@ -18,3 +19,27 @@ router: Final = new_router()
 def record_usage(caller: Meter, body: models.UsageBatch) -> Response:
     """Bill past usage. The results are in the order of the records. Scope: `meter`."""
     return caller.respond(lambda session: records.record(session, body))
+
+
+@router.post("/usage/similar")
+def find_similar_usage(caller: Reader, body: UsageSample) -> list[SimilarRecords]:
+    """Find imported records that these may be copies of. Known and invalid records are left out. Scope: `read`."""
+    return caller.execute(lambda session: records.similar(session, body.records))
+
+
+@router.post("/imports", response_model=Import)
+def begin_import(caller: Meter, body: NewImport) -> Response:
+    """Begin or resume an import. Send its ID with each batch of usage. Scope: `meter`."""
+    return caller.respond(lambda session: imports.begin(session, body))
+
+
+@router.get("/imports")
+def list_imports(caller: Reader, offset: Offset = 0, limit: Limit = models.PAGE_MAX) -> list[Import]:
+    """List the imports that have billed something, newest first. Scope: `read`."""
+    return caller.execute(lambda session: imports.list_imports(session, offset, limit))
+
+
+@router.post("/imports/{import_id}/undo")
+def undo_import(caller: Meter, import_id: models.Id) -> Import:
+    """Undo the next records of an import. Repeat it while the state is `undoing` or `refunding`. Scope: `meter`."""
+    return caller.execute(lambda session: imports.undo(session, import_id))

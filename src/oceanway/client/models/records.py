@@ -1,22 +1,27 @@
-"""Past usage."""
+"""Past usage, and the imports that bring it."""
 
 from __future__ import annotations
 
+from datetime import datetime
 from typing import Literal
 
 from pydantic import Field
 
 from oceanway.client.models.fields import (
     BATCH_MAX,
+    Id,
     Instant,
     Number,
     OwnRun,
     Problem,
     RequestBody,
     ResponseBody,
+    TagValue,
     Usage,
 )
 from oceanway.client.models.runs import Priced
+
+Metered = Literal["billed", "differs", "open", "failed", "expired"]
 
 
 class UsageRecord(Priced):
@@ -30,8 +35,11 @@ class UsageBatch(RequestBody):
     """Usage records, each of which is accepted or rejected."""
 
     records: list[UsageRecord] = Field(min_length=1, max_length=BATCH_MAX)
-    combine: bool = Field(default=False, description="Bill records of one account, price book and minute as one run.")
+    combine: bool = Field(default=False, description="Give records of one account, price, minute and tags one run.")
     own_run: OwnRun = False
+    import_id: Id | None = Field(default=None, description="The import that can undo the accepted records.")
+    dry_run: bool = Field(default=False, description="Return the results, but change nothing.")
+    bill_expired: bool = Field(default=False, description="Bill a record that has the ID of an expired call.")
 
 
 class RecordResult(ResponseBody):
@@ -43,3 +51,51 @@ class RecordResult(ResponseBody):
     amount: Number | None = None
     currency: str | None = None
     problem: Problem | None = None
+    is_settled: bool = Field(default=False, description="Whether the run is known to be settled.")
+    metered: Metered | None = Field(
+        default=None,
+        description="What became of the admitted call that has this ID. `differs`: it was billed with other content.",
+    )
+
+
+class UsageSample(RequestBody):
+    """Usage records to compare with earlier imports."""
+
+    records: list[UsageRecord] = Field(min_length=1, max_length=BATCH_MAX)
+
+
+class EarlierRecord(ResponseBody):
+    """A record that an import has billed."""
+
+    id: str
+    occurred_at: datetime | None
+    import_id: str | None
+
+
+class SimilarRecords(ResponseBody):
+    """A record that is not billed yet, and the nearest imported ones with its account and quantities."""
+
+    id: str
+    earlier: list[EarlierRecord]
+
+
+class NewImport(RequestBody):
+    """An import that is about to send its records."""
+
+    name: TagValue = Field(description="Shown in the list of imports, such as the file's name.")
+    digest: Id = Field(description="Identifies the content. An import with this digest is resumed, unless undone.")
+
+
+class Import(ResponseBody):
+    """Usage records that can be undone together."""
+
+    id: str
+    name: str
+    state: Literal["billed", "undoing", "refunding", "undone", "partly_undone"] = Field(
+        description="`undoing`: repeat the undo. `refunding`: the ledger has yet to return some of the money."
+    )
+    created_at: datetime
+    records: int = Field(description="How many records it has billed.")
+    amounts: dict[str, Number] = Field(description="What they cost, by currency.")
+    undone: int = Field(description="How many of them are undone.")
+    refusal: str | None = Field(description="Why the others cannot be undone.")

@@ -1,6 +1,6 @@
--- Purpose: stores calls that have already succeeded, each if the balance covers it. The caller has claimed the IDs of
---   their `records`; those of a refused call become free again.
--- Locks: the accounts in order, each followed by its windows.
+-- Purpose: stores calls that have already succeeded, in order, each if the balance covers it. The caller has claimed
+--   the IDs of their records. An account or window is updated once if all of its calls fit.
+-- Locks: the accounts in order, then their windows.
 -- Errors: OW001 a run that bypassed the API has one of the IDs; OW003 as call_cost.
 -- Returns: the IDs of the refused calls.
 create or replace function api.call_record_v1(p_calls jsonb)
@@ -10,30 +10,56 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
 declare
-    v_call record;
-    v_cost record;
+    v_calls api.call[];
+    v_ids text[];
+    v_volumes numeric[];
+    v_refused bigint[] := '{}';
+    v_windows bigint[] := array_fill(null::bigint, array[jsonb_array_length(p_calls)]);
+    v_group record;
+    v_position bigint;
+    v_window bigint;
 begin
-    for v_call in
-        select c.*, b.ordinal
-        from rows from (jsonb_to_recordset(p_calls) as (id text, account text, price_book text, version text,
-            units text[], reports jsonb, occurred_at timestamptz, records text[]))
-            with ordinality as c (id, account, price_book, version, units, reports, occurred_at, records, position)
-        left join api.price_book as b on b.name = c.price_book and b.version = c.version
-        order by c.account collate "C", c.position
+    select array_agg(jsonb_populate_record(null::api.call, g.call || jsonb_build_object(
+            'call_id', g.call -> 'id', 'price_book', b.ordinal, 'amount', k.amount)) order by g.position),
+        array_agg(k.volume order by g.position), array_agg(g.call ->> 'id')
+    into v_calls, v_volumes, v_ids
+    from jsonb_array_elements(p_calls) with ordinality as g (call, position)
+    left join api.price_book as b on b.name = g.call ->> 'price_book' and b.version = g.call ->> 'version'
+    cross join lateral api.call_cost(b.ordinal, g.call -> 'reports' -> 0) as k;
+    if exists (select from billing.reservation as r where r.run_id = any (v_ids))
+        or exists (select from billing.reservation as r where r.billing_reservation_id = any (v_ids))
+    then
+        raise exception using errcode = 'OW001', message = 'id: already used with different content';
+    end if;
+    for v_group in
+        select c.account, sum(c.amount) as amount, array_agg(c.ordinality order by c.ordinality) as positions
+        from unnest(v_calls) with ordinality as c group by c.account order by c.account collate "C"
     loop
-        if exists (select from billing.reservation as r where v_call.id in (r.run_id, r.billing_reservation_id)) then
-            raise exception using errcode = 'OW001', message = 'id: already used with different content';
-        end if;
-        v_cost := api.call_cost(v_call.ordinal, v_call.reports -> 0);
-        if not billing.account_hold(v_call.account, v_cost.amount, true) then
-            delete from api.record as r where r.record_id = any (v_call.records);
-            return next v_call.id;
-            continue;
-        end if;
-        insert into api.call (call_id, account, price_book, units, outcome, reserved, amount, reports, share,
-            occurred_at, expires_at, closed_at, window_id)
-        values (v_call.id, v_call.account, v_call.ordinal, v_call.units, 'succeeded', v_cost.amount, v_cost.amount,
-            v_call.reports, v_call.reports -> 0, v_call.occurred_at, now(), now(),
-            api.window_add(v_call.account, v_call.ordinal, v_call.occurred_at, v_cost.amount, v_cost.volume));
+        continue when billing.account_hold(v_group.account, v_group.amount, true);
+        foreach v_position in array v_group.positions loop
+            if not billing.account_hold(v_group.account, (v_calls[v_position]).amount, true) then
+                v_refused := v_refused || v_position;
+                return next (v_calls[v_position]).call_id;
+            end if;
+        end loop;
     end loop;
+    for v_group in
+        select c.account, c.price_book, min(c.occurred_at) as occurred_at, sum(c.amount) as amount,
+            sum(v_volumes[c.ordinality]) as volume, array_agg(c.ordinality order by c.ordinality) as positions
+        from unnest(v_calls) with ordinality as c where c.ordinality <> all (v_refused)
+        group by c.account, c.price_book, date_trunc('month', c.occurred_at at time zone 'UTC')
+        order by min(c.ordinality)
+    loop
+        v_window := api.window_add(v_group.account, v_group.price_book, v_group.occurred_at, v_group.amount,
+            v_group.volume, cardinality(v_group.positions));
+        foreach v_position in array v_group.positions loop
+            v_windows[v_position] := coalesce(v_window, api.window_add(v_group.account, v_group.price_book,
+                v_group.occurred_at, (v_calls[v_position]).amount, v_volumes[v_position]));
+        end loop;
+    end loop;
+    insert into api.call (call_id, account, price_book, units, outcome, reserved, amount, reports, share, tags,
+        occurred_at, expires_at, closed_at, window_id)
+    select c.call_id, c.account, c.price_book, c.units, 'succeeded', c.amount, c.amount, c.reports, c.reports -> 0,
+        c.tags, c.occurred_at, now(), now(), v_windows[c.ordinality]
+    from unnest(v_calls) with ordinality as c where c.ordinality <> all (v_refused);
 end $$;

@@ -14,8 +14,8 @@ declare
 begin
     perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
     with inserted as (
-        insert into api.record as r (record_id, fingerprint, run_id, amount)
-        select * from unnest(p_ids, p_fingerprints, p_runs, p_amounts) order by 1
+        insert into api.record as r (record_id, fingerprint, run_id, amount, occurred_at)
+        select *, null::timestamptz from unnest(p_ids, p_fingerprints, p_runs, p_amounts) order by 1
         on conflict do nothing returning r.record_id)
     select array_agg(i.record_id) into v_new from inserted as i;
     return query

@@ -1,0 +1,113 @@
+"""Answers a usage record whose ID is taken: by an earlier record, or by a call that was admitted."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from typing import Final
+
+from oceanway.api import runs
+from oceanway.api.prices import PriceBooks
+from oceanway.api.problems import REJECTIONS, problem_of
+from oceanway.api.store import Row, Session
+from oceanway.client.models import PriceBook, RecordResult, UsageRecord
+from oceanway.client.models.records import Metered
+from oceanway.contracts import usage
+from oceanway.contracts.errors import InvalidValue, OwnerConflict
+
+EXPIRED: Final = "/expired"
+"""Follows the ID of an expired call in the ID of the record that bills it. Callers cannot send such an ID."""
+_REASONS: Final[dict[Metered, str]] = {
+    "billed": "id: names a metered call that is billed",
+    "differs": "id: names a metered call with another account, price book or usage; correct the call if it is wrong",
+    "open": "id: names a metered call that is still open; send the record again once it has ended",
+    "failed": "id: names a metered call that has failed; to bill it, record it under a new ID",
+    "expired": "id: names a metered call that expired unbilled; to bill it, pass --bill-expired (`bill_expired`)",
+}
+
+
+def fingerprint(one: UsageRecord, identity: dict[str, str]) -> bytes:
+    """What a repetition of the record has in common with it."""
+    content = "record", one.account, one.price_book, one.occurred_at and one.occurred_at.isoformat(), identity
+    return runs.fingerprint(*content, one.tags) if one.tags else runs.fingerprint(*content)
+
+
+def read(session: Session, records: Iterable[UsageRecord]) -> dict[str, Row]:
+    """What has taken the records' IDs, by ID."""
+    ids = {session.stored(one.id): one.id for one in records}
+    return {ids[row["id"]]: row for row in session.call("record_read_v1", list(ids))} if ids else {}
+
+
+def for_expired(session: Session, records: Sequence[UsageRecord]) -> list[UsageRecord]:
+    """The records, with each one of an expired call moved to a free ID and to that call's time, prices and tags."""
+    calls = read(session, records)
+    return [
+        one.model_copy(
+            update={"id": one.id + EXPIRED, "price_book_version": call["version"], "occurred_at": call["occurred_at"]}
+            | {"tags": call["tags"] or one.tags}
+        )
+        if (call := calls.get(one.id)) and call["metered"] == "expired" and _has_names(session, one, call)
+        else one
+        for one in records
+    ]
+
+
+def answer(session: Session, books: PriceBooks, one: UsageRecord, stored: Row) -> RecordResult:
+    """The result for the record. It may have been billed by a version with other units, or by an earlier release."""
+    versions = sorted(books.versions(one.price_book), key=lambda book: book.version != stored["version"])
+    if stored["metered"] is not None:
+        metered = _metered(session, one, stored, versions)
+        problem = problem_of(OwnerConflict(_REASONS[metered]))
+        return RecordResult(id=one.id, status="rejected", problem=problem, metered=metered)
+    book = next((book for book in versions if _repeats(one, book, stored)), None)
+    if book is None:
+        return rejected(one, OwnerConflict(runs.ID_REUSED))
+    if one.price_book_version not in {None, stored["version"]} and not _costs_the_same(one, stored, versions):
+        billed = f"version {stored['version']}" if stored["version"] else "other prices"
+        return rejected(one, OwnerConflict(f"price_book_version: already billed at {billed}; undo that import first"))
+    return RecordResult(
+        id=one.id,
+        status="duplicate",
+        run=session.shown(stored, "run")["run"],
+        amount=stored["amount"],
+        currency=book.currency,
+        is_settled=stored["is_settled"],
+    )
+
+
+def rejected(one: UsageRecord, error: Exception) -> RecordResult:
+    """The result for one of `REJECTIONS`."""
+    return RecordResult(id=one.id, status="rejected", problem=problem_of(error))
+
+
+def _repeats(one: UsageRecord, book: PriceBook, stored: Row) -> bool:
+    with suppress(InvalidValue):
+        return fingerprint(one, usage.identity(one.usage, book.prices)) == stored["fingerprint"]
+    return False
+
+
+def _quantities(one: UsageRecord, book: PriceBook) -> usage.Quantities:
+    return usage.priced(usage.parse(one.usage, book.prices), book.prices)
+
+
+def _costs_the_same(one: UsageRecord, stored: Row, versions: Sequence[PriceBook]) -> bool:
+    asked = (book for book in versions if book.version == one.price_book_version)
+    with suppress(*REJECTIONS):
+        return any(usage.cost(_quantities(one, book), book.prices) == stored["amount"] for book in asked)
+    return False
+
+
+def _has_names(session: Session, one: UsageRecord, call: Row) -> bool:
+    return (call["account"], call["price_book"]) == (session.stored(one.account), session.stored(one.price_book))
+
+
+def _metered(session: Session, one: UsageRecord, call: Row, versions: Sequence[PriceBook]) -> Metered:
+    """A log agrees with a call that has succeeded if it has any of the call's reports, since corrections come later."""
+    if not _has_names(session, one, call):
+        return "differs"
+    if call["metered"] != "succeeded":
+        return call["metered"]
+    with suppress(*REJECTIONS):
+        if usage.canonical(_quantities(one, versions[0])) in call["reports"]:
+            return "billed"
+    return "differs"
