@@ -7,18 +7,25 @@ from fastapi import FastAPI, Request, Response
 from fastapi.exceptions import RequestValidationError
 from starlette.exceptions import HTTPException
 
-from oceanway.api.keys import find_key
+from oceanway.api.fast_path import FastPath
+from oceanway.api.keys import Key, find_key
 from oceanway.api.problems import REJECTIONS, problem, problem_of
 from oceanway.api.routes import router
 from oceanway.api.store import OUTAGES
-from seapost.database import SyncPool, is_read_only
+from seapost.database import AsyncPool, SyncPool, is_read_only
 from seapost.server import TITLES, Refusal, problem_response
 
 
-def create_app(pool: SyncPool) -> FastAPI:
-    """The API on a pool of connections to billing's database. A `Forwarder` must run for runs to be billed."""
+def create_app(pool: SyncPool, fast_pool: AsyncPool | None = None) -> FastAPI:
+    """The API on a pool of connections to billing's database. A `Forwarder` must run for runs to be billed.
+
+    With `fast_pool`, whose connections must autocommit, plain calls take the `FastPath`.
+    """
     app = FastAPI(title="OceanWay", version="1", docs_url=None, redoc_url=None, redirect_slashes=False)
-    app.state.pool = pool
+    known: dict[bytes, Key] = {}
+    app.state.pool, app.state.known_keys = pool, known
+    if fast_pool is not None:
+        app.add_middleware(FastPath, fast_pool, known, _respond)
     app.include_router(router)
     for kind in (*REJECTIONS, HTTPException, RequestValidationError, Refusal, *OUTAGES, Exception):
         app.add_exception_handler(kind, _respond)

@@ -42,13 +42,13 @@ def create_key(connection: Connection[Any], tenant: str = DEFAULT_TENANT, scopes
         raise InvalidValue("tenant", "must be 1 to 63 lowercase letters, digits, hyphens or underscores")
     key_id = f"ow_{secrets.token_hex(6)}"
     key = f"{key_id}.{secrets.token_urlsafe(32)}"
-    call(connection, "key_create_v1", key_id, _digest(key), tenant, sorted({scope.value for scope in scopes}))
+    call(connection, "key_create_v1", key_id, digest(key), tenant, sorted({scope.value for scope in scopes}))
     return key
 
 
 def find_key(connection: Connection[Any], key: str) -> Key | None:
     """The stored key, unless it is unknown or revoked."""
-    return next((Key(**row) for row in call(connection, "key_find_v1", _digest(key))), None)
+    return next((Key(**row) for row in call(connection, "key_find_v1", digest(key))), None)
 
 
 def list_keys(connection: Connection[Any]) -> list[Key]:
@@ -62,5 +62,6 @@ def revoke_key(connection: Connection[Any], key_id: str) -> None:
         raise NotFound("No key has this ID; see `oceanway key list`.")
 
 
-def _digest(key: str) -> bytes:
+def digest(key: str) -> bytes:
+    """What is stored of a key."""
     return sha256(key.encode()).digest()

@@ -14,13 +14,14 @@ from fastapi.routing import APIRoute
 from pydantic_core import to_json
 from starlette.concurrency import run_in_threadpool
 
-from oceanway.api.keys import Key, Scope, find_key
+from oceanway.api.keys import Key, Scope, digest, find_key
 from oceanway.api.store import Session
 from seapost.database import SyncPool
 from seapost.server import read_body
 
 BODY_BYTES_MAX: Final = 1_048_576
 BODY_SECONDS_MAX: Final = 30.0
+KNOWN_KEYS_MAX: Final = 10_000
 
 ResultT = TypeVar("ResultT")
 
@@ -55,7 +56,7 @@ class Caller:
 
 
 class _JsonRequest(Request):
-    """A request whose body is already read, and whose numbers never pass through a float."""
+    """A request whose body is already read."""
 
     content = b""
 
@@ -63,10 +64,15 @@ class _JsonRequest(Request):
         return self.content
 
     async def json(self) -> object:
-        try:
-            return json.loads(self.content, parse_float=Decimal)
-        except (ValueError, ArithmeticError, RecursionError):
-            raise HTTPException(400, "The body must be valid JSON.") from None
+        return read_json(self.content)
+
+
+def read_json(content: bytes) -> object:
+    """A request's body. Its numbers never pass through a float."""
+    try:
+        return json.loads(content, parse_float=Decimal)
+    except (ValueError, ArithmeticError, RecursionError):
+        raise HTTPException(400, "The body must be valid JSON.") from None
 
 
 class AuthenticatedRoute(APIRoute):
@@ -86,19 +92,30 @@ class AuthenticatedRoute(APIRoute):
         return guarded
 
 
+def bearer(request: Request) -> str:
+    """The API key that a request presents, or an empty string."""
+    scheme, _, secret = request.headers.get("authorization", "").partition(" ")
+    return secret.strip() if scheme.lower() == "bearer" else ""
+
+
 def _authenticate(request: Request) -> Caller:
     pool: SyncPool = request.app.state.pool
-    scheme, _, secret = request.headers.get("authorization", "").partition(" ")
-    if scheme.lower() == "bearer":
+    known: dict[bytes, Key] = request.app.state.known_keys
+    if secret := bearer(request):
         with pool.connection() as connection:
             connection.autocommit = True  # saves two round trips
             try:
-                key = find_key(connection, secret.strip())
+                key = find_key(connection, secret)
             finally:
                 if not connection.closed:
                     connection.autocommit = False
         if key:
+            if len(known) >= KNOWN_KEYS_MAX:
+                known.clear()
+            if Scope.METER in key.scopes:
+                known[digest(secret)] = key
             return Caller(pool, key)
+        known.pop(digest(secret), None)
     raise HTTPException(401, "The API key is missing, unknown or revoked.", {"www-authenticate": "Bearer"})
 
 

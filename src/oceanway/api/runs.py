@@ -17,7 +17,7 @@ from typing import Final
 from psycopg.types.json import Jsonb
 
 from oceanway.api.prices import PriceBooks
-from oceanway.api.store import Row, Session
+from oceanway.api.store import Names, Row, Session
 from oceanway.billing import admission as billing
 from oceanway.client.models import Admission, Closure, PriceBook, Run, Usage
 from oceanway.contracts import money, usage
@@ -56,16 +56,21 @@ def fingerprint(*content: object) -> bytes:
     return sha256(json.dumps(content, sort_keys=True).encode()).digest()
 
 
-def admit(session: Session, new: Admission) -> Run:
-    """Reserve funds for a run, or return the run that an identical request created."""
-    run_id = session.stored(new.id)
+def admission_arguments(names: Names, new: Admission) -> tuple[str, bytes, *tuple[object, ...]]:
+    """The arguments of `call_admit_v1`, which start with the stored ID and the fingerprint."""
     terms = "run", new.account, new.price_book, new.price_book_version, money.text(new.reserve)
     content = fingerprint(*terms, new.tags) if new.tags else fingerprint(*terms)
+    book = names.stored(new.price_book), new.price_book_version
+    hold = new.reserve, new.expires_in_seconds
+    return names.stored(new.id), content, names.stored(new.account), *book, *hold, new.tags and Jsonb(new.tags)
+
+
+def admit(session: Session, new: Admission) -> Run:
+    """Reserve funds for a run, or return the run that an identical request created."""
+    run_id, content, *terms = admission_arguments(session, new)
     if not new.own_run:
-        names = session.stored(new.account), session.stored(new.price_book), new.price_book_version
-        tags = new.tags and Jsonb(new.tags)
-        for row in session.call("call_admit_v1", run_id, content, *names, new.reserve, new.expires_in_seconds, tags):
-            return _shown(session, row)
+        for row in session.call("call_admit_v1", run_id, content, *terms):
+            return shown(session, row)
     # Without `own_run`, this is a repeat, or one of the following checks names the mistake.
     (claim,) = session.call("record_claim_v1", [run_id], [content], [run_id], [new.reserve])
     if claim["fingerprint"] != content:
@@ -135,7 +140,7 @@ def report(session: Session, run_id: str, reported: Usage, *, is_correction: boo
         return session.call("run_report_v1", session.stored(run_id), stored, is_correction)
 
     if is_correction:
-        store(_stored_usage(_read_prices(session, run_id), reported))
+        store(stored_usage(_read_prices(session, run_id), reported))
     else:
         _first_report(session, run_id, reported, store)
     return read_run(session, run_id)
@@ -150,17 +155,17 @@ def close(session: Session, run_id: str, closure: Closure) -> Run:
     if closure.usage is None:
         _read_prices(session, run_id)  # raises for an unknown run
     (row,) = store(None) if closure.usage is None else _first_report(session, run_id, closure.usage, store)
-    return _shown(session, row)
+    return shown(session, row)
 
 
 def _first_report(session: Session, run_id: str, reported: Usage, store: Callable[[Jsonb], list[Row]]) -> list[Row]:
     """Store a first report, or accept the repetition of one that release 0.2.0 read differently."""
     terms = _read_prices(session, run_id)
     if terms["units"] is None:  # an admitted call, which that release did not have
-        return store(_stored_usage(terms, reported))
+        return store(stored_usage(terms, reported))
     try:
         with session.connection.transaction():
-            return store(_stored_usage(terms, reported))
+            return store(stored_usage(terms, reported))
     except (InvalidValue, OwnerConflict):
         earlier = usage.billed_by_0_2(reported, terms["prices"])
         if earlier is None or read_run(session, run_id).usage is None:
@@ -174,7 +179,8 @@ def _read_prices(session: Session, run_id: str) -> Row:
     raise _missing(session, run_id)
 
 
-def _stored_usage(terms: Row, reported: Usage) -> Jsonb:
+def stored_usage(terms: Row, reported: Usage) -> Jsonb:
+    """A report in the units of a row of `run_prices_v1`."""
     prices = {unit: Decimal(price) for unit, price in terms["prices"].items()}
     quantities = usage.priced(usage.parse(reported, prices), prices)
     usage.cost(quantities, prices)
@@ -193,13 +199,14 @@ def read_run(session: Session, run_id: str) -> Run:
 
 def read_runs(session: Session, run_ids: Sequence[str]) -> list[Run]:
     """The runs that exist, with their bills."""
-    return [_shown(session, row) for row in session.call("run_read_v2", [session.stored(one) for one in run_ids])]
+    return [shown(session, row) for row in session.call("run_read_v2", [session.stored(one) for one in run_ids])]
 
 
-def _shown(session: Session, row: Row) -> Run:
-    row["lines"] = [session.shown(line, "price_book") for line in row["lines"]]
+def shown(names: Names, row: Row) -> Run:
+    """A row of `run_read_v2` as the tenant sees it."""
+    row["lines"] = [names.shown(line, "price_book") for line in row["lines"]]
     window, tags = row.pop("window_run"), row.pop("tags") or {}
-    return Run(**session.shown(row, "id", "account", "price_book"), window=window, tags=tags)
+    return Run(**names.shown(row, "id", "account", "price_book"), window=window, tags=tags)
 
 
 def _missing(session: Session, run_id: str) -> Exception:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Any, Final, LiteralString
 
 from psycopg import Connection, OperationalError
@@ -25,17 +24,16 @@ def call(connection: Connection[Any], function: LiteralString, *arguments: objec
         return cursor.execute(f"select * from api.{function}({placeholders}) as value", arguments).fetchall()  # noqa: S608 - literals
 
 
-@dataclass(frozen=True, slots=True)
-class Session:
-    """A transaction on behalf of a tenant.
+class Names:
+    """A tenant's names.
 
     Names are stored as `ow.api/tenant|name`. Callers cannot send a name with both `/` and `|`, so they cannot name
     another tenant's objects. The default tenant has no prefix, and therefore owns what was created without the API,
     including IDs such as `auth0|42`. The longest prefix and name must fit an identifier's 200 characters.
     """
 
-    connection: Connection[Any]
-    tenant: str
+    def __init__(self, tenant: str) -> None:
+        self.tenant = tenant
 
     def stored(self, name: str) -> str:
         """The name in the databases."""
@@ -44,6 +42,14 @@ class Session:
     def shown(self, row: Row, *columns: str) -> Row:
         """The row without the tenant's prefix in these columns."""
         return row | {column: row[column].removeprefix(self.stored("")) for column in columns}
+
+
+class Session(Names):
+    """A transaction on behalf of a tenant."""
+
+    def __init__(self, connection: Connection[Any], tenant: str) -> None:
+        super().__init__(tenant)
+        self.connection = connection
 
     def call(self, function: LiteralString, *arguments: object) -> list[Row]:
         """The rows of a function."""

@@ -8,9 +8,9 @@ from __future__ import annotations
 import asyncio
 import gc
 import socket
-from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Coroutine, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AbstractContextManager, AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
+from contextlib import AbstractContextManager, AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import timedelta
 from threading import Event
@@ -29,7 +29,7 @@ from oceanway.installation.layout import WORKS, Database, Kind, process_of
 from oceanway.installation.settings import Settings
 from oceanway.upkeep import retention
 from oceanway.works.loop import Pace, WorkLoop, run_loops
-from seapost.database import SyncPool, open_sync_pool
+from seapost.database import SyncPool, open_pool, open_sync_pool
 from seapost.dispatcher import Dispatcher
 from seapost.inbox import Receiving
 from seapost.runtime import Drain
@@ -80,7 +80,7 @@ async def run(
         # Workers and dispatchers take no more work once `stopped` is set. The services that they call stop last.
         async with AsyncExitStack() as stack:
             loops = await _start_pipeline(stack, settings, services, stopped, pipeline) if services else []
-            app, own = stack.enter_context(_open_api(settings))
+            app, own = await stack.enter_async_context(_open_api(settings))
             loops += own
             if metrics_port is not None or not services:  # services in this process already show its metrics
                 stack.enter_context(_monitored(settings, metrics_port, loops))
@@ -114,9 +114,9 @@ async def _start_pipeline(
     return [loop for name in (*WORKS, working.EXPIRY) for loop in stack.enter_context(working.loops(settings, name))]
 
 
-@contextmanager
-def _open_api(settings: Settings) -> Generator[tuple[FastAPI, list[WorkLoop]]]:
-    with ExitStack() as stack:
+@asynccontextmanager
+async def _open_api(settings: Settings) -> AsyncGenerator[tuple[FastAPI, list[WorkLoop]]]:
+    async with AsyncExitStack() as stack:
 
         def pool(database: Database, part: str, size: int) -> SyncPool:
             dsn = settings.process_dsn(process_of(Kind.DRIVE, database))
@@ -127,12 +127,21 @@ def _open_api(settings: Settings) -> Generator[tuple[FastAPI, list[WorkLoop]]]:
         requests = pool(Database.BILLING, "api", settings.serve.pool_size)
         with requests.connection() as connection:
             find_key(connection, "")  # fails at startup if `oceanway init` has not installed the schema
+        fast = open_pool(
+            settings.process_dsn(process_of(Kind.DRIVE, Database.BILLING)),
+            part="api-calls",
+            size_max=settings.serve.pool_size,
+            wait_seconds=POOL_WAIT_SECONDS,
+            autocommit=True,
+            pin_search_path=True,
+        )
+        await stack.enter_async_context(fast)
         pools = {database: pool(database, "api-forward", 1) for database in DATABASES}
         lease, age = settings.work.lease_seconds, settings.policy.window_seconds
         forwarder = Forwarder(pools, lease=timedelta(seconds=lease), window_age=timedelta(seconds=age))
         pace = Pace(batch=settings.work.batch, linger_seconds=settings.work.linger_seconds, idle_seconds_max=0.2)
         yield (
-            create_app(requests),
+            create_app(requests, fast),
             [WorkLoop("forward", forwarder.step, pace), WorkLoop("purge", forwarder.purge, _PURGE)],
         )
 

@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
+from datetime import date
 from typing import Any, Self
 
 from oceanway.client import calls, operations
@@ -15,6 +16,7 @@ from oceanway.client.models import (
     Outcome,
     Run,
 )
+from oceanway.client.models.runs import RunPage, State, TagTotal
 from oceanway.client.operations import Amount, ResultT
 from oceanway.client.prices import AsyncPriceMethods
 from oceanway.client.records import AsyncRecordMethods
@@ -140,6 +142,37 @@ class AsyncClient(AsyncAccountMethods, AsyncPriceMethods, AsyncRecordMethods):
     async def runs(self, run_ids: Sequence[str]) -> list[Run]:
         """Read several runs, in no particular order. Unknown IDs are left out."""
         return [run for batch in operations.runs(run_ids) for run in await self._api.send(batch)]
+
+    async def list_runs(
+        self,
+        account: str | None = None,
+        start: date | None = None,
+        end: date | None = None,
+        *,
+        tags: Mapping[str, str] | None = None,
+        state: State | None = None,
+        after: str | None = None,
+        limit: int = 100,
+    ) -> RunPage:
+        """Read a page of the runs that match all filters, newest first. Pass its `next` as `after` to continue."""
+        selection = operations.selection(account, start, end, tags)
+        return await self._api.send(operations.list_runs(selection, state, after, limit))
+
+    async def totals(
+        self,
+        by: str,
+        account: str | None = None,
+        start: date | None = None,
+        end: date | None = None,
+        *,
+        tags: Mapping[str, str] | None = None,
+    ) -> list[TagTotal]:
+        """Total the runs that match all filters, including purged ones, by the values of the tag `by`."""
+        selection = operations.selection(account, start, end, tags)
+        pages = [await self._api.send(operations.totals(selection, by, None))]
+        while pages[-1].next is not None:
+            pages.append(await self._api.send(operations.totals(selection, by, pages[-1].next)))
+        return [total for page in pages for total in page.totals]
 
     async def bill(self, run_id: str, *, wait_seconds: float = 60) -> Run:
         """Wait until a run is settled and return it, or raise `Unavailable`."""

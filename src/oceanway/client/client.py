@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Generator, Mapping, Sequence
 from contextlib import contextmanager
+from datetime import date
 from typing import Self
 
 from oceanway.client import calls, operations
@@ -14,6 +15,7 @@ from oceanway.client.models import (
     Outcome,
     Run,
 )
+from oceanway.client.models.runs import RunPage, State, TagTotal
 from oceanway.client.operations import Amount
 from oceanway.client.prices import PriceMethods
 from oceanway.client.records import RecordMethods
@@ -143,6 +145,37 @@ class Client(AccountMethods, PriceMethods, RecordMethods):
     def runs(self, run_ids: Sequence[str]) -> list[Run]:
         """Read several runs, in no particular order. Unknown IDs are left out."""
         return [run for batch in operations.runs(run_ids) for run in self._api.send(batch)]
+
+    def list_runs(
+        self,
+        account: str | None = None,
+        start: date | None = None,
+        end: date | None = None,
+        *,
+        tags: Mapping[str, str] | None = None,
+        state: State | None = None,
+        after: str | None = None,
+        limit: int = 100,
+    ) -> RunPage:
+        """Read a page of the runs that match all filters, newest first. Pass its `next` as `after` to continue."""
+        selection = operations.selection(account, start, end, tags)
+        return self._api.send(operations.list_runs(selection, state, after, limit))
+
+    def totals(
+        self,
+        by: str,
+        account: str | None = None,
+        start: date | None = None,
+        end: date | None = None,
+        *,
+        tags: Mapping[str, str] | None = None,
+    ) -> list[TagTotal]:
+        """Total the runs that match all filters, including purged ones, by the values of the tag `by`."""
+        selection = operations.selection(account, start, end, tags)
+        pages = [self._api.send(operations.totals(selection, by, None))]
+        while pages[-1].next is not None:
+            pages.append(self._api.send(operations.totals(selection, by, pages[-1].next)))
+        return [total for page in pages for total in page.totals]
 
     def bill(self, run_id: str, *, wait_seconds: float = 60) -> Run:
         """Wait until a run is settled and return it, or raise `Unavailable`."""

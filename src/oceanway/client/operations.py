@@ -21,10 +21,12 @@ from oceanway.client.models import (
     Outcome,
     Run,
 )
+from oceanway.client.models.runs import RunPage, State, TagTotals
 from oceanway.contracts.errors import InvalidValue
 from oceanway.contracts.providers.responses import usage_of
 
 Amount = Decimal | str | int
+Query = dict[str, str | int | list[str]]
 ResultT = TypeVar("ResultT")
 
 _RUNS: Final = TypeAdapter(list[Run])
@@ -37,7 +39,7 @@ class Operation(Generic[ResultT]):
     path: str
     parse: Callable[[bytes], ResultT]
     content: str | None = None
-    query: Mapping[str, str | int] | None = None
+    query: Mapping[str, str | int | list[str]] | None = None
     headers: Mapping[str, str] = field(default_factory=dict[str, str])
 
 
@@ -93,6 +95,30 @@ def runs(run_ids: Sequence[str]) -> list[Operation[list[Run]]]:
     """POST /runs/lookup, once for each batch of IDs."""
     batches = (list(run_ids[start : start + BATCH_MAX]) for start in range(0, len(run_ids), BATCH_MAX))
     return [Operation("runs/lookup", _RUNS.validate_json, json_body(ids=batch)) for batch in batches]
+
+
+def list_runs(selection: Query, state: State | None, after: str | None, limit: int) -> Operation[RunPage]:
+    """GET /runs."""
+    return Operation(
+        "runs", RunPage.model_validate_json, query=selection | _given(state=state, after=after, limit=limit)
+    )
+
+
+def totals(selection: Query, by: str, after: str | None) -> Operation[TagTotals]:
+    """GET /totals."""
+    return Operation("totals", TagTotals.model_validate_json, query=selection | _given(by=by, after=after))
+
+
+def selection(account: str | None, start: date | None, end: date | None, tags: Mapping[str, str] | None) -> Query:
+    """The query parameters that choose runs."""
+    if any("=" in name for name in tags or ()):
+        raise InvalidRequest("tags: a name must not contain =")
+    pairs = [f"{name}={value}" for name, value in (tags or {}).items()]
+    return {**period_query(start, end), **_given(account=account), "tag": pairs}
+
+
+def _given(**parameters: str | int | None) -> Query:
+    return {name: value for name, value in parameters.items() if value is not None}
 
 
 def own_run_field(*, is_set: bool) -> dict[str, bool]:

@@ -7,8 +7,10 @@ import json
 import os
 import random
 import time
+from contextlib import aclosing, closing
 from pathlib import Path
 from typing import Any, Final
+from urllib.request import getproxies
 
 import httpx
 from pydantic import ValidationError
@@ -21,6 +23,7 @@ from seapost.errors import InvalidSetting
 CREDENTIALS_FILE: Final = Path(".oceanway/client.json")
 """Written by `oceanway up`."""
 RETRIED_STATUSES: Final = frozenset({408, 429, 502, 503, 504})
+LIMITS: Final = httpx.Limits(max_connections=100, max_keepalive_connections=20)
 
 
 class Transport:
@@ -28,7 +31,13 @@ class Transport:
 
     def __init__(self, url: str | None, key: str | None, *, timeout_seconds: float, retry_seconds: float) -> None:
         self._retry_seconds = retry_seconds
-        self._http = httpx.Client(**_options(url, key, timeout_seconds))
+        self._endpoint = _Endpoint(url, key, timeout_seconds)
+        if self._endpoint.may_use_proxy:
+            self._http = httpx.Client()
+            self._send = self._http.send
+        else:
+            self._http = httpx.HTTPTransport(limits=LIMITS, trust_env=self._endpoint.is_remote)
+            self._send = self._http.handle_request
 
     def close(self) -> None:
         """Close the connections."""
@@ -36,10 +45,11 @@ class Transport:
 
     def send(self, operation: Operation[ResultT]) -> ResultT:
         """Send a request until the API accepts or rejects it, or the time for retries is over."""
-        request, retries = _request(self._http, operation), _Retries(self._retry_seconds)
+        request, retries = self._endpoint.request(operation), _Retries(self._retry_seconds)
         while True:
             try:
-                response = self._http.send(request)
+                with closing(self._send(request)) as response:
+                    response.read()
             except httpx.TransportError as error:
                 time.sleep(retries.delay(_unreachable(request, error)))
                 continue
@@ -53,7 +63,13 @@ class AsyncTransport:
 
     def __init__(self, url: str | None, key: str | None, *, timeout_seconds: float, retry_seconds: float) -> None:
         self._retry_seconds = retry_seconds
-        self._http = httpx.AsyncClient(**_options(url, key, timeout_seconds))
+        self._endpoint = _Endpoint(url, key, timeout_seconds)
+        if self._endpoint.may_use_proxy:
+            self._http = httpx.AsyncClient()
+            self._send = self._http.send
+        else:
+            self._http = httpx.AsyncHTTPTransport(limits=LIMITS, trust_env=self._endpoint.is_remote)
+            self._send = self._http.handle_async_request
 
     async def close(self) -> None:
         """Close the connections."""
@@ -61,10 +77,11 @@ class AsyncTransport:
 
     async def send(self, operation: Operation[ResultT]) -> ResultT:
         """Send a request until the API accepts or rejects it, or the time for retries is over."""
-        request, retries = _request(self._http, operation), _Retries(self._retry_seconds)
+        request, retries = self._endpoint.request(operation), _Retries(self._retry_seconds)
         while True:
             try:
-                response = await self._http.send(request)
+                async with aclosing(await self._send(request)) as response:
+                    await response.aread()
             except httpx.TransportError as error:
                 await asyncio.sleep(retries.delay(_unreachable(request, error)))
                 continue
@@ -88,21 +105,36 @@ class _Retries:
         return random.uniform(delay / 2, delay)
 
 
-def _options(url: str | None, key: str | None, timeout_seconds: float) -> dict[str, Any]:
-    url, key = _credentials(url, key)
-    return {
-        "base_url": f"{url.rstrip('/')}/v1/",
-        "headers": {"authorization": f"Bearer {key}", "content-type": "application/json"},
-        "timeout": timeout_seconds,
-        "trust_env": httpx.URL(url).host not in {"127.0.0.1", "::1", "localhost"},
-    }
+class _Endpoint:
+    """Builds requests for the API.
 
+    Attributes:
+        may_use_proxy: whether httpx's client must choose a proxy. Otherwise its transport is used alone, because the
+            client's cookies, redirects and merging of URLs take a third of a request's time.
+    """
 
-def _request(http: httpx.Client | httpx.AsyncClient, operation: Operation[Any]) -> httpx.Request:
-    method = "GET" if operation.content is None else "POST"
-    return http.build_request(
-        method, operation.path, content=operation.content, params=operation.query, headers=operation.headers
-    )
+    def __init__(self, url: str | None, key: str | None, timeout_seconds: float) -> None:
+        url, key = _credentials(url, key)
+        self._base = f"{url.rstrip('/')}/v1/"
+        self._headers = {
+            "accept-encoding": "gzip",
+            "authorization": f"Bearer {key}",
+            "content-type": "application/json",
+            "user-agent": "oceanway",
+        }
+        self._timeout = httpx.Timeout(timeout_seconds).as_dict()
+        self.is_remote = httpx.URL(url).host not in {"127.0.0.1", "::1", "localhost"}
+        self.may_use_proxy = self.is_remote and bool(getproxies())
+
+    def request(self, operation: Operation[Any]) -> httpx.Request:
+        return httpx.Request(
+            "GET" if operation.content is None else "POST",
+            f"{self._base}{operation.path}",
+            content=operation.content,
+            params=operation.query,
+            headers={**self._headers, **operation.headers},
+            extensions={"timeout": self._timeout},
+        )
 
 
 def _unreachable(request: httpx.Request, error: httpx.TransportError) -> Unavailable:

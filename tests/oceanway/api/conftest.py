@@ -18,7 +18,7 @@ from oceanway.client import Client
 from oceanway.installation.layout import Database
 from oceanway.upkeep.windows import check_windows
 from seapost.database.installer import migrate
-from seapost.database.pool import open_sync_pool
+from seapost.database.pool import open_pool, open_sync_pool
 from seapost.runtime.http import HttpServer, listen, url_of
 from tests.oceanway.kit.pipeline import Pipeline
 
@@ -69,8 +69,15 @@ def api(database_server):
             for name in DATABASES
         }
         listener = stack.enter_context(listen())
-        server = HttpServer(create_app(pools[Database.BILLING]), ws="none")
-        thread = Thread(target=lambda: asyncio.run(server.serve([listener])))
+        dsn = pipeline.databases[Database.BILLING].dsn
+        fast = open_pool(dsn, part="api-calls", role="oceanway_billing_service", autocommit=True)
+        server = HttpServer(create_app(pools[Database.BILLING], fast), ws="none")
+
+        async def serve():
+            async with fast:
+                await server.serve([listener])
+
+        thread = Thread(target=lambda: asyncio.run(serve()))
         thread.start()
         stack.callback(thread.join)
         stack.callback(server.stop)

@@ -10,7 +10,7 @@ import psycopg
 import pytest
 
 from oceanway.api.keys import Scope, revoke_key
-from oceanway.client import Client, NotFound
+from oceanway.client import ApiError, Client, NotFound
 from oceanway.installation.layout import Database
 from seapost.database import checkout
 from tests.kit.eventually import eventually
@@ -153,3 +153,25 @@ def test_bad_requests_name_the_field_and_change_nothing(client, http):
     for query in ("start=2026", "start=2026-01-01T00:00", "start=2026-02-01&end=2026-01-01", "end=0001-01-01"):
         assert http.get(f"/v1/accounts/acme/statement?{query}").status_code == 422
     assert (client.account("acme"), client.run("open")) == before
+
+
+def test_the_fast_path_answers_like_the_routes_and_obeys_a_revocation(api, client, tenant, monkeypatch):
+    """Plain calls with a known key skip the routes' key lookup. Once revoked, that key changes nothing."""
+    usage, keys = {"input_tokens": 1000}, [api.key(tenant) for _ in range(2)]
+    with Client(api.url, keys[0]) as admitting, Client(api.url, keys[1]) as closing, monkeypatch.context() as patch:
+        for one in (admitting, closing):
+            one.account("acme")
+        patch.delattr("oceanway.api.requests.find_key")
+        answers = [admitting.admit("acme", "mini", reserve="0.1", run_id=name) for name in "ab"]
+        answers[1] = closing.close_run("b", usage)
+        patch.undo()
+        assert answers == [client.run(name) for name in "ab"]
+        before = client.account("acme")
+        with api.pipeline.connect(Database.BILLING) as connection:
+            for key in keys:
+                revoke_key(connection, key.partition(".")[0])
+        for request in (lambda: admitting.admit("acme", "mini", reserve="0.1"), lambda: closing.close_run("a", usage)):
+            with pytest.raises(ApiError, match="revoked") as refused:
+                request()
+            assert refused.value.status == 401
+    assert client.account("acme") == before

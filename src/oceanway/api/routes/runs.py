@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Annotated, Final
 
-from fastapi import Response
+from fastapi import Depends, Query, Response
 
-from oceanway.api import runs
+from oceanway.api import listing, runs
 from oceanway.api.requests import Meter, Reader
-from oceanway.api.routes.base import new_router
+from oceanway.api.routes.base import Bound, Limit, new_router
 from oceanway.client import models
 from oceanway.client.models import Id
+from oceanway.client.models.fields import TagName, TagValue
+from oceanway.client.models.runs import RunPage, State, TagTotals
 
 router: Final = new_router()
 
@@ -19,6 +21,32 @@ router: Final = new_router()
 def admit(caller: Meter, body: models.Admission) -> Response:
     """Reserve funds for a run; 402 if they are insufficient. Scope: `meter`."""
     return caller.respond(lambda session: runs.admit(session, body))
+
+
+async def _selection(
+    account: Id | None = None,
+    start: Bound = None,
+    end: Bound = None,
+    tag: Annotated[list[str] | None, Query(description="`name=value`. A run must have all that are given.")] = None,
+) -> listing.Selection:
+    return listing.Selection(account, start, end, tag or ())
+
+
+_Selected = Annotated[listing.Selection, Depends(_selection)]
+
+
+@router.get("/runs", response_model=RunPage)
+def list_runs(
+    caller: Reader, selection: _Selected, state: State | None = None, after: str | None = None, limit: Limit = 100
+) -> Response:
+    """List runs, newest first. Purged ones are left out. Scope: `read`."""
+    return caller.respond(lambda session: listing.list_runs(session, selection, state, after, limit))
+
+
+@router.get("/totals", response_model=TagTotals)
+def total_by_tag(caller: Reader, by: TagName, selection: _Selected, after: TagValue | None = None) -> Response:
+    """Total runs by the values of a tag, including purged ones. Scope: `read`."""
+    return caller.respond(lambda session: listing.total_by_tag(session, selection, by, after))
 
 
 @router.post("/runs/lookup", response_model=list[models.Run])

@@ -5,9 +5,11 @@ from __future__ import annotations
 
 import asyncio
 import os
+from collections.abc import Coroutine
 from contextlib import nullcontext
+from importlib.util import find_spec
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 
@@ -69,9 +71,7 @@ def up(
             lines = [f"OceanWay is ready at {url}", f"API key: see {credentials}"]
             output.emit(document, *lines, *([f"Console: {link}"] if link else []))
 
-        is_drained = asyncio.run(
-            hosting.run(settings, listener, metrics_port=metrics_port, ready=ready, services=services)
-        )
+        is_drained = _run(hosting.run(settings, listener, metrics_port=metrics_port, ready=ready, services=services))
     return ExitCode.DONE if is_drained else ExitCode.NOT_DRAINED
 
 
@@ -93,7 +93,7 @@ def api(
     hosting.wait_for_databases(settings, wait)
     with listen(host, port, setting="--port") as listener:
         url, output = url_of(listener), Output(as_json=as_json)
-        asyncio.run(
+        _run(
             hosting.run(
                 settings,
                 listener,
@@ -102,3 +102,11 @@ def api(
             )
         )
     return ExitCode.DONE
+
+
+def _run(main: Coroutine[Any, Any, bool]) -> bool:
+    if find_spec("uvloop") is None:  # not available on every platform
+        return asyncio.run(main)
+    import uvloop
+
+    return uvloop.run(main)

@@ -59,7 +59,7 @@ def _tags(tags: dict[str, str] | None) -> dict[str, str] | None:
 
 
 _Text = Annotated[str, Field(min_length=1, max_length=128), _parsed(money.parse_identifier)]
-# Tenant isolation requires each kind of name to exclude one of these characters; see `oceanway.api.store.Session`.
+# Tenant isolation requires each kind of name to exclude one of these characters; see `oceanway.api.store.Names`.
 Id = Annotated[_Text, AfterValidator(partial(_name, forbidden="/"))]
 Name = Annotated[_Text, AfterValidator(partial(_name, forbidden="|"))]
 Unit = Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]{0,62}$")]

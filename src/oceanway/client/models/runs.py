@@ -21,6 +21,8 @@ from oceanway.client.models.fields import (
     Usage,
 )
 
+State = Literal["open", "pending", "settled"]
+
 
 class Priced(RequestBody):
     """The fields that admissions and usage records share."""
@@ -81,7 +83,7 @@ class Run(ResponseBody):
     price_book_version: str
     units: list[str]
     currency: str
-    state: Literal["open", "pending", "settled"]
+    state: State
     outcome: Outcome | Literal["expired"] | None
     usage: dict[str, Number] | None
     reserved: Number
@@ -92,3 +94,27 @@ class Run(ResponseBody):
     error: str | None = Field(description="Why the last attempt to process the run failed. It will be retried.")
     window: str | None = Field(default=None, description="The spending window's run ID, for operator commands.")
     tags: dict[str, str] = Field(default_factory=dict[str, str])
+
+
+class RunPage(ResponseBody):
+    """Runs, newest first."""
+
+    runs: list[Run]
+    next: str | None = Field(description="Send it as `after` for the next page. Null on the last page.")
+
+
+class TagTotal(ResponseBody):
+    """What the runs with one value of a tag cost in one currency."""
+
+    value: str | None = Field(description="Null for the runs without the tag.")
+    currency: str
+    runs: int
+    pending_runs: int = Field(description="Those that are not settled. `total` lacks their latest usage.")
+    total: Number = Field(description="The sum of the runs' totals, including debt.")
+
+
+class TagTotals(ResponseBody):
+    """Totals in the order of the tag's values."""
+
+    totals: list[TagTotal]
+    next: str | None = Field(description="Send it as `after` for the next page. Null on the last page.")

@@ -3,6 +3,8 @@
 alter table api.record drop constraint record_run_id_fkey;  -- `run_id` now names a run or a call
 alter table api.run add column charges jsonb;  -- of a window's run: price book, version and unit by charge key
 alter table api.run add column tags jsonb;  -- of a run that is neither a window's nor a call's
+create index run_time_idx on api.run (tenant, occurred_at) where charges is null;
+create index run_account_idx on api.run (account, occurred_at) where charges is null;
 create unique index price_book_ordinal_idx on api.price_book (ordinal);
 
 create table api.spending_window (
@@ -50,6 +52,7 @@ create table api.call (
     check ((outcome is null) = (closed_at is null) and (outcome is null) = (window_id is null))
 );
 create index call_account_idx on api.call (account, occurred_at);
+create index call_time_idx on api.call (occurred_at);
 create index call_window_idx on api.call (window_id) where window_id is not null;
 create index call_expiry_idx on api.call (expires_at) where outcome is null;
 create index call_run_due_idx on api.call (run_due_at) where run_due_at is not null;

@@ -1,0 +1,110 @@
+"""Admits and closes plain calls on the event loop, without a thread, a transaction block or a separate key lookup.
+
+The statement that writes also checks the key, so a revocation applies at once. A request that is not plain, or that is
+rejected, has changed nothing and goes on to its route, which gives the answer.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cache
+from typing import Final, LiteralString
+
+from fastapi import HTTPException, Request, Response
+from psycopg.rows import dict_row
+from pydantic import TypeAdapter, ValidationError
+from pydantic_core import to_json
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from oceanway.api import keys, runs
+from oceanway.api.problems import REJECTIONS
+from oceanway.api.requests import BODY_BYTES_MAX, BODY_SECONDS_MAX, bearer, read_json
+from oceanway.api.store import OUTAGES, Names, Row
+from oceanway.client.models import Admission, Closure, Id
+from oceanway.contracts.errors import translating
+from seapost.database import AsyncPool
+from seapost.server import Refusal, read_body
+
+_PATH: Final = re.compile(r"/v1/runs(?:/([^/]+)/close)?")
+_ID: Final = TypeAdapter[str](Id)
+
+
+@dataclass(frozen=True, slots=True)
+class FastPath:
+    """ASGI middleware in front of the routes.
+
+    Attributes:
+        pool: autocommit connections to billing's database.
+        known: the keys that the routes have authenticated, by digest. No body is read for any other key.
+        respond: the application's response to an error.
+    """
+
+    app: ASGIApp
+    pool: AsyncPool
+    known: dict[bytes, keys.Key]
+    respond: Callable[[Request, Exception], Awaitable[Response]]
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Answer the request, or pass it on."""
+        path = scope["type"] == "http" and scope["method"] == "POST" and _PATH.fullmatch(scope["path"])
+        if not path:
+            return await self.app(scope, receive, send)
+        request = Request(scope, receive)
+        digest = keys.digest(bearer(request))
+        key = self.known.get(digest)
+        if key is None or "idempotency-key" in request.headers:
+            return await self.app(scope, receive, send)
+        body, answer = b"", None
+        try:
+            body = await read_body(request, bytes_max=BODY_BYTES_MAX, seconds_max=BODY_SECONDS_MAX)
+            with suppress(HTTPException, ValidationError, *REJECTIONS):
+                answer = await self._answer(digest, Names(key.tenant), path[1], read_json(body))
+        except (Refusal, *OUTAGES) as error:
+            self.known.pop(digest, None)  # the key is unchecked, so its next request goes to the route
+            answer = await self.respond(request, error)
+        return await (
+            self.app(scope, _replaying(body, receive), send) if answer is None else answer(scope, receive, send)
+        )
+
+    async def _answer(self, digest: bytes, names: Names, run_id: str | None, body: object) -> Response | None:
+        guard = digest, names.tenant, keys.Scope.METER.value
+        if run_id is None:
+            new = Admission.model_validate(body)
+            rows = (
+                [] if new.own_run else await self._call("call_admit_v1", guard, *runs.admission_arguments(names, new))
+            )
+        else:
+            closure, stored = Closure.model_validate(body), names.stored(_ID.validate_python(run_id))
+            found = await self._call("run_prices_v1", guard, stored)
+            if not found or found[0]["units"] is not None:
+                return None
+            reported = closure.usage and runs.stored_usage(found[0], closure.usage)
+            rows = await self._call("run_close_v2", guard, stored, closure.outcome, reported)
+        return Response(to_json(runs.shown(names, rows[0])), media_type="application/json") if rows else None
+
+    async def _call(self, function: LiteralString, guard: tuple[object, ...], *arguments: object) -> list[Row]:
+        connection = await self.pool.getconn()
+        try:
+            with translating():
+                cursor = connection.cursor(row_factory=dict_row)
+                await cursor.execute(_statement(function, len(arguments)), (*arguments, *guard))
+                return await cursor.fetchall()
+        finally:
+            await self.pool.putconn(connection)
+
+
+@cache
+def _statement(function: LiteralString, count: int) -> bytes:
+    return f"select * from api.{function}({','.join(['%s'] * count)}) where api.key_require_v1(%s, %s, %s)".encode()  # noqa: S608 - literals
+
+
+def _replaying(body: bytes, receive: Receive) -> Receive:
+    unread: list[Message] = [{"type": "http.request", "body": body}]
+
+    async def replay() -> Message:
+        return unread.pop() if unread else await receive()
+
+    return replay

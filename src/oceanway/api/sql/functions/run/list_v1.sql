@@ -1,0 +1,50 @@
+-- Purpose: a tenant's calls and whole runs in [p_start, p_end), newest first, that come after the position
+--   (p_after_at, p_after_id). A null filter matches all; p_tags matches those that have all of these tags.
+-- Locks: none.
+-- Errors: none.
+create or replace function api.run_list_v1(
+    p_tenant text, p_account text, p_start timestamptz, p_end timestamptz, p_tags jsonb, p_state text,
+    p_after_at timestamptz, p_after_id text, p_limit integer
+)
+returns table (
+    id text, account text, price_book text, price_book_version text, units text[], currency text, state text,
+    outcome text, usage jsonb, reserved numeric, total numeric, lines jsonb, occurred_at timestamptz,
+    expires_at timestamptz, error text, window_run text, tags jsonb
+)
+language plpgsql
+stable
+security definer
+set search_path = pg_catalog, pg_temp
+set plan_cache_mode = force_custom_plan
+as $$
+declare
+    v_start constant timestamptz := coalesce(p_start, '-infinity');
+    v_end constant timestamptz := coalesce(p_end, 'infinity');
+    v_after constant timestamptz := coalesce(p_after_at, 'infinity');
+    v_books constant bigint[] := array(select b.ordinal from api.price_book as b where b.tenant = p_tenant);
+begin
+    return query
+    with page as (
+        (select c.call_id as id, c.occurred_at from api.call as c
+         where c.price_book = any (v_books) and (p_account is null or c.account = p_account)
+           and c.occurred_at >= v_start and c.occurred_at < v_end and c.occurred_at <= v_after
+           and (c.occurred_at < v_after or c.call_id < p_after_id) and (p_tags is null or c.tags @> p_tags)
+           and (p_state is null or (c.outcome is null) = (p_state = 'open'))
+           and (p_state is null or p_state = 'open' or p_state = case
+               when c.run_due_at is not null or c.is_reduced
+                   or exists (select from api.run as a where a.run_id = c.call_id)
+               then (select r.state from api.call_read(c.call_id) as r) else 'settled' end)
+         order by c.occurred_at desc, c.call_id desc limit p_limit)
+        union all
+        (select a.run_id, a.occurred_at from api.run as a
+         where a.tenant = p_tenant and a.charges is null and (p_account is null or a.account = p_account)
+           and a.occurred_at >= v_start and a.occurred_at < v_end and a.occurred_at <= v_after
+           and (a.occurred_at < v_after or a.run_id < p_after_id) and (p_tags is null or a.tags @> p_tags)
+           and not exists (select from api.call as c where c.call_id = a.run_id)
+           and (p_state is null or (a.outcome is null) = (p_state = 'open'))
+           and (select p_state is null or r.state = p_state from api.run_read(a.run_id) as r)
+         order by a.occurred_at desc, a.run_id desc limit p_limit)
+        order by 2 desc, 1 desc limit p_limit)
+    select r.* from api.run_read_v2(array(select p.id from page as p)) as r
+    order by r.occurred_at desc, r.id collate "C" desc;
+end $$;
