@@ -21,6 +21,7 @@ from psycopg import conninfo
 
 from oceanway.bench import store_bench as store
 from oceanway.bench.single import Calls
+from oceanway.bench.waiting import wait_for
 from oceanway.demo import store_platform, supervise
 from oceanway.demo.plan import PlannedRun, plan
 from oceanway.installation.layout import Database
@@ -37,7 +38,6 @@ SEED: Final = 1
 WARM_UP_RUNS: Final = 100
 SLICE_RUNS: Final = 1_000
 STEADY_BATCH: Final = 5
-STALLED_SECONDS_MAX: Final = 120.0
 RUNS_MAX: Final = 100_000
 SLICES_MIN: Final = 6
 """A trend line through fewer slices is unreliable."""
@@ -199,15 +199,8 @@ def _single(platform: Platform, settings: BenchSettings, figures: Figures) -> No
 
 def _drain(sessions: dict[Database, psycopg.Connection[Any]], runs: int) -> None:
     """Wait until this many runs are billed and nothing is in flight."""
-    before, since = 0, time.monotonic()
-    while (billed := store_platform.finalized(sessions[Database.BILLING])) < runs or not store_platform.is_quiet(
-        sessions
-    ):
-        if billed != before:
-            before, since = billed, time.monotonic()
-        elif time.monotonic() - since > STALLED_SECONDS_MAX:
-            raise DemoFailed(f"the pipeline stalled with {billed} of {runs} runs billed")
-        time.sleep(0.1)
+    wait_for("bills", lambda: runs - store_platform.finalized(sessions[Database.BILLING]))
+    wait_for("the pipeline", lambda: not store_platform.is_quiet(sessions))
 
 
 def _throughput(bench: _Bench, settings: BenchSettings, figures: Figures) -> None:

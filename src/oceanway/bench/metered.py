@@ -26,6 +26,7 @@ from typing import Any, Final, NamedTuple
 import psycopg
 
 from oceanway.bench import store_bench as store
+from oceanway.bench.waiting import wait_for
 from oceanway.client import Client
 from oceanway.contracts import money
 from oceanway.demo import store_platform, supervise
@@ -43,7 +44,6 @@ COLUMNS: Final = ("TIMESTAMP", "ContextTokens", "GeneratedTokens")
 CALLERS: Final = 8
 BASELINE_ROWS: Final = 1_000
 """A baseline imports only the start of the trace, because release 0.2.0 would need many minutes for all of it."""
-WAIT_SECONDS_MAX: Final = 300.0
 
 
 class Call(NamedTuple):
@@ -193,14 +193,14 @@ class _Site:
 
     def wait_for_bills(self) -> None:
         """Wait until every run is finalized. A call in a window has its bill already."""
-        _wait(lambda: store.is_billed(self._sessions[Database.BILLING]), "bills")
+        wait_for("bills", lambda: store.unbilled(self._sessions[Database.BILLING]))
 
     def post_windows(self) -> None:
         """Close all windows, and wait until the pipeline is idle."""
         billing = self._sessions[Database.BILLING]
-        _wait(lambda: not store.close_windows(billing), "windows")
+        wait_for("windows", lambda: store.close_windows(billing))
         self.wait_for_bills()
-        _wait(lambda: store_platform.is_quiet(self._sessions), "the pipeline")
+        wait_for("the pipeline", lambda: not store_platform.is_quiet(self._sessions))
 
     def size(self) -> int:
         """Bytes in the five databases."""
@@ -237,7 +237,7 @@ def _installed(source: Path | None) -> Generator[_Site]:
         up = subprocess.Popen(command, cwd=private, env=environment, stdout=output, stderr=output)  # noqa: S603 - as above
         stack.callback(up.wait)
         stack.callback(up.kill)
-        _wait(lambda: up.poll() is not None or "is ready" in log.read_text(encoding="utf-8"), "oceanway up")
+        wait_for("oceanway up", lambda: up.poll() is None and "is ready" not in log.read_text(encoding="utf-8"))
         if up.poll() is not None:
             raise DemoFailed(f"oceanway up exited with code {up.returncode}:\n{last_lines(log)}")
         saved = json.loads((private / ".oceanway/client.json").read_bytes())
@@ -246,11 +246,3 @@ def _installed(source: Path | None) -> Generator[_Site]:
             for one in Database
         }
         yield _Site(private, environment, stack.enter_context(Client(saved["url"], saved["key"])), sessions)
-
-
-def _wait(is_done: Callable[[], bool], what: str) -> None:
-    deadline = time.monotonic() + WAIT_SECONDS_MAX
-    while not is_done():
-        if time.monotonic() > deadline:
-            raise DemoFailed(f"waited {WAIT_SECONDS_MAX:.0f} s for {what}")
-        time.sleep(0.1)

@@ -76,9 +76,10 @@ def statements(connection: Connection[Any], databases: list[str]) -> int:
     return 0 if row is None else int(row[0])
 
 
-def is_billed(billing: Connection[Any]) -> bool:
-    """Whether every reservation is finalized."""
-    return billing.execute("select from billing.reservation where state = 'open' limit 1").fetchone() is None
+def unbilled(billing: Connection[Any]) -> int:
+    """How many reservations are not finalized."""
+    [(count,)] = billing.execute("select count(*) from billing.reservation where state = 'open'")
+    return count
 
 
 def close_windows(billing: Connection[Any]) -> int:

@@ -36,7 +36,7 @@ def _ids(client, *arguments, **options):
 
 def test_totals_and_lists_follow_corrections_of_every_kind_of_run(api, client, monkeypatch):
     """Calls, own runs and records count once each, per currency, and only for their tenant."""
-    monkeypatch.setattr(listing, "TOTALS_MAX", 1)
+    monkeypatch.setattr(listing, "TOTALS_MAX", 2)
     client.publish_prices("images", {"images": "0.01"})
     client.create_account("euro", "EUR")
     client.top_up("euro", 1, reference="euro")

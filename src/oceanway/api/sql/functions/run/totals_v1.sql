@@ -26,7 +26,7 @@ begin
     where b.tenant = p_tenant and (p_account is null or t.account = p_account) and (p_tags is null or t.tags @> p_tags);
     if found then
         raise exception using errcode = 'OW003',
-            message = v_field || ': must be the start of a day, because only daily totals are kept of that time';
+            message = v_field || ': must be midnight UTC, because only daily totals are kept of that time';
     end if;
     return query
     with chosen as not materialized (
