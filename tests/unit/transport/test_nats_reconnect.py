@@ -33,10 +33,10 @@ async def test_silent_server_is_abandoned(monkeypatch):
             with monkeypatch.context() as impatient:
                 impatient.setattr(connection, "PING_SECONDS", 0.1)
                 await link.opened()
-            silent = accepted[-1]
+            silent, _ = accepted  # the second one read the limit
             silent.pause_reading()
             await link.client.publish("subject", bytes(32 * 2**20))
-            await eventually_async(lambda: accepted[-1] is not silent and link.is_open)
+            await eventually_async(lambda: len(accepted) > 2 and link.is_open)
             assert link.interruptions
             silent.abort()
         for transport in accepted:
