@@ -52,13 +52,14 @@ class Admitted:
 
 
 def admission_manifest(
-    subject: RunFields, *, steps: Mapping[str, Sequence[str]], created_at: str
+    subject: RunFields, *, steps: Mapping[str, Sequence[str]], created_at: str, currency: str | None = None
 ) -> RunAdmissionManifest:
     """The manifest of a run (REF-17).
 
     Args:
         steps: the charge dimension keys of each step, in any order.
         created_at: RFC 3339 in UTC with microseconds; not part of the manifest's identity.
+        currency: of the reservation. Billing, core and execution then refuse any other for this run.
 
     Raises:
         ContractError: there is no step, or one without a charge dimension.
@@ -67,6 +68,7 @@ def admission_manifest(
         run_admission_manifest_ref=det("run_admission_manifest", subject.run_id),
         **_subject(subject),
         steps=[AdmittedStep(run_step_id=step, charge_dimension_keys=sorted(steps[step])) for step in sorted(steps)],
+        currency=None if currency is None else parse_currency(currency),
         created_at=created_at,
     )
 
@@ -82,7 +84,7 @@ def admit_many(connection: Connection[Any], admissions: Sequence[RunAdmission]) 
 
     Raises:
         OwnerConflict: the run or its reservation has another admission.
-        ContractError: an amount or a currency is invalid.
+        InvalidArgument: an amount or a currency is invalid, or the manifest states another currency.
     """
     run_events = [_run_created(admission.manifest) for admission in admissions]
     wallet_events = [

@@ -82,7 +82,9 @@ def stage(run: PlannedRun) -> StagedRun:
         run_id=f"run-{run.name}",
     )
     keys = [charge.key for charge in run.charges]
-    manifest = core.admission_manifest(subject, steps=dict.fromkeys(run.steps, keys), created_at=moment)
+    manifest = core.admission_manifest(
+        subject, steps=dict.fromkeys(run.steps, keys), created_at=moment, currency=CURRENCY
+    )
     staged = StagedRun(run, manifest)
     staged.attempts = [_stage_attempt(run, manifest, attempt, moment) for attempt in run.attempts]
     return staged

@@ -73,7 +73,8 @@ def register_attempts(connection: Connection[Any], manifests: Iterable[AttemptEx
 
     Raises:
         OwnerConflict: an attempt has another manifest.
-        InvalidArgument: an attempt does not belong to its run, or its charge dimensions differ from its step's.
+        InvalidArgument: an attempt does not belong to its run, its charge dimensions differ from its step's, or
+            one is in another currency than the run.
         NotFound: the run is not known.
         AlreadyClosed: the run is closed.
     """

@@ -93,7 +93,7 @@ def advance_availability(
     Raises:
         Stale: a concurrent transaction advanced one of the chains; retry the transaction.
         NotFound: an attempt is not bound.
-        InvalidArgument: an attempt's manifest does not match its chain, or usage is in the wrong unit.
+        InvalidArgument: an attempt's manifest does not match its chain, or a unit or currency is wrong.
     """
     for statement in statements:
         _check_unit(statement)

@@ -7,10 +7,12 @@ from unittest import mock
 import pytest
 
 from oceanway.billing import admission as billing
-from oceanway.contracts.errors import InvalidValue, NotCovered
+from oceanway.contracts.errors import InvalidArgument, InvalidValue, NotCovered
 from oceanway.contracts.facts.execution import FailureFact, ResultFailed
 from oceanway.contracts.facts.gateway import AvailabilityPending
+from oceanway.core import transactions as core
 from oceanway.core.transactions import admission_manifest
+from oceanway.execution import transactions as execution
 from oceanway.gateway import documents
 from oceanway.gateway import transactions as gateway
 from oceanway.installation.layout import Database
@@ -23,7 +25,7 @@ from oceanway.upkeep.receipts import PRODUCERS, check_receipts
 from oceanway.upkeep.stuck import stuck_runs
 from seapost.cli.main import run as seapost
 from tests.kit.eventually import eventually
-from tests.oceanway.kit.lives import MOMENT, USAGE, Life
+from tests.oceanway.kit.lives import COST, MOMENT, USAGE, Life
 from tests.oceanway.kit.pipeline import Pipeline
 
 
@@ -174,6 +176,66 @@ def test_charges_that_cannot_be_billed_hold_no_money(pipeline):
         with pytest.raises(InvalidValue, match=f"charges.tokens.{field}: "):
             _reserve(life, "1", [charge.model_copy(update={field: value})])
     assert _reserve(life, "90", [charge])
+
+
+@pytest.mark.req("REF-17", "REF-18", "REF-23")
+def test_every_service_refuses_another_currency(pipeline):
+    """Billing and core refuse the reservation, execution the attempt, and the gateway the provider's cost."""
+    life = Life(pipeline)
+    steps = {f"step-{life.name}": ["tokens"]}
+    life.manifest = admission_manifest(life.manifest, steps=steps, created_at=MOMENT, currency="USD")
+    with pytest.raises(InvalidArgument, match="currency: must be USD, the currency of the run"):
+        life.admit()
+    with pytest.raises(InvalidArgument, match="currency: must be USD"), pipeline.connect(Database.CORE) as connection:
+        core.admit(connection, core.RunAdmission(life.manifest, "1", "EUR"))
+    with pipeline.connect(Database.EXECUTION) as connection:
+        execution.open_runs(connection, [life.manifest])
+    with pytest.raises(InvalidArgument, match=r"charges\.tokens\.currency: must be USD"):
+        life.attempt()
+
+    life = Life(pipeline)
+    life.manifest = admission_manifest(
+        life.manifest, steps={f"step-{life.name}": ["tokens"]}, created_at=MOMENT, currency="EUR"
+    )
+    attempt = life.admit().attempt()
+    cost = documents.evidence(
+        attempt.binding,
+        "provider_cost",
+        COST,
+        value="1",
+        measure="USD",
+        provider_record_digest="0" * 64,
+        observed_at=MOMENT,
+    )
+    statement = documents.Statement(attempt.manifest, attempt.binding, "provider_cost", COST, cost)
+    with pytest.raises(InvalidArgument, match="currency: must be EUR"), pipeline.connect(Database.GATEWAY) as routes:
+        gateway.advance_availability(routes, [statement], recorded_at=MOMENT)
+    life.finish(attempt)
+    life.usage(attempt, "50")
+    life.close()
+    assert _bills(life) == [1]
+
+
+def test_a_run_without_a_stated_currency_can_release_its_money(pipeline):
+    """Execution cannot refuse its EUR attempt. Billing names the cause, and a correction to 0 frees the USD."""
+    life = Life(pipeline)
+    account = life.manifest.billing_account_id
+    with pipeline.connect(Database.BILLING) as books:
+        billing.open_account(books, account, "USD")
+        billing.deposit(books, account, account, Decimal(10))
+        billing.admit(books, billing.ReservationAdmission(life.manifest, Decimal(10), "USD"))
+    with pipeline.connect(Database.CORE) as connection:
+        core.admit(connection, core.RunAdmission(life.manifest, "10", "USD"))
+    with pipeline.connect(Database.EXECUTION) as connection:
+        execution.open_runs(connection, [life.manifest])
+    life.finish(life.attempt())
+    life.usage(life.attempts[0], "50")
+    life.close()
+    eventually(lambda: pipeline.settle() or _causes(life) == ["currency_differs"])
+    life.usage(life.attempts[0], "0")
+    assert _bills(life) == [0]
+    with pipeline.connect(Database.BILLING) as books:
+        assert Decimal(billing.read_account(books, account).available) == 10
 
 
 @pytest.mark.req("AMB-49")

@@ -137,11 +137,8 @@ def _identity_conflict(
     event: SettlementInputCurrentChanged, fence: Json | None, watermark: Json | None
 ) -> Conflict | None:
     """Return a conflict if the event changes the identity of a reservation or dimension (RCP-54, CASE-28)."""
-    if fence is not None:
-        if any(getattr(event, python) != fence["subject"].get(wire) for wire, python in SUBJECT.items()):
-            return Conflict(ErrorCode.IDENTITY_CONFLICT, "The reservation belongs to another tenant, account or run")
-        if event.settlement_economic_identity.currency != fence["currency"]:
-            return Conflict(ErrorCode.IDENTITY_CONFLICT, "The currency does not match the reservation")
+    if fence is not None and any(getattr(event, name) != fence["subject"].get(wire) for wire, name in SUBJECT.items()):
+        return Conflict(ErrorCode.IDENTITY_CONFLICT, "The reservation belongs to another tenant, account or run")
     if watermark is not None:
         names = {**PLACE, **{wire: SUBJECT[wire] for wire in ("billingAccountId", "billingReservationId", "runId")}}
         if any(getattr(event, python) != watermark[wire] for wire, python in names.items()):

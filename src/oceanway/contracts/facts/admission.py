@@ -7,6 +7,7 @@ from typing import Annotated
 from pydantic import Field
 
 from oceanway.contracts.base import Contract
+from oceanway.contracts.fields import Currency
 from oceanway.contracts.order import ascending
 from oceanway.contracts.quads import RunAdmissionManifestQuad
 from oceanway.contracts.subject import RunFields
@@ -23,7 +24,8 @@ class AdmittedStep(Contract):
 class RunAdmissionManifest(
     RunAdmissionManifestQuad, RunFields, ContentAddressed, prefix="runAdmissionManifest", outside=("createdAt",)
 ):
-    """The steps of a run as they were admitted."""
+    """The steps of a run as they were admitted, and the currency of its reservation and charges, if stated."""
 
     steps: Annotated[list[AdmittedStep], Field(min_length=1), ascending("run_step_id")]
+    currency: Currency | None = None
     created_at: Timestamp

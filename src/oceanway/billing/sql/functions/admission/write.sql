@@ -23,6 +23,10 @@ begin
         raise exception using errcode = 'OW003',
             message = 'the first trigger must have revision 1, generation 1 and no watermark';
     end if;
+    if v_admitted ->> 'currency' <> p_currency then
+        raise exception using errcode = 'OW003',
+            message = format('currency: must be %s, the currency of the run', v_admitted ->> 'currency');
+    end if;
     insert into billing.reservation (billing_reservation_id, billing_account_id, run_id, tenant_kind, tenant_id,
         workspace_id, project_id, currency, reserved_amount, run_admission_manifest_ref, run_admission_manifest_digest,
         run_admission_manifest)

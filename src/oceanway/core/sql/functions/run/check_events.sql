@@ -22,6 +22,10 @@ begin
         raise exception using errcode = 'OW003',
             message = 'the tenant, aggregate and cause of each event must match the admission';
     end if;
+    if p_manifest ->> 'currency' <> p_wallet #>> '{payload,currency}' then
+        raise exception using errcode = 'OW003',
+            message = format('currency: must be %s, the currency of the run', p_manifest ->> 'currency');
+    end if;
     select jsonb_agg(s.step -> 'runStepId' order by s.position) into v_steps
     from jsonb_array_elements(p_manifest -> 'steps') with ordinality as s (step, position);
     if p_run #> '{payload,runStepIds}' is distinct from v_steps then

@@ -1,5 +1,6 @@
 -- Purpose: checks that an attempt's manifest matches its run: the admission's subject, one of its steps, and exactly
---   the charge dimensions admitted for that step (REF-17, REF-18).
+--   the charge dimensions admitted for that step (REF-17, REF-18), all in the run's currency. If the admission states
+--   none, they must agree with each other.
 -- Locks: none.
 -- Errors: OW003 a mismatch.
 create or replace function execution.attempt_check(p_manifest jsonb, p_admission jsonb)
@@ -11,6 +12,8 @@ as $$
 declare
     v_admitted jsonb;
     v_charged jsonb;
+    v_currency constant text := coalesce(p_admission ->> 'currency', p_manifest #>> '{chargeDimensions,0,currency}');
+    v_foreign text;
 begin
     if exists (
         select from unnest(array['tenantKind', 'tenantId', 'workspaceId', 'projectId', 'billingAccountId',
@@ -25,5 +28,12 @@ begin
     from jsonb_array_elements(p_manifest -> 'chargeDimensions') with ordinality as d (dimension, position);
     if v_charged is distinct from v_admitted then
         raise exception using errcode = 'OW003', message = 'the charge dimensions of the attempt must match its step';
+    end if;
+    select min(d.dimension ->> 'chargeDimensionKey') into v_foreign
+    from jsonb_array_elements(p_manifest -> 'chargeDimensions') as d (dimension)
+    where d.dimension ->> 'currency' <> v_currency;
+    if v_foreign is not null then
+        raise exception using errcode = 'OW003',
+            message = format('charges.%s.currency: must be %s, the currency of the run', v_foreign, v_currency);
     end if;
 end $$;

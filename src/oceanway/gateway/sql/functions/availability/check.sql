@@ -1,5 +1,6 @@
 -- Purpose: checks that a snapshot belongs to a bound attempt, continues its chain with the same manifest, binding and
---   route (REF-22, APP-16, APP-17), and refers to the given evidence or conflict fact.
+--   route (REF-22, APP-16, APP-17), and refers to the given evidence or conflict fact. A cost must be in the currency that
+--   the route states for its dimension.
 -- Locks: none.
 -- Errors: OW002 the predecessor is not the chain's current snapshot; OW003 a mismatch; OW004 the attempt is not bound.
 create or replace function gateway.availability_check(p_snapshot jsonb, p_evidence bytea, p_conflict bytea)
@@ -11,6 +12,7 @@ as $$
 declare
     v_binding jsonb;
     v_before jsonb;
+    v_currency text;
     v_predecessor jsonb := '{"state": "none"}';
     v_state constant text := p_snapshot #>> '{availability,state}';
     v_named constant jsonb := convert_from(coalesce(p_evidence, p_conflict), 'UTF8')::jsonb;
@@ -37,6 +39,16 @@ begin
             where f.field not in ('state', 'stateReasonCode')
               and p_snapshot -> 'availability' -> f.field is distinct from v_named -> f.field) then
         raise exception using errcode = 'OW003', message = 'the snapshot refers to different evidence';
+    end if;
+    if v_named ? 'currency' then
+        select d.dimension ->> 'currency' into v_currency from gateway.route_snapshot as r
+        cross join jsonb_array_elements(convert_from(r.document, 'UTF8')::jsonb -> 'costDimensions') as d (dimension)
+        where r.gateway_route_snapshot_ref = v_binding ->> 'gatewayRouteSnapshotRef'
+          and d.dimension ->> 'sourceEvidenceDimensionKey' = v_named ->> 'dimension';
+        if v_currency <> v_named ->> 'currency' then
+            raise exception using errcode = 'OW003', message = format(
+                '%s.currency: must be %s, the currency of the route', v_named ->> 'dimension', v_currency);
+        end if;
     end if;
     select convert_from(s.document, 'UTF8')::jsonb into v_before
     from gateway.availability_pointer as p
