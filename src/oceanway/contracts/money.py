@@ -91,6 +91,9 @@ def parse_identifier(value: object, field: str) -> str:
 
 
 def _parse(value: object, field: str, places: int, *, signed: bool = False) -> Decimal:
+    is_digits = type(value) is str and len(value) <= INTEGER_DIGITS_MAX and value.isascii() and value.isdigit()
+    if is_digits or (type(value) is int and 0 <= value < LIMIT):  # most counts, and imports parse millions
+        return Decimal(str(value))
     too_large = f"must have at most {INTEGER_DIGITS_MAX} digits before the decimal point"
     if isinstance(value, int) and abs(value) >= LIMIT:  # `str` refuses very long integers
         raise InvalidValue(field, too_large)
