@@ -251,6 +251,18 @@ def commit_late_command(
     return bytes(_value(connection, query, (result, exposure, list(envelopes))))
 
 
+def covered_cases(connection: Connection[Any], limit: int) -> list[tuple[str, str, int]]:
+    """List the open exposures that the balances cover, oldest first, as (case, account, revision)."""
+    with translating():
+        return connection.execute("select * from billing.exposure_covered_v1(%s)", (limit,)).fetchall()
+
+
+def collect_debt(connection: Connection[Any], *, result: bytes, exposure: bytes, envelopes: Sequence[bytes]) -> None:
+    """Charge an exposure by command. Raises `NotCovered` unless the balance covers it."""
+    query = "select billing.late_command_collect_v1(%s, %s, %s::bytea[])"
+    _ = _value(connection, query, (result, exposure, list(envelopes)))
+
+
 def read_chains(connection: Connection[Any], questions: Sequence[tuple[str, int, int]]) -> list[ChainLink]:
     """For each (dimension, from, to), read the revisions after `from` up to `to`, in order."""
     with translating(), connection.cursor(row_factory=class_row(ChainLink)) as cursor:

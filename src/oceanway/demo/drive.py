@@ -138,7 +138,7 @@ class Driver:
                 wave(self._sessions, ready[place])
             self._held = waves.contradict(self._sessions, self._held)
             if turn % WINDOW_TURNS == 1:
-                store_day.close_windows(self._sessions.billing)
+                _ = store_day.close_windows(self._sessions.billing)
             _ = self._operator.step()
             rest = began + self._arguments.seconds * (turn + 1) / turns - time.monotonic()
             if rest > 0:
@@ -162,7 +162,7 @@ class Driver:
         billing = self._watch[Database.BILLING]
         quiet_since, before = time.monotonic(), (-1, -1)
         while True:
-            store_day.close_windows(self._sessions.billing)
+            _ = store_day.close_windows(self._sessions.billing)
             waiting = self._revise(waiting)
             self._held = waves.contradict(self._sessions, self._held)
             self._concede()

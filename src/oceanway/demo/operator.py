@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from oceanway.billing.late_commands.command import LateCommand, apply_late_command
 from oceanway.billing.resolution.command import ResolutionCommand, apply_resolution
-from oceanway.contracts.errors import Stale
+from oceanway.contracts.errors import OwnerConflict, Stale
 from oceanway.contracts.facts.resolution import InvestigationEvidenceReference
 from oceanway.demo import store_day
 from oceanway.demo.plan import Statement
@@ -135,7 +135,7 @@ class Operator:
                     caller=GATEWAY_WORKLOAD,
                     keys=[self._key.public_key()],
                 )
-        except Stale:
+        except (Stale, OwnerConflict):  # billing charges a case itself once the balance covers it
             return 0
         return 1
 

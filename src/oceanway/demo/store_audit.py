@@ -40,7 +40,9 @@ from billing.dimension_state"""
 _SETTLED: Final = """
 select settlement_dimension_id, sum(amount) from billing.ledger_entry
 where kind = 'settle' group by settlement_dimension_id"""
-_COMMANDS: Final = "select case_ref, action from billing.late_command_result"
+_COMMANDS: Final = """
+select case_ref, action from billing.late_command_result
+where (actor_workforce_principal_id, action) <> ('oceanway.debt-collector', 'charge')"""
 _STUCK: Final = """
 select 'finalization', billing_reservation_id from billing.finalization_fence where state <> 'finalized'
 union all
@@ -138,7 +140,7 @@ def dimensions(billing: Connection[Any]) -> list[Dimension]:
 
 
 def commands(billing: Connection[Any]) -> list[tuple[str, str]]:
-    """Executed late commands: case and action."""
+    """Executed late commands, except billing's own charges of covered debt: case and action."""
     return list(billing.execute(_COMMANDS))
 
 

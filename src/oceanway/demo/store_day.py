@@ -34,9 +34,11 @@ def unforwarded(billing: Connection[Any]) -> int:
     return _one(billing, _UNFORWARDED)[0]
 
 
-def close_windows(billing: Connection[Any]) -> None:
-    """Close all spending windows, which would otherwise stay open for a day. Needs the application's login."""
-    billing.execute("select api.window_close_v1()")
+def close_windows(billing: Connection[Any]) -> int:
+    """Close the open spending windows, and return how many are not posted yet. Needs the application's login."""
+    if _one(billing, "select to_regproc('api.window_close_v1')") == (None,):  # the benchmark also measures 0.2.0
+        return 0
+    return _one(billing, "select api.window_close_v1()")[0]
 
 
 def finalized(billing: Connection[Any], run_ids: list[str]) -> set[str]:

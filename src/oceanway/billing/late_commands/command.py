@@ -33,7 +33,7 @@ from oceanway.contracts.facts.transitions import (
     LateSettlementExposure,
     LateSettlementGrant,
 )
-from oceanway.contracts.identity import det, quad_fields, quad_of
+from oceanway.contracts.identity import Quad, det, quad_fields, quad_of
 from seapost import new_event_id
 from seapost.contracts import write_timestamp
 from seapost.store import barrier
@@ -101,16 +101,20 @@ def apply_late_command(
         },
         now=moment.timestamp(),
     )
-    dimension = _dimension(command, state)
-    result = _result(dimension, command, grant, write_timestamp(moment))
-    exposure = _closed(dimension, result)
-    stored = store.commit_late_command(
-        connection,
-        result=result.canonical(),
-        exposure=exposure.canonical(),
-        envelopes=_envelopes(result, exposure),
+    result, exposure, envelopes = command_documents(
+        _dimension(command, state), command, grant.quad(), grant.jti, write_timestamp(moment)
     )
+    stored = store.commit_late_command(connection, result=result, exposure=exposure, envelopes=envelopes)
     return LateSettlementCommandResult.decode(stored)
+
+
+def command_documents(
+    dimension: Dimension, command: LateSettlementCommand, grant: Quad, grant_jti: str, now: str
+) -> tuple[bytes, bytes, tuple[bytes, bytes]]:
+    """Build a command's result, the closed exposure and the two events."""
+    result = _result(dimension, command, grant, grant_jti, now)
+    exposure = _closed(dimension, result)
+    return result.canonical(), exposure.canonical(), _envelopes(result, exposure)
 
 
 def _first(document: bytes, command: LateSettlementCommand, grant: LateSettlementGrant) -> LateSettlementCommandResult:
@@ -122,13 +126,18 @@ def _first(document: bytes, command: LateSettlementCommand, grant: LateSettlemen
     return first
 
 
-def _dimension(command: LateSettlementCommand, state: CommandState) -> Dimension:
-    """Return the case's dimension, which must match the command."""
+def dimension_of(state: CommandState) -> Dimension:
+    """Return a case's dimension. Raises `NotFound`."""
     if state.dimension is None or state.subject is None or state.economic_identity is None:
         raise NotFound("The case does not exist in billing.")
     identity = {python: state.subject.get(wire) for wire, python in (*SUBJECT.items(), *PLACE.items())}
     economic = SettlementEconomicIdentity.decode(dict(state.economic_identity))
-    dimension = Dimension.of(state.dimension, identity, economic)
+    return Dimension.of(state.dimension, identity, economic)
+
+
+def _dimension(command: LateSettlementCommand, state: CommandState) -> Dimension:
+    """Return the case's dimension, which must match the command."""
+    dimension = dimension_of(state)
     if any(getattr(command, name) != value for name, value in dimension.identity.items()):
         raise InvalidArgument("The command's dimension must match the case.")
     if (dimension.case_ref, dimension.revision) != (command.case_ref, command.expected_state_revision):
@@ -139,7 +148,7 @@ def _dimension(command: LateSettlementCommand, state: CommandState) -> Dimension
 
 
 def _result(
-    dimension: Dimension, command: LateSettlementCommand, grant: LateSettlementGrant, now: str
+    dimension: Dimension, command: LateSettlementCommand, grant: Quad, grant_jti: str, now: str
 ) -> LateSettlementCommandResult:
     is_charge = command.action == "charge"
     return LateSettlementCommandResult.assemble(
@@ -152,8 +161,8 @@ def _result(
         action=command.action,
         actor_workforce_principal_id=command.actor_workforce_principal_id,
         **quad_fields("late_settlement_command", command.quad()),
-        **quad_fields("late_settlement_grant", grant.quad()),
-        grant_jti=grant.jti,
+        **quad_fields("late_settlement_grant", grant),
+        grant_jti=grant_jti,
         ledger_delta=command.exposure_amount if is_charge else "0",
         waived_delta="0" if is_charge else command.exposure_amount,
         causation_event_id=dimension.last_event_id,

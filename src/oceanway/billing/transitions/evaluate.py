@@ -2,7 +2,7 @@
 
 The input's cost is compared with the settled and waived amounts together; an open exposure counts as neither.
 A decrease reduces the waived amount before it refunds money, so that nothing is forgiven twice. An increase that the
-account cannot cover is not posted, but becomes an open exposure for an operator to charge or waive.
+account cannot cover is not posted, but becomes an open exposure, until it is charged or waived.
 """
 
 from __future__ import annotations

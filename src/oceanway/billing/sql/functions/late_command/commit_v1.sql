@@ -1,4 +1,4 @@
--- Purpose: applies an operator's command that closes an open exposure (TX-12, APP-11). Consumes the grant and writes
+-- Purpose: applies a command that closes an open exposure (TX-12, APP-11). Consumes the grant and writes
 --   the result, the closed exposure, the ledger entries, the audit record and both events. Repeating the operation with
 --   the same content returns the first result without checking the grant again.
 -- Locks: the state of the dimension, the reservation, the account; the primary key of the grant.
