@@ -185,9 +185,9 @@ def test_a_slow_forwarder_cannot_undo_a_correction(api, client, monkeypatch):
 
     def overtaken(*arguments):
         monkeypatch.undo()
-        client.correct("r", {"input_tokens": 2000})
+        client.correct("r", USAGE | {"input_tokens": 1600})
         api.forwarder.step(100)
-        client.correct("r", {"input_tokens": 3000})
+        client.correct("r", USAGE | {"input_tokens": 2600})
         return admit(*arguments)
 
     monkeypatch.setattr(forwarder.core, "admit_many", overtaken)

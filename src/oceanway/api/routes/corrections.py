@@ -6,7 +6,7 @@ from typing import Final
 
 from fastapi import Response
 
-from oceanway.api import runs
+from oceanway.api import corrections
 from oceanway.api.requests import Meter
 from oceanway.api.routes.base import new_router
 from oceanway.client import models
@@ -18,4 +18,4 @@ router: Final = new_router()
 @router.post("/runs/{run}/corrections", response_model=models.Run)
 def correct_usage(caller: Meter, run: Id, body: models.Report) -> Response:
     """Replace a run's usage, before or after it is billed. Scope: `meter`."""
-    return caller.respond(lambda session: runs.report(session, run, body.usage, is_correction=True))
+    return caller.respond(lambda session: corrections.correct(session, run, body.usage))

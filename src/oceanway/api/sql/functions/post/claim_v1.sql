@@ -1,5 +1,5 @@
 -- Purpose: leases windows and calls whose run must be created or corrected, and returns the IDs of those runs. A window
---   that has been open for p_window_age is closed first. A call waits until its own run is finalized.
+--   that has been open for p_window_age is closed first.
 -- Locks: the windows and calls, skipping locked ones.
 -- Errors: none.
 create or replace function api.post_claim_v1(p_limit integer, p_lease interval, p_window_age interval)
@@ -17,17 +17,17 @@ begin
         where w.due_at <= now() or (w.state = 'open' and w.opened_at <= now() - p_window_age)
         limit p_limit for no key update skip locked)
     update api.spending_window as w
-    set due_at = now() + p_lease, state = case w.state when 'open' then 'closed' else w.state end
+    set due_at = now() + p_lease, claimed_at = coalesce(w.claimed_at, now()),
+        state = case w.state when 'open' then 'closed' else w.state end
     from due as d where w.window_id = d.window_id
     returning w.run_id;
     get diagnostics v_count = row_count;
     return query
     with due as materialized (
         select c.call_id from api.call as c
-        where c.run_due_at <= now() and not exists (
-            select from billing.reservation as r where r.run_id = c.call_id and r.state = 'open')
+        where c.run_due_at <= now() and api.call_is_postable(c)
         order by c.run_due_at limit p_limit - v_count for no key update skip locked)
-    update api.call as c set run_due_at = now() + p_lease
+    update api.call as c set run_due_at = now() + p_lease, claimed_at = coalesce(c.claimed_at, now())
     from due as d where c.call_id = d.call_id
     returning c.call_id;
 end $$;

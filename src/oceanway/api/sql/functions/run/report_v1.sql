@@ -1,7 +1,8 @@
 -- Purpose: stores the first usage report or a correction of a call or run. Repeating the first report never undoes a
---   correction.
+--   correction. A whole run becomes a call if it gains a unit, or if one unit rises while another falls.
 -- Locks: the call or run; then as call_correct.
--- Errors: OW001 the report contradicts the state of the run; OW003 too many corrections.
+-- Errors: OW001 the report contradicts the state of the run; OW003 too many corrections, or a unit that an open run
+--   was not admitted with.
 create or replace function api.run_report_v1(p_run text, p_usage jsonb, p_is_correction boolean)
 returns void
 language plpgsql
@@ -10,18 +11,21 @@ set search_path = pg_catalog, pg_temp
 as $$
 declare
     v_call api.call;
+    v_run api.run;
     v_outcome text;
     v_reports jsonb;
     v_count integer;
+    v_new_unit text;
+    v_is_mixed boolean;
 begin
     select * into v_call from api.call as c where c.call_id = p_run for no key update;
-    if found then
-        v_outcome := v_call.outcome;
-        v_reports := v_call.reports;
-    else
-        select r.outcome, r.reports into v_outcome, v_reports from api.run as r
-        where r.run_id = p_run for no key update;
+    if not found then
+        select * into v_run from api.run as r where r.run_id = p_run for no key update;
+        -- The correction that held the run may have made it a call.
+        select * into v_call from api.call as c where c.call_id = p_run for no key update;
     end if;
+    v_outcome := coalesce(v_call.outcome, v_run.outcome);
+    v_reports := coalesce(v_call.reports, v_run.reports);
     v_count := jsonb_array_length(v_reports);
     if v_reports is null then
         raise exception using errcode = 'OW001', message = 'usage: the run is purged and can no longer be corrected';
@@ -39,10 +43,25 @@ begin
         raise exception using errcode = 'OW003', message = 'usage: a run can have at most 100 corrections';
     end if;
     if v_call.call_id is null then
-        perform api.run_append(p_run, p_usage);
-        return;
+        select min(u.unit) filter (where u.unit <> all (v_run.units)), bool_or(q.change > 0) and bool_or(q.change < 0)
+        into v_new_unit, v_is_mixed
+        from jsonb_object_keys(p_usage || coalesce(v_reports -> -1, '{}')) as u (unit)
+        cross join lateral (values (coalesce((p_usage ->> u.unit)::numeric, 0)
+            - coalesce((v_reports -> -1 ->> u.unit)::numeric, 0))) as q (change);
+        if v_outcome is not null and (v_new_unit is not null or v_is_mixed) then
+            v_call := api.call_from_run(v_run);
+        elsif v_new_unit is not null then
+            raise exception using errcode = 'OW003',
+                message = format('usage.%s: was not admitted; close the run, then correct it', v_new_unit);
+        else
+            perform api.run_append(p_run, p_usage);
+            return;
+        end if;
     end if;
-    update api.call as c set reports = c.reports || jsonb_build_array(p_usage) where c.call_id = p_run;
+    update api.call as c
+    set reports = c.reports || jsonb_build_array(p_usage), units = case when c.units is not null then array(
+        select unnest(c.units) collate "C" union select jsonb_object_keys(p_usage) order by 1) end
+    where c.call_id = p_run;
     if v_outcome is not null then
         perform api.call_correct(v_call, p_usage);
     end if;

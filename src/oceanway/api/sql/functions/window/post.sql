@@ -35,7 +35,7 @@ begin
     select v_report || jsonb_build_object('digest', encode(sha256(convert_to(string_agg(
         jsonb_build_array(c.call_id, c.price_book, c.share)::text, '' order by c.call_id), 'UTF8')), 'hex'))
     into v_report from api.call as c where c.window_id = v_window.window_id;
-    update api.spending_window as w set state = 'posted', posted_at = now(), due_at = null
+    update api.spending_window as w set state = 'posted', posted_at = now(), due_at = null, claimed_at = null
     where w.window_id = v_window.window_id;
     if v_window.state = 'posted' then
         perform api.run_append(v_window.run_id, v_report);

@@ -1,0 +1,182 @@
+"""Corrections judged on the whole call, and debt that a top-up pays."""
+
+import random
+import secrets
+from concurrent.futures import ThreadPoolExecutor
+from decimal import Decimal
+from functools import partial
+from itertools import product
+
+import pytest
+
+from oceanway.billing import store_settlement
+from oceanway.billing.late_commands.collector import DebtCollector
+from oceanway.billing.late_commands.command import LateCommand, apply_late_command
+from oceanway.client import Conflict, InvalidRequest, UsageRecord
+from oceanway.installation.layout import Database
+from oceanway.operations import commands_late
+from tests.oceanway.kit.billing_settlement_commands import grant_key
+
+pytestmark = pytest.mark.req("REF-59", "REF-50")
+PRICES = {"a": 1, "b": 1, "c": 3, "free": 0}
+
+
+@pytest.fixture(autouse=True)
+def _proved(api, client):
+    client.publish_prices("units", PRICES)
+    yield
+    assert api.prove().is_complete, api.prove()
+    assert rows(api, "select * from billing.audit_balance") == []
+
+
+def rows(api, query, *arguments):
+    """The result of a query in billing's database."""
+    with api.pipeline.connect(Database.BILLING) as connection:
+        return connection.execute(query, arguments).fetchall()
+
+
+def settle(api):
+    """Bill everything: a call's own run waits for refunds, and the collector for the debt."""
+    api.settle()
+    api.settle()
+
+
+def bill(client, name, usage, *, funds=10, is_record=True, own_run=False):
+    """Open an account with these funds, and bill it one call of the same name."""
+    client.create_account(name)
+    client.top_up(name, funds, reference=name)
+    if is_record:
+        client.record([UsageRecord(id=name, account=name, price_book="units", usage=usage)], own_run=own_run)
+    else:
+        client.close_run(client.admit(name, "units", reserve=1, run_id=name, own_run=own_run).id, usage)
+
+
+def standing(client, name):
+    """The call's total and quantities once it is settled, and its account's available funds and debt."""
+    run, account = client.bill(name, wait_seconds=0), client.account(name)
+    assert client.statement(name).total == run.total
+    return run.total, {line.unit: line.quantity for line in run.lines}, account.available, account.debt
+
+
+def cases_ever(api, tenant):
+    """How many cases the tenant has had."""
+    query = """select count(*) from billing.transition join billing.dimension_state using (settlement_dimension_id)
+    where kind = 'request_open' and starts_with(billing_reservation_id, %s)"""
+    return rows(api, query, f"ow.api/{tenant}|")[0][0]
+
+
+def test_a_cheaper_correction_opens_no_case_on_an_empty_account(api, client, tenant):
+    """Records and admitted calls, with and without a whole run, before and after posting; then every unit changes."""
+    names = []
+    for is_posted in (True, False):
+        for is_record, own_run in product((True, False), repeat=2):
+            names.append(f"{is_posted}-{is_record}-{own_run}")
+            bill(client, names[-1], {"b": 10}, is_record=is_record, own_run=own_run)
+        if is_posted:
+            api.settle()
+    states = [client.correct(name, {"a": 5, "b": 2, "free": 4}).state for name in names]
+    assert states == ["pending"] * 4 + ["pending", "settled"] * 2
+    settle(api)
+    assert [standing(client, name) for name in names] == [(7, {"a": 5, "b": 2, "free": 4}, 3, 0)] * 8
+    for name in names:
+        client.correct(name, {"c": 3})
+        client.correct(name, {"a": 9})
+    settle(api)
+    assert [standing(client, name) for name in names] == [(9, {"a": 9}, 1, 0)] * 8
+    assert (cases_ever(api, tenant), client.statement(names[0]).runs) == (0, 1)
+    assert client.report(names[0], {"b": 10}).total == 9
+    with pytest.raises(InvalidRequest, match=r"usage\.other: has no price"):
+        client.correct(names[0], {"other": 1})
+
+
+def test_only_the_net_increase_becomes_debt(api, client):
+    """Debt follows the usage to another unit. A whole record cannot owe a unit that it lacks, so that is charged."""
+    bill(client, "call", {"a": 10})
+    bill(client, "run", {"a": 10}, is_record=False, own_run=True)
+    bill(client, "record", {"a": 10}, own_run=True)
+    api.settle()
+    for name in ("call", "run", "record"):
+        client.correct(name, {"a": 2, "b": 12})
+    settle(api)
+    assert standing(client, "call") == standing(client, "run") == (14, {"a": 2, "b": 12}, 0, 4)
+    assert standing(client, "record") == (14, {"a": 2, "b": 12}, -4, 0)
+    client.correct("call", {"a": 11})
+    client.correct("run", {"c": 3})
+    settle(api)
+    assert (standing(client, "call"), standing(client, "run")) == ((11, {"a": 11}, 0, 1), (9, {"c": 3}, 1, 0))
+
+
+def test_a_waiver_is_not_lost_to_another_unit(api, client, tenant):
+    """The correction is refused and changes nothing."""
+    bill(client, "w", {"a": 10})
+    client.correct("w", {"a": 20})
+    settle(api)
+    [case], key = client.cases(), grant_key()
+    with api.pipeline.connect(Database.CORE) as core:
+        commands_late.request_command(core, case.id, action="waive", actor="ana")
+        commands_late.approve(core, case.id, approver="ben")
+        granted = commands_late.mint_grant(core, case.id, key=key, bound_workload=tenant)
+    with api.pipeline.connect(Database.BILLING) as books:
+        apply_late_command(books, LateCommand(granted.command, granted.token), caller=tenant, keys=[key.public_key()])
+    with pytest.raises(Conflict, match=r"usage\.a: was waived"):
+        client.correct("w", {"b": 19})
+    assert standing(client, "w") == (10, {"a": 20}, 0, 0)
+
+
+def test_a_top_up_pays_whole_cases_oldest_first_and_once(api, client, tenant, monkeypatch):
+    """A younger case that fits waits for an older one. Collectors race, and one with an outdated list takes nothing."""
+    collect = partial(DebtCollector(api.pools[Database.BILLING]).step, 50)
+    client.record([UsageRecord(id=name, account="acme", price_book="units", usage={"free": 1}) for name in "zyx"])
+    for name, debt in (("z", 5), ("y", 4), ("x", 2)):
+        client.correct(name, {"a": debt})
+        api.settle()
+
+    def after(amount):
+        client.top_up("acme", amount, reference=secrets.token_hex())
+        with ThreadPoolExecutor(3) as threads:
+            charged = sum(future.result() for future in [threads.submit(collect) for _ in range(3)])
+        return charged > 0, client.account("acme").available, sorted(case.run for case in client.cases())
+
+    assert after(3) == (False, 4, ["x", "y", "z"])
+    assert after(4) == (True, 3, ["x", "y"])
+    outdated = [(case.id, "acme", 1) for case in client.cases() if case.run == "y"]
+    with monkeypatch.context() as patched:
+        patched.setattr(store_settlement, "covered_cases", lambda *_: outdated)
+        assert (collect(), client.account("acme").debt) == (0, 6)
+    cases = [case.id for case in client.cases()]
+    assert after(3) == (True, 0, [])
+    api.settle()
+    assert (client.account("acme").charged, client.statement("acme").debt) == (11, 0)
+    audit = "select actor, action from billing.audit_record where subject_ref = any (%s)"
+    assert rows(api, audit, cases) == [("oceanway.debt-collector", "settlement.late_charge")] * 2
+    with api.pipeline.connect(Database.CORE) as core:
+        states = core.execute("select state from operations.late_case where case_ref = any (%s)", (cases,)).fetchall()
+    assert (states, cases_ever(api, tenant)) == ([("resolved",)] * 2, 3)
+
+
+def test_random_corrections_keep_totals_and_a_cheaper_one_adds_no_debt(api, client):
+    """Some corrections follow each other while the first is in the pipeline. The oracle is quantity times price."""
+    seed = secrets.randbits(32)
+    print(f"seed {seed}")  # noqa: T201
+    rng, collector = random.Random(seed), DebtCollector(api.pools[Database.BILLING])
+    before = dict.fromkeys((f"r{number}" for number in range(6)), (10, 0))
+    for number, name in enumerate(before):
+        bill(client, name, {"a": 4, "c": 2}, is_record=number % 2, own_run=number % 3 == 0)
+    for _ in range(3):
+        latest = {}
+        for name in [*before, *rng.sample(sorted(before), 2)]:
+            usage = {unit: Decimal(rng.randrange(1, 60)) / 10 for unit in rng.sample(sorted(PRICES), rng.randint(1, 3))}
+            latest.setdefault(name, []).append(usage)
+            client.correct(name, usage)
+            if rng.random() < 0.3:
+                api.forwarder.step(1000)
+        settle(api)
+        collector.step(50)
+        api.pipeline.settle()
+        for name, usages in latest.items():
+            cost = sum(quantity * PRICES[unit] for unit, quantity in usages[-1].items())
+            total, quantities, available, debt = standing(client, name)
+            assert (total, quantities, available - debt) == (cost, usages[-1], 10 - cost), name
+            if len(usages) == 1 and cost <= before[name][0]:
+                assert debt <= before[name][1], name
+            before[name] = cost, debt
