@@ -93,19 +93,24 @@ class RunPurge:
     def step(self, limit: int) -> int:
         """Examine the next `limit` old runs and purge those that are not in use. Return 0 at the end of a pass.
 
-        Old spending windows come first, one per step, because a window's run stays until its calls are purged.
+        Old spending windows come first, one per step, because a window's run stays until its calls are purged. Old IDs
+        come last.
         """
         with ExitStack() as stack:
             sessions = {one: stack.enter_context(store.session(self._settings, one)) for one in Database}
             billing = sessions[Database.BILLING]
             window = store.export_window(billing, self._settings.retention.keep_days)
             due = [] if window else store.due(billing, self._after, limit)
-            if held := [one.value for one in Database if (window or due) and store.has_legal_hold(sessions[one])]:
+            id_days = self._settings.retention.id_days
+            has_work = window or due or id_days
+            if held := [one.value for one in Database if has_work and store.has_legal_hold(sessions[one])]:
                 _log.warning("runs_not_purged", reason="legal_hold", databases=held)
                 due = []
             elif window:
                 store.purge_window(billing, window[0], self._archive(Database.BILLING, window[1]))
                 return 1
+            elif id_days and not due:
+                store.expire_ids(billing, id_days)
             # Advanced first, so that a batch that keeps failing does not block later ones.
             self._after = due[-1][1] if due else _START
             if due:

@@ -50,6 +50,21 @@ from found as f join billing.reservation as r on r.billing_reservation_id = f.re
 where %(after)s::text is null
     or (r.admitted_at, r.run_id) > (select admitted_at, run_id from billing.reservation where run_id = %(after)s)
 group by r.billing_reservation_id order by r.admitted_at, r.run_id limit %(limit)s"""
+_UNPOSTED: Final = """
+select u.run_id, u.account, u.amount, a.currency, now() - u.since, 'not_posted', count(*) over ()
+from (
+    select run_id, account, case state when 'closed' then amount else 0 end, least(claimed_at, due_at)
+    from api.spending_window where due_at is not null and state <> 'open'
+    union all
+    select call_id, account, case outcome when 'failed' then reserved else 0 end, least(claimed_at, run_due_at)
+    from api.call as c where run_due_at is not null
+        and not exists (select from billing.reservation as r where r.run_id = c.call_id and r.state = 'open')
+) as u (run_id, account, amount, since)
+join billing.account as a on a.billing_account_id = u.account
+where u.since <= now() - %s order by u.since limit %s"""
+_WINDOW_OF: Final = """
+select w.run_id, w.state in ('posted', 'purged')
+from api.call as c left join api.spending_window as w using (window_id) where c.call_id = %s"""
 _EXECUTED: Final = """
 select r.run_id, r.closed_at is not null, count(a.run_id) = count(f.digest),
     array_remove(array_agg(a.execution_attempt_id), null)
@@ -147,6 +162,20 @@ def held(billing: Connection[Any], age: timedelta, runs: list[str], limit: int, 
     """Runs that are unbilled at this age, blocked in billing, or among `runs`; oldest first, after a run."""
     rows = billing.execute(_HELD, {"age": age, "runs": runs, "limit": limit, "retries": _RETRIES_MIN, "after": after})
     return [Held(*row) for row in rows]
+
+
+def unposted(billing: Connection[Any], age: timedelta, limit: int) -> list[Held]:
+    """Spending windows and calls that have waited this long for their run to be created or corrected."""
+    return [Held(*row) for row in billing.execute(_UNPOSTED, (age, limit))] if _has_api(billing) else []
+
+
+def window_of(billing: Connection[Any], call_id: str) -> tuple[str | None, bool | None] | None:
+    """The run ID of a call's spending window, and whether that is posted. None if there is no such call."""
+    return billing.execute(_WINDOW_OF, (call_id,)).fetchone() if _has_api(billing) else None
+
+
+def _has_api(billing: Connection[Any]) -> bool:
+    return billing.execute("select to_regnamespace('api') is not null").fetchone() == (True,)
 
 
 def executed(execution: Connection[Any], runs: list[str]) -> dict[str, Executed]:

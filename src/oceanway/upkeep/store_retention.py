@@ -58,6 +58,13 @@ def purge_window(billing: Connection[Any], window: int, digest: bytes) -> None:
         _ = billing.execute("select api.window_purge_v1(%s, %s)", (window, digest))
 
 
+def expire_ids(billing: Connection[Any], days: int) -> None:
+    """Delete the old IDs of purged calls, a page per transaction."""
+    after: str | None = ""
+    while after is not None:
+        [(after,)] = billing.execute("select api.window_expire_ids_v1(make_interval(days => %s), %s)", (days, after))
+
+
 def in_use(connection: Connection[Any], database: Database, keys: list[str]) -> list[str]:
     """The keys that cannot be purged yet."""
     return [key for (key,) in _call(connection, database, "retention_in_use_v1", keys)]

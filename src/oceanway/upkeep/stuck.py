@@ -37,7 +37,10 @@ class StuckRuns:
 
 
 def stuck_runs(settings: Settings, limit: int = 100) -> StuckRuns:
-    """Runs that a service has blocked, and runs still unbilled after `policy.stuck_after_seconds`."""
+    """Runs that a service has blocked, and runs still unbilled after `policy.stuck_after_seconds`.
+
+    Up to `limit` spending windows and calls that could not be posted in that time come first.
+    """
     with (
         store.session(settings, Kind.AUDIT, Database.BILLING) as billing,
         store.session(settings, Kind.AUDIT, Database.EXECUTION) as execution,
@@ -59,12 +62,13 @@ def find_stuck(
     held = store.held(billing, stuck_after, list(blocked), limit, after)
     executed = store.executed(execution, [one.run_id for one in held])
     waiting = store.without_usage(metering, [attempt for run in executed.values() for attempt in run.attempts])
+    unposted = store.unposted(billing, stuck_after, limit) if after is None else []
     runs: list[StuckRun] = []
-    for one in held:
+    for one in [*unposted, *held]:
         cause = blocked.get(one.run_id) or one.reason or _waits_for(executed.get(one.run_id), waiting)
         age = round(one.age.total_seconds(), 1)
         runs.append(StuckRun(one.run_id, one.account_id, text(one.amount), one.currency, age, cause))
-    return StuckRuns(runs, held[0].total if held else 0)
+    return StuckRuns(runs, sum(found[0].total for found in (unposted, held) if found))
 
 
 def _waits_for(run: store.Executed | None, without_usage: set[str]) -> str:

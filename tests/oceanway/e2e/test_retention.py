@@ -31,11 +31,8 @@ from tests.oceanway.kit.lives import Life
 from tests.oceanway.kit.operations_consumer import ROLE
 from tests.oceanway.kit.operations_versions import Versions
 from tests.oceanway.kit.pipeline import Pipeline
-from tests.oceanway.kit.retention import simulated
+from tests.oceanway.kit.retention import PER_RUN, growth_of, simulated
 
-PER_RUN = {f"billing.{name}" for name in ("reservation", "ledger_entry", "dimension_state", "settlement_inbox")}
-PER_RUN |= {f"{database}.purged" for database in Database}
-"""The tables that keep rows of a purged run."""
 NOT_OF_RUNS = {f"billing.{name}" for name in ("account", "deposit", "price", "grant_consumed", "reconciliation_gate")}
 NOT_OF_RUNS |= {"gateway.route_snapshot", "gateway.pre_binding_snapshot"}
 FOREIGN_KEYS = """
@@ -288,22 +285,3 @@ def test_facts_events_and_receipts_stop_growing(site):
     assert len(site.purged()) >= runs * passes // 2
     assert proofs(site) == [True, True]
     assert list(settled(site).values()) == [Decimal("2.4")] * runs * (passes + 1)
-
-
-def growth_of(database, table):
-    """Why a table grows, or "flat"."""
-    schema, name = table.split(".")
-    if name in {"purged", "aggregate_revision"}:
-        return "keys"
-    if table in PER_RUN or table in {"billing.account", "billing.deposit"}:  # each run here has its own account
-        return "ledger"
-    if schema == "seapost" and name in {
-        "audit_record",
-        "archive",
-        "archive_file",
-        "recovery_baseline",
-        "retention_run",
-    }:
-        return "logs"
-    is_projected = database == "core" and name in {"inbox_receipt", "archived_event", "projection_aggregate"}
-    return "read model" if schema == "operations" or is_projected else "flat"

@@ -17,6 +17,9 @@ from seapost.runtime import maintain
 from tests.kit.clock import Clock
 
 KEEP_DAYS = 30
+PER_RUN = {f"billing.{name}" for name in ("reservation", "ledger_entry", "dimension_state", "settlement_inbox")}
+PER_RUN |= {f"{database}.purged" for database in Database}
+"""The tables that keep rows of a purged run."""
 _TABLES = """
 select c.oid::regclass::text from pg_class as c
 where c.relkind in ('r', 'p') and not c.relispartition and c.relname !~ '^schema_'
@@ -103,3 +106,24 @@ def simulated(pipeline, root):
     site = Site(pipeline, root)
     with patch("uuid_utils.compat.uuid7", site.new_event_id):
         yield site
+
+
+def growth_of(database, table):
+    """Why a table grows, or "flat"."""
+    schema, name = table.split(".")
+    if name in {"purged", "aggregate_revision"}:
+        return "keys"
+    if table in {"api.spending_window", "api.usage_total", "api.run"}:
+        return "totals"
+    if table in PER_RUN or table in {"billing.account", "billing.deposit"}:  # each run here has its own account
+        return "ledger"
+    if schema == "seapost" and name in {
+        "audit_record",
+        "archive",
+        "archive_file",
+        "recovery_baseline",
+        "retention_run",
+    }:
+        return "logs"
+    is_projected = database == "core" and name in {"inbox_receipt", "archived_event", "projection_aggregate"}
+    return "read model" if schema == "operations" or is_projected else "flat"

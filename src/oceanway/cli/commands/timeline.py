@@ -5,13 +5,16 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Annotated, Any, cast
 
+import psycopg
 import typer
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import Database, Kind, process_of
-from oceanway.installation.settings import load_settings
+from oceanway.installation.settings import Settings, load_settings
+from oceanway.upkeep import store
 from seapost.database import RoleTimeouts, SessionOptions, connect, part_dsn
+from seapost.errors import InvalidSetting
 from seapost.runtime.cli import Block, Fields, Output, Table
 
 LOOKING = RoleTimeouts(10.0, 5.0, 10.0)
@@ -19,6 +22,8 @@ LOOKING = RoleTimeouts(10.0, 5.0, 10.0)
 
 
 NOTHING = "no operation matches this identifier"
+IN_WINDOW = "this is a call; it shares the run of its spending window"
+NOT_POSTED = "this is a call; it has no timeline until its spending window is posted"
 
 
 class Identifier(StrEnum):
@@ -55,18 +60,34 @@ def timeline(
 ) -> ExitCode:
     """Show the event timeline of each operation with the given identifier.
 
-    The identifier must match exactly; searching and listing are not supported.
+    The identifier must match exactly; searching and listing are not supported. For a call of the API, it shows the
+    run of the call's spending window.
     """
     from oceanway.operations import queries  # noqa: PLC0415 - for this command alone
 
     settings = load_settings(config)
     dsn = settings.process_dsn(process_of(Kind.DRIVE, Database.CORE.value))
+    output, by, reader = Output(as_json=as_json), queries.IdentifierKind(kind.value), queries.Audience(audience.value)
     with connect(part_dsn(dsn, "timeline", program="oceanway"), SessionOptions(LOOKING), autocommit=True) as connection:
-        found = queries.find(connection, queries.IdentifierKind(kind.value), value, queries.Audience(audience.value))
+        found = queries.find(connection, by, value, reader)
+        if not found.operations and kind is Identifier.RUN and (call := _window_of(settings, value)):
+            window, is_posted = call
+            if window and is_posted:
+                found = queries.find(connection, by, window, reader)
+            output.note(f"oceanway: {IN_WINDOW if is_posted else NOT_POSTED}")
     document = {"operations": list(found.operations), "truncated": found.truncated}
     blocks = [block for operation in found.operations for block in _blocks(operation)]
-    Output(as_json=as_json).emit(document, *(blocks or [NOTHING]))
+    output.emit(document, *(blocks or [NOTHING]))
     return ExitCode.DONE if found.operations else ExitCode.NOT_FOUND
+
+
+def _window_of(settings: Settings, call_id: str) -> tuple[str | None, bool | None] | None:
+    """None also if billing cannot be read: a timeline needs only core's login."""
+    try:
+        with store.session(settings, Kind.AUDIT, Database.BILLING) as billing:
+            return store.window_of(billing, call_id)
+    except (psycopg.OperationalError, InvalidSetting):
+        return None
 
 
 def _blocks(operation: dict[str, Any]) -> list[Block]:
