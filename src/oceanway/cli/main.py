@@ -21,6 +21,7 @@ from oceanway.cli.commands import (
     prices,
     processes,
     prove,
+    runs,
     status,
     timeline,
     up,
@@ -40,6 +41,7 @@ app = new_program(
 app.command("up")(up.up)
 app.command("import")(usage.import_file)
 app.command("statement")(accounts.statement)
+app.command("runs")(runs.runs)
 app.add_typer(accounts.account_app, name="account")
 app.add_typer(accounts.period_app, name="period")
 app.add_typer(prices.prices_app, name="prices")

@@ -13,7 +13,10 @@ from oceanway.client.models import (
     PriceBook,
     RecordResult,
     Run,
+    RunPage,
     Statement,
+    TagTotal,
+    TagTotals,
     UsageRecord,
 )
 
@@ -36,7 +39,10 @@ __all__ = [
     "PriceBook",
     "RecordResult",
     "Run",
+    "RunPage",
     "Statement",
+    "TagTotal",
+    "TagTotals",
     "Unavailable",
     "UsageRecord",
 ]

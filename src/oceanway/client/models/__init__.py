@@ -30,7 +30,18 @@ from oceanway.client.models.fields import (
 )
 from oceanway.client.models.prices import UNITS_MAX, NewPriceBook, PriceBook
 from oceanway.client.models.records import RecordResult, UsageBatch, UsageRecord
-from oceanway.client.models.runs import Admission, Closure, Line, Lookup, Priced, Report, Run
+from oceanway.client.models.runs import (
+    Admission,
+    Closure,
+    Line,
+    Lookup,
+    Priced,
+    Report,
+    Run,
+    RunPage,
+    TagTotal,
+    TagTotals,
+)
 
 __all__ = [
     "BATCH_MAX",
@@ -64,7 +75,10 @@ __all__ = [
     "RecordResult",
     "Report",
     "Run",
+    "RunPage",
     "Statement",
+    "TagTotal",
+    "TagTotals",
     "TopUp",
     "Unit",
     "Usage",
