@@ -142,8 +142,9 @@ def steps_of(
             runners = [finalization.FinalizationRunner(pool, reader, lease=lease)]
         case "catch-up":
             from oceanway.billing.catch_up import worker as catch_up
+            from oceanway.billing.late_commands.collector import DebtCollector
 
-            runners = [catch_up.CatchUpRunner(pool, reader, lease=lease)]
+            runners = [catch_up.CatchUpRunner(pool, reader, lease=lease), DebtCollector(pool)]
         case _:
             raise KeyError(loop)
     return [(f"{loop}-{number}", runner.step) for number, runner in enumerate(runners, start=1)]
