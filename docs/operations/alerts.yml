@@ -14,14 +14,24 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No dispatcher is exporting metrics.
-      - alert: SeapostDestinationUnserved
+      - alert: SeapostDestinationStuck
         expr: |
-          max by (job, destination) (seapost_deliveries_pending) > 0
-          unless on (job, destination) seapost_breaker_state
-        for: 5m
+          # The cause may change while it lasts, so wait for five minutes without a milder diagnosis.
+          max by (job, destination, diagnosis, cause) (seapost_destination_diagnosis{health="error", diagnosis!="receipts_lost"}) == 1
+          unless on (job, destination) max_over_time(seapost_destination_diagnosis{health!="error"}[5m]) == 1
+        for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Deliveries to {{ $labels.destination }} are pending, but no dispatcher serves it.
+          summary: "{{ $labels.destination }} is not moving: {{ $labels.diagnosis }} {{ $labels.cause }}. Run seapost status."
+      - alert: SeapostDestinationDegraded
+        expr: |
+          # Occasional retries are normal, and the quarantine has its own alert.
+          max by (job, destination, diagnosis) (
+            seapost_destination_diagnosis{health="warning", diagnosis!~"backing_off|quarantined"}) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.destination }} needs attention: {{ $labels.diagnosis }}. Run seapost status."
       - alert: SeapostWorkerUnhealthy
         expr: seapost_worker_healthy == 0
         for: 1m
@@ -57,22 +67,27 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: No delivery to {{ $labels.destination }} reaches a handler. Check its broker and consumers.
-      - alert: SeapostBreakerOpen
-        expr: max by (job, destination) (seapost_breaker_state{state!="closed"}) == 1
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: The circuit breaker of {{ $labels.destination }} is not closing. Run seapost status.
       - alert: SeapostQuarantined
         expr: max by (job, destination) (seapost_deliveries_quarantined_unacknowledged) > 0
         labels: {severity: warning}
         annotations:
-          summary: Deliveries to {{ $labels.destination }} are quarantined. Run seapost quarantine list.
+          summary: Deliveries to {{ $labels.destination }} are quarantined. Run seapost delivery list --groups.
       - alert: SeapostReceiptsLost
         expr: max by (job, destination) (seapost_destination_receipts_lost) > 0
         labels: {severity: critical}
         annotations:
           summary: A consumer has lost receipts. Run seapost destination reconcile {{ $labels.destination }}.
+      - alert: SeapostStreamGap
+        expr: max by (job, stream) (seapost_stream_state{state="gap"}) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: Messages of the stream {{ $labels.stream }} are missing. seapost status shows how to republish them.
+      - alert: SeapostStreamDegraded
+        expr: max by (job, stream, state) (seapost_stream_state{state!~"ok|gap"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The subscription to {{ $labels.stream }} needs attention: {{ $labels.state }}. Run seapost status."
       - alert: SeapostInvalidReceipts
         expr: sum by (job, destination) (increase(seapost_settles_invalid_total[15m])) > 0
         labels: {severity: critical}

@@ -14,14 +14,19 @@ seapost:
     silent: ["1x30", "1x29 stale"]
     given:
       seapost_worker_healthy{part="inbox"}: "1x30"
-  SeapostDestinationUnserved:
-    series: seapost_breaker_state{destination="billing",state="closed"}
-    firing: ["1x20 stale"]
-    silent: ["1x30", "0x30"]
+  SeapostDestinationStuck:
+    series: seapost_destination_diagnosis{destination="billing",diagnosis="delivering",health="ok"}
+    firing: ["1x9 stale", "1x9 NaN+0x20"]
+    silent: ["1x27 stale", "_x26 1 stale"]
     given:
-      seapost_deliveries_pending{destination="billing"}: "4x30"
-      seapost_deliveries_pending{destination="idle"}: "0x30"
-      seapost_breaker_state{destination="billing",state="closed",job="other-shard"}: "1x30"
+      seapost_destination_diagnosis{destination="billing",diagnosis="breaker_open",health="error",instance="b"}: "1x30"
+      seapost_destination_diagnosis{destination="restored",diagnosis="receipts_lost",health="error"}: "1x30"
+  SeapostDestinationDegraded:
+    series: seapost_destination_diagnosis{destination="billing",diagnosis="paused",health="warning"}
+    firing: ["1x30"]
+    silent: ["_x20 1x9", "1x25 stale"]
+    given:
+      seapost_destination_diagnosis{destination="flaky",diagnosis="backing_off",health="warning"}: "1x30"
   SeapostWorkerUnhealthy:
     series: seapost_worker_healthy{process="0"}
     firing: ["1x28 0 0"]
@@ -52,13 +57,6 @@ seapost:
     given:
       seapost_deliveries_settled_total{destination="billing",code="deferred"}: "0+2x30"
       seapost_deliveries_settled_total{destination="idle",code="deferred"}: "7x30"
-  SeapostBreakerOpen:
-    series: seapost_breaker_state{state="open"}
-    firing: ["1x27 0 1 1"]
-    silent: ["0x30", "0x26 1 0 0 0"]
-    given:
-      seapost_breaker_state{state="half_open"}: "0x27 1 0 0"
-      seapost_breaker_state{state="closed",instance="b"}: "1x30"
   SeapostQuarantined:
     series: seapost_deliveries_quarantined_unacknowledged
     firing: ["0x29 1"]
@@ -67,6 +65,16 @@ seapost:
     series: seapost_destination_receipts_lost
     firing: ["0x29 1"]
     silent: ["0x30", "1x29 0"]
+  SeapostStreamGap:
+    series: seapost_stream_state{stream="orders",state="gap"}
+    firing: ["_x30 1"]
+    silent: ["1x29 stale"]
+  SeapostStreamDegraded:
+    series: seapost_stream_state{stream="orders",state="silent"}
+    firing: ["1x30"]
+    silent: ["_x28 1x2"]
+    given:
+      seapost_stream_state{stream="other",state="ok"}: "1x30"
   SeapostInvalidReceipts:
     series: seapost_settles_invalid_total
     firing: ["0x29 1"]
@@ -145,6 +153,21 @@ orbit:
     series: orbit_database_up
     firing: ["0x30"]
     silent: ["1x30", "1x29 0"]
+  OrbitSubscriptionStalled:
+    series: orbit_subscription_reason{reason="FAILING"}
+    firing: ["1x30"]
+    silent: ["1x20 stale"]
+  OrbitSubscriptionPaused:
+    series: orbit_subscription_reason{reason="PAUSED"}
+    firing: ["1x90"]
+    silent: ["_x60 1x30"]
+    at: 90m
+  OrbitQueueNotClaimed:
+    series: orbit_tasks{state="running"}
+    firing: ["0x30"]
+    silent: ["1x30"]
+    given:
+      orbit_task_oldest_seconds{state="queued"}: "600x30"
   OrbitWindowStalled:
     series: orbit_subscription_cursor
     firing: ["7x30"]

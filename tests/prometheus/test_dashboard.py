@@ -99,8 +99,9 @@ def test_every_query_has_data_and_an_outage_raises_alerts(query, database, lean_
     def exported():
         return {one["metric"]["__name__"].removesuffix("_bucket") for one in query('{job="demo"}')}
 
-    expected = {metric.name for metric in catalog.METRICS if metric != catalog.LEGACY_QUARANTINED}
-    assert {name for rule in RULES for name in re.findall(r"seapost_\w+", rule["expr"])} <= expected
+    known = {metric.name for metric in catalog.METRICS}
+    assert {name for rule in RULES for name in re.findall(r"seapost_\w+", rule["expr"])} <= known
+    expected = {name for name in known - {catalog.LEGACY_QUARANTINED.name} if not name.startswith("seapost_stream_")}
     wait(lambda: expected <= exported(), what="every metric before the first event")
     wait(lambda: not alerts(), what="no alert")
 

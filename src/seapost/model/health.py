@@ -18,9 +18,11 @@ DiagnosisCode = Literal[
     "backing_off",
     "handlers_idle",
     "old_snapshot",
+    "hung",
     "unknown",
     "quarantined",
     "delivering",
+    "waiting",
     "idle",
 ]
 
@@ -35,10 +37,12 @@ class Diagnosis:
     """Why a destination is or is not making progress.
 
     Attributes:
-        code: stable across releases, unlike `message`. Only `delivering` and `idle` have the severity `ok`.
+        code: stable across releases, unlike `message`. Only `delivering`, `waiting` and `idle` have the severity `ok`.
         message: one sentence. It may contain an aggregate key or a session's application name.
         event_id: an event whose delivery to this destination shows the problem.
         error_code, error_ref: that delivery's last error, and the reference to search the logs for.
+        cause: the label of that error, such as `handler-KeyError` or `http-401`, or else its code.
+        advice: what the cause means, or what to do next.
     """
 
     code: DiagnosisCode
@@ -47,6 +51,8 @@ class Diagnosis:
     event_id: UUID | None = None
     error_code: str | None = None
     error_ref: str | None = None
+    cause: str | None = None
+    advice: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +82,7 @@ class ActivityPoint:
     Attributes:
         at, seconds: the start and length of the interval. The last one is still running, so it is shorter.
         acknowledged, failed: finished attempts; None if no dispatcher reported.
-        p50_seconds, p95_seconds: the time from append to acknowledgement, estimated from a sample.
+        p50_seconds, p95_seconds: the time from being due to acknowledgement, estimated from a sample.
     """
 
     at: datetime

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter, defaultdict
 from collections.abc import Collection
+from dataclasses import dataclass
 
 from seapost.database.pool import AsyncPool
 from seapost.dispatcher.session import session
-from seapost.store import backpressure, delivery_set, quarantine, retention, status
+from seapost.model.causes import is_own_label
+from seapost.runtime.operator.diagnosis import diagnose
+from seapost.runtime.operator.overview import read_evidence
+from seapost.store import backpressure, delivery_set, quarantine, retention, status, streams
 from seapost.telemetry import catalog
 from seapost.telemetry.gauges import Gauges
 from seapost.telemetry.metrics import PROCESS, Metrics
@@ -29,25 +34,55 @@ def outbox_sampler(
             so that one without a dispatcher is noticed.
         event_types: ignore the routes of other events, if this database never stores them.
     """
+    reader = _Reader(pool, served, event_types, metrics)
+    collectors = {"backlog": reader.backlog, "diagnosis": reader.diagnoses, "retention": reader.retention}
+    return Sampler(collectors, every_seconds=every_seconds, scope=pool.conninfo, metrics=metrics)
 
-    async def read_backlog(gauges: Gauges) -> None:
-        async with session(pool, READ_SECONDS_MAX, set()) as connection:
+
+@dataclass(slots=True)
+class _Reader:
+    pool: AsyncPool
+    served: Collection[str]
+    event_types: Collection[str] | None
+    metrics: Metrics
+    queues: list[status.DestinationRecord] | None = None  # counted once for the backlog and the diagnoses
+
+    async def backlog(self, gauges: Gauges) -> None:
+        self.queues = None
+        async with session(self.pool, READ_SECONDS_MAX, set()) as connection:
             consumers: defaultdict[str, set[str]] = defaultdict(set)
             newest: dict[str, str] = {}
             for _, route in sorted((await delivery_set.members(connection)).items(), reverse=True):
-                if route.mandatory and (event_types is None or route.event_type in event_types):
+                if route.mandatory and (self.event_types is None or route.event_type in self.event_types):
                     if newest.setdefault(route.destination, route.definition.version) == route.definition.version:
                         consumers[route.destination].add(route.consumer_name)
-                    if route.destination in served:
-                        metrics.declare_route(route.destination, route.event_type, route.schema_version)
-            _set_queues(gauges, await status.destinations(connection), consumers)
+                    if route.destination in self.served:
+                        self.metrics.declare_route(route.destination, route.event_type, route.schema_version)
+            self.queues = [one for one in await status.destinations(connection) if one.destination in consumers]
+            _set_queues(gauges, self.queues, consumers)
             for source, number in await quarantine.set_aside(connection):
                 gauges.set_aside(source, number)
             for limit in await backpressure.limits(connection):
                 gauges.backpressure(limit.destination, closed=limit.is_closed)
 
-    async def read_retention(gauges: Gauges) -> None:
-        async with session(pool, READ_SECONDS_MAX, set()) as connection:
+    async def diagnoses(self, gauges: Gauges) -> None:
+        if self.queues is None:
+            raise LookupError("the backlog could not be read")
+        async with session(self.pool, READ_SECONDS_MAX, set()) as connection:
+            subscriptions = await streams.subscriptions(connection)
+            evidence = await read_evidence(connection, self.queues, subscriptions, always_keys=False)
+        for name, seen in evidence.items():
+            found = diagnose(seen)
+            cause = found.cause and (found.cause if is_own_label(found.cause) else found.error_code)  # MET-06
+            gauges.set(catalog.DIAGNOSIS, 1, name, found.code, found.severity, cause or "")
+        for one in subscriptions:
+            gauges.set(catalog.STREAM_STATE, 1, one.stream, one.state)
+            gauges.set(catalog.STREAM_LAG, math.nan if one.lag is None else one.lag, one.stream)
+            gauges.set(catalog.STREAM_MISSING, one.missing_events, one.stream, "events")
+            gauges.set(catalog.STREAM_MISSING, one.missing_manifests, one.stream, "manifests")
+
+    async def retention(self, gauges: Gauges) -> None:
+        async with session(self.pool, READ_SECONDS_MAX, set()) as connection:
             for source in await retention.status_async(connection):
                 gauges.retention(
                     source.source_kind,
@@ -57,25 +92,21 @@ def outbox_sampler(
                     partitions=source.partition_count,
                 )
 
-    collectors = {"backlog": read_backlog, "retention": read_retention}
-    return Sampler(collectors, every_seconds=every_seconds, scope=pool.conninfo, metrics=metrics)
-
 
 def _set_queues(gauges: Gauges, queues: list[status.DestinationRecord], consumers: dict[str, set[str]]) -> None:
     missing: Counter[str] = Counter()
     for queue in queues:
-        if queue.destination in consumers:
-            gauges.backlog(
-                queue.destination,
-                pending=queue.pending,
-                oldest_seconds=queue.oldest_seconds,
-                leased=queue.leased,
-                unacknowledged=queue.quarantined_unacknowledged,
-                starved_seconds=queue.starved_seconds,
-            )
-            gauges.set(catalog.RECEIPTS_LOST, queue.receipts_lost_at is not None, queue.destination)
-            # Only a verified receipt acknowledges a delivery, so this is the anti-join without a scan of the history.
-            for consumer in consumers[queue.destination]:
-                missing[consumer] += queue.pending + queue.leased + queue.quarantined
+        gauges.backlog(
+            queue.destination,
+            pending=queue.pending,
+            oldest_seconds=queue.oldest_seconds,
+            leased=queue.leased,
+            unacknowledged=queue.quarantined_unacknowledged,
+            starved_seconds=queue.starved_seconds,
+        )
+        gauges.set(catalog.RECEIPTS_LOST, queue.receipts_lost_at is not None, queue.destination)
+        # Only a verified receipt acknowledges a delivery, so this is the anti-join without a scan of the history.
+        for consumer in consumers[queue.destination]:
+            missing[consumer] += queue.pending + queue.leased + queue.quarantined
     for consumer, number in missing.items():
         gauges.receipts_missing(consumer, number)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, Literal
@@ -106,15 +107,22 @@ async def resume(connection: Connection, *, destination: str, actor: str) -> boo
 
 
 async def retry_now(
-    connection: Connection, *, destination: str, actor: str, event_id: UUID | None = None, limit: int = RETRY_LIMIT
+    connection: Connection,
+    *,
+    destination: str,
+    actor: str,
+    event_id: UUID | Collection[UUID] | None = None,
+    limit: int = RETRY_LIMIT,
 ) -> int:
-    """End the backoff of up to `limit` deliveries, or of one event's; return their number (DST-02).
+    """End the backoff of up to `limit` deliveries, or of those of some events; return their number (DST-02).
 
     Raises:
-        InvalidArgument: the destination is not registered, the actor is empty, or `limit` is not 1 to 1,000,000.
+        InvalidArgument: the destination is not registered, the actor is empty, `limit` is not 1 to 1,000,000, or there
+            are over 10,000 events.
     """
-    query = "select seapost.destination_retry_now_v1(%s, %s::uuid, %s::int, %s)"
-    [(count,)] = await call_async(connection, query, (destination, event_id, limit, actor))
+    event_ids = None if event_id is None else [event_id] if isinstance(event_id, UUID | str) else list(event_id)
+    query = "select seapost.destination_retry_now_v2(%s, %s::uuid[], %s::int, %s)"
+    [(count,)] = await call_async(connection, query, (destination, event_ids, limit, actor))
     return count
 
 

@@ -52,6 +52,14 @@ class Failure(NamedTuple):
     error_ref: str | None
 
 
+class Running(NamedTuple):
+    """The longest-running attempt, and when the oldest leased delivery became due."""
+
+    event_id: UUID
+    started_at: datetime
+    oldest_due_at: datetime
+
+
 class Minute(NamedTuple):
     """One row of `destination_activity`."""
 
@@ -96,6 +104,12 @@ async def failure(connection: Connection, destination: str) -> Failure | None:
     """An unfinished delivery whose last attempt failed."""
     query = "select event_id, error_code, error_ref from seapost.destination_failure_v1(%s)"
     return next((Failure(*row) for row in await call_async(connection, query, (destination,))), None)
+
+
+async def running(connection: Connection, destination: str) -> Running | None:
+    """The attempts in progress, if there are any."""
+    query = "select event_id, started_at, oldest_due_at from seapost.destination_running_v1(%s)"
+    return next((Running(*row) for row in await call_async(connection, query, (destination,))), None)
 
 
 async def old_snapshot(connection: Connection, *, before: datetime) -> str | None:

@@ -34,6 +34,12 @@ class Metric:
     labels: tuple[str, ...] = ()
 
 
+DIAGNOSIS: Final = Metric(
+    "seapost_destination_diagnosis",
+    Kind.GAUGE,
+    "Always 1; the labels are the destination's diagnosis, as in `seapost status`, and the cause of its last error.",
+    ("destination", "diagnosis", "health", "cause"),
+)
 PENDING: Final = Metric(
     "seapost_deliveries_pending", Kind.GAUGE, "Deliveries waiting for their next attempt.", ("destination",)
 )
@@ -54,6 +60,24 @@ RECEIPTS_LOST: Final = Metric(
     Kind.GAUGE,
     "1 if the consumer has lost receipts, as after a restore, until `seapost destination reconcile` has run.",
     ("destination",),
+)
+STREAM_STATE: Final = Metric(
+    "seapost_stream_state",
+    Kind.GAUGE,
+    "Always 1; the label is the state of this database's subscription, as in `seapost status`.",
+    ("stream", "state"),
+)
+STREAM_LAG: Final = Metric(
+    "seapost_stream_lag",
+    Kind.GAUGE,
+    "Messages that wait in the broker for this subscriber; NaN if unknown.",
+    ("stream",),
+)
+STREAM_MISSING: Final = Metric(
+    "seapost_stream_missing",
+    Kind.GAUGE,
+    "Overdue events or manifests. A missing manifest stands for an unknown number of events.",
+    ("stream", "kind"),
 )
 LEASED: Final = Metric(
     "seapost_deliveries_leased", Kind.GAUGE, "Deliveries currently leased by a dispatcher.", ("destination",)
@@ -178,10 +202,14 @@ REFRESHED: Final = Metric(
 )
 
 METRICS: Final = (
+    DIAGNOSIS,
     PENDING,
     OLDEST_PENDING,
     STARVED,
     RECEIPTS_LOST,
+    STREAM_STATE,
+    STREAM_LAG,
+    STREAM_MISSING,
     LEASED,
     QUARANTINED,
     LEGACY_QUARANTINED,

@@ -92,7 +92,9 @@ async def test_a_failure_in_the_middle_of_a_backlog_is_found(lean_kernel, operat
     """The dispatcher's report points to a retry that is at neither end of the queue, here one that a broker refused."""
     clock = Clock(lean_kernel.connection)
     [failed] = lean_kernel.append_new()
-    lean_kernel.retry(lean_kernel.claim_one(), delay=timedelta(seconds=1), code="deferred", reference="stream_full-1")
+    lean_kernel.retry(
+        lean_kernel.claim_one(), delay=timedelta(seconds=1), code="deferred", reference="stream_full-" + "a" * 16
+    )
     for _ in range(2):
         lean_kernel.append_new(count=30)
         clock.advance(2)
@@ -193,7 +195,7 @@ async def test_a_dispatcher_reports_its_work_and_its_problems(database, lean_ker
     assert any(point.failed for point in points)
     assert any(point.p95_seconds for point in points)
     async with serving(database, (replace(QUICK, breaker_failures=1_000), transport)):
-        await reaches("backing_off", "unreachable")
+        await reaches("backing_off", "as a whole")
     lean_kernel.run("revoke execute on function seapost.delivery_claim_v2 from seapost_dispatcher")
     async with serving(database, (QUICK, transport)):
         await reaches("dispatcher_stuck")

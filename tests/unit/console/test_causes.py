@@ -1,21 +1,18 @@
-"""The console explains every failure that the NATS guide lists."""
+"""The diagnosis explains every failure that the NATS guide lists."""
 
 import re
 
 import pytest
-from jinja2 import Environment, PackageLoader
 
-from seapost.console.formats import FILTERS
+from seapost.model.causes import advice_for, cause_of
 from tests.kit.documents import ROOT
 
 
 @pytest.mark.req("BRK-04")
 def test_each_broker_failure_has_its_own_explanation():
     """The error code alone, `deferred`, does not tell them apart."""
-    templates = Environment(loader=PackageLoader("seapost.console"), autoescape=True, trim_blocks=True)
-    templates.filters.update(FILTERS)
-    labelled = templates.get_template("outbox/parts.html").module.labelled
     section = (ROOT / "docs/guides/nats.md").read_text().partition("## Failures")[2].partition("\n## ")[0]
     labels = re.findall(r"\n\| `(\w+)`", section)
-    references = [one if one in {"unknown_consumer", "inbox_unavailable"} else f"{one}-1" for one in labels]
-    assert len({labelled("deferred", one).strip() for one in references} - {""}) == len(labels) > 0
+    references = [one if one in {"unknown_consumer", "inbox_unavailable"} else f"{one}-{'a' * 32}" for one in labels]
+    advice = {advice_for("deferred", cause_of("deferred", one)) for one in references}
+    assert len(advice - {advice_for("deferred", None)}) == len(labels) > 0

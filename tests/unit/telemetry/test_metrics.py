@@ -44,6 +44,11 @@ def test_no_label_can_name_anybody() -> None:
         "part",
         "source",
         "collector",
+        "diagnosis",
+        "health",
+        "cause",
+        "stream",
+        "kind",
     }
 
 

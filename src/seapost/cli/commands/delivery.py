@@ -1,26 +1,80 @@
-"""`seapost delivery`: shows a delivery's state and attempts."""
+"""`seapost delivery`: lists unfinished deliveries, and shows one with its attempts."""
 
 from __future__ import annotations
 
 import asyncio
 import dataclasses
+import math
 from typing import Annotated
 
 import typer
 from pydantic.alias_generators import to_camel
 
+from seapost.model.causes import advice_for, cause_of
+from seapost.model.deliveries import STATES, DeliveryFilter, DeliveryGroup, DeliverySummary
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DestinationArgument, DsnOption, EventArgument, JsonOption
 from seapost.runtime.cli.output import Fields, Output, Table
 from seapost.runtime.operator.client import Operator
+from seapost.runtime.operator.deliveries import SELECTION_MAX
 from seapost.runtime.settings import load_settings
+from seapost.store.status import AttemptRecord
 
-app = typer.Typer(help="Inspect a delivery and its attempts.", no_args_is_help=True)
+app = typer.Typer(help="List deliveries, and inspect their attempts.", no_args_is_help=True)
 
 
-@app.callback()
-def _group() -> None:
-    pass
+@app.command("list")
+def list_deliveries(
+    destination: Annotated[
+        str | None, typer.Option("--destination", metavar="D", help="Only this destination.")
+    ] = None,
+    states: Annotated[
+        list[str] | None, typer.Option("--state", metavar="STATE", help=f"One of {', '.join(STATES)}. Repeatable.")
+    ] = None,
+    event_type: Annotated[
+        str | None, typer.Option("--type", metavar="TYPE", help="Only this event type, with or without @version.")
+    ] = None,
+    error: Annotated[str | None, typer.Option("--error", metavar="CODE", help="Only this last error code.")] = None,
+    cause: Annotated[
+        str | None, typer.Option("--cause", metavar="CAUSE", help="Only this cause, such as http-401.")
+    ] = None,
+    groups: Annotated[bool, typer.Option("--groups", help="Count by destination, state and cause instead.")] = False,
+    limit: Annotated[int, typer.Option("--limit", min=1, max=SELECTION_MAX, help="Deliveries per page.")] = 50,
+    cursor: Annotated[str | None, typer.Option("--cursor", help="The `next` of the previous page.")] = None,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """List unfinished deliveries by destination, oldest event first."""
+    operator = Operator(settings=load_settings(file=config, flags={("database", "dsn"): dsn}))
+    where = DeliveryFilter(
+        destination=destination, states=states or STATES, event_type=event_type, error_code=error, cause=cause
+    )
+    output = Output(as_json=as_json)
+    if groups:
+        found = asyncio.run(operator.delivery_groups(where))
+        counts = [
+            (one.destination, one.state, f"{one.count}{'+' * one.is_capped}", one.since, one.error_code, one.cause)
+            for one in found
+        ]
+        table = Table(("destination", "state", "deliveries", "since", "error", "cause"), counts)
+        output.emit({"groups": [_document(one) for one in found]}, table)
+        return ExitCode.DONE
+    page = asyncio.run(operator.deliveries(where, limit=limit, cursor=cursor, search_seconds=math.inf))
+    rows = [
+        (one.destination, one.event_id, one.event_type, one.state, one.attempts, one.since, one.cause)
+        for one in page.items
+    ]
+    output.emit(
+        {"deliveries": [_document(one) for one in page.items], "next": page.next},
+        Table(("destination", "event", "type", "state", "attempts", "since", "cause"), rows),
+        *([f"more: --cursor {page.next}"] if page.next else []),
+    )
+    return ExitCode.DONE
+
+
+def _document(record: DeliveryGroup | DeliverySummary | AttemptRecord) -> dict[str, object]:
+    return {to_camel(name): value for name, value in dataclasses.asdict(record).items()}
 
 
 @app.command()
@@ -39,10 +93,13 @@ def show(
     found = asyncio.run(Operator(settings=settings).delivery(event_id, destination, attempts=attempts))
     delivery, tries = found.delivery, found.attempts
     fields = dataclasses.asdict(delivery)
+    if delivery.last_error_code and delivery.status in {"pending", "leased", "quarantined"}:
+        cause = cause_of(delivery.last_error_code, delivery.last_error_ref)
+        fields |= {"cause": cause, "advice": advice_for(delivery.last_error_code, cause)}
     Output(as_json=as_json).emit(
         {
             **{to_camel(name): value for name, value in fields.items()},
-            "attempts": [{to_camel(name): value for name, value in dataclasses.asdict(one).items()} for one in tries],
+            "attempts": [_document(one) for one in tries],
         },
         Fields({name.replace("_", " "): value for name, value in fields.items() if value is not None}),
         "",

@@ -7,7 +7,6 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from pathlib import Path
 from typing import Annotated, TypeVar
-from uuid import UUID
 
 import typer
 
@@ -86,7 +85,7 @@ def resume(
 @app.command("retry-now")
 def retry_now(
     destination: DestinationArgument,
-    event: Annotated[UUID | None, typer.Option("--event", metavar="ID", help="Only this event.")] = None,
+    event: start_redelivery.EventsOption = None,
     limit: Annotated[
         int, typer.Option("--limit", min=1, max=1_000_000, help="Maximum number of deliveries.")
     ] = store.RETRY_LIMIT,
@@ -99,7 +98,9 @@ def retry_now(
 
     Does not affect delayed or quarantined deliveries. Recorded in the audit log.
     """
-    retry = partial(store.retry_now, destination=destination, event_id=event, limit=limit, actor=actor_name(actor))
+    retry = partial(
+        store.retry_now, destination=destination, event_id=event or None, limit=limit, actor=actor_name(actor)
+    )
     count = _run(retry, dsn, config)
     more = "; --limit was reached" if count == limit else ""
     document = {"destination": destination, "deliveries": count}

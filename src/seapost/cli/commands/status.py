@@ -78,6 +78,7 @@ def _document(report: Status) -> dict[str, object]:
         "guardLevel": report.guard_level,
         "countCeiling": COUNT_CEILING,
         "legacyRowsQuarantined": dict(report.set_aside),
+        "streams": [one.to_json() | {"advice": one.advice or None} for one in report.streams],
         "destinations": [
             {
                 "destination": one.destination,
@@ -119,6 +120,8 @@ def _diagnoses(report: Status) -> list[Block]:
     blocks: list[Block] = [""] if report.diagnoses else []
     for name, found in report.diagnoses.items():
         blocks.append(f"{name}: {found.message}")
+        if found.advice is not None:
+            blocks.append(f"  {found.advice}")
         if found.event_id is not None:
             blocks.append(f"  see: seapost delivery show {found.event_id} {name}")
     return blocks
@@ -165,7 +168,7 @@ def _blocks(report: Status) -> list[Block]:
             ],
         ),
     ]
-    blocks += _diagnoses(report) + _held(report)
+    blocks += _diagnoses(report) + _held(report) + _streams(report)
     if report.set_aside:
         blocks += [
             "",
@@ -199,6 +202,17 @@ def _held(report: Status) -> list[Block]:
             if len(keys) == BLOCKED_KEYS_MAX:
                 blocks.append(f"`seapost destination blocked {one.destination}` lists more")
     return blocks
+
+
+def _streams(report: Status) -> list[Block]:
+    if not report.streams:
+        return []
+    headings = ("stream", "subscriber", "state", "lag", "missing events", "missing manifests", "rejected")
+    rows = [
+        (one.stream, one.subscriber, one.state, one.lag, one.missing_events, one.missing_manifests, one.rejected)
+        for one in report.streams
+    ]
+    return ["", Table(headings, rows), *(f"{one.stream}: {one.advice}" for one in report.streams if one.advice)]
 
 
 def _count(number: int) -> str:

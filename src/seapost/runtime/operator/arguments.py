@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 from datetime import UTC, datetime
 from typing import Final
 from uuid import UUID
@@ -25,6 +26,13 @@ def check_uuid(event_id: UUID | str) -> UUID:
         return UUID(str(event_id))
     except ValueError:
         raise InvalidSetting("event_id: must be a UUID.") from None
+
+
+def check_uuids(event_ids: UUID | str | Collection[UUID | str]) -> list[UUID]:
+    """Parse one event ID or several."""
+    if isinstance(event_ids, str) or not isinstance(event_ids, Collection):
+        return [check_uuid(event_ids)]
+    return [check_uuid(one) for one in event_ids]
 
 
 def check_limit(value: int, name: str = "limit", maximum: int = PAGE_MAX) -> int:

@@ -8,6 +8,7 @@ from copy import copy
 from typing import Final, Literal, Self
 from uuid import UUID
 
+from seapost.model.deliveries import DeliveryFilter, DeliveryGroup, DeliverySummary
 from seapost.model.errors import ImmutableFact, InvalidSetting, UnknownDelivery, UnknownDeliverySet, UnknownEvent
 from seapost.model.health import ActivityPoint
 from seapost.model.inspection import (
@@ -30,6 +31,7 @@ from seapost.runtime.operator.arguments import (
     check_limit,
     check_texts,
     check_uuid,
+    check_uuids,
     gap_cursor,
     parse_gap_cursor,
     parse_id_cursor,
@@ -37,6 +39,7 @@ from seapost.runtime.operator.arguments import (
     quarantine_cursor,
 )
 from seapost.runtime.operator.connections import UNREADABLE, Readers, why_unreadable
+from seapost.runtime.operator.deliveries import group_deliveries, list_deliveries
 from seapost.runtime.operator.history import read_history
 from seapost.runtime.operator.overview import read_status
 from seapost.runtime.operator.redelivery import Redelivery
@@ -135,15 +138,40 @@ class Operator:
             return await controls.resume(connection, destination=destination, actor=self.actor)
 
     async def retry_now(
-        self, destination: str, event_id: UUID | str | None = None, *, limit: int = controls.RETRY_LIMIT
+        self,
+        destination: str,
+        event_id: UUID | str | Collection[UUID | str] | None = None,
+        *,
+        limit: int = controls.RETRY_LIMIT,
     ) -> int:
-        """End the backoff of up to `limit` failed deliveries, or of one event's; return their number."""
+        """End the backoff of up to `limit` failed deliveries, or of one event or a list; return their number."""
         check_texts(destination=destination)
-        event_id = None if event_id is None else check_uuid(event_id)
+        event_ids = None if event_id is None else check_uuids(event_id)
         async with acting(self.settings.database) as connection:
             return await controls.retry_now(
-                connection, destination=destination, event_id=event_id, limit=limit, actor=self.actor
+                connection, destination=destination, event_id=event_ids, limit=limit, actor=self.actor
             )
+
+    async def deliveries(
+        self,
+        where: DeliveryFilter | None = None,
+        *,
+        limit: int = 50,
+        cursor: str | None = None,
+        search_seconds: float = SEARCH_SECONDS,
+    ) -> Page[DeliverySummary]:
+        """List up to 10,000 unfinished deliveries by destination, oldest event first.
+
+        A long backlog is scanned for about `search_seconds`, so a page can be short or empty and still have a `next`.
+        """
+        where = where or DeliveryFilter()
+        async with self._readers.connection() as connection:
+            return await list_deliveries(connection, where, limit=limit, cursor=cursor, seconds=search_seconds)
+
+    async def delivery_groups(self, where: DeliveryFilter | None = None) -> list[DeliveryGroup]:
+        """Count unfinished deliveries by destination, state and cause, trouble first."""
+        async with self._readers.connection() as connection:
+            return await group_deliveries(connection, where or DeliveryFilter())
 
     async def events(
         self,

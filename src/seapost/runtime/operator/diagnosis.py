@@ -1,24 +1,36 @@
-"""Explains in one sentence why a destination makes no progress. Of several causes, it names the one to fix first."""
+"""The one diagnosis of a destination, which `status`, the console and the metrics all show.
+
+Of several causes, it names the one to fix first. Only acknowledgements count as progress.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Final
 
+from seapost.model.causes import advice_for, cause_of
 from seapost.model.health import HANDLERS_IDLE, Diagnosis, DiagnosisCode, Severity, WorkerRecord
 from seapost.model.outcome import ErrorCode
+from seapost.model.streams import SubscriptionStatus
 from seapost.store.destination import BlockedKey
-from seapost.store.health import Failure
-from seapost.store.status import DestinationRecord
+from seapost.store.health import Failure, Running
+from seapost.store.status import COUNT_CEILING, DestinationRecord
 
 OVERDUE: Final = timedelta(minutes=1)
 
 _BROKER_CAUSES: Final = {
     "broker_unavailable": "The broker is unreachable or refuses requests",
+    "broker_full": "The broker is full",
     "stream_full": "The broker's stream is full",
     "no_consumer": "No consumer is taking requests from the broker",
+}
+_OWN_ADVICE: Final[dict[DiagnosisCode, str]] = {  # for these, an earlier failure is not the cause
+    "no_dispatcher": "Start `seapost dispatch`, or check its `--destination`, `--app` and database connection.",
+    "dispatcher_stuck": "Check the dispatcher's log, its privileges and lock waits.",
+    "hung": "Find what the handler or endpoint waits for, or lower the destination's `timeout_seconds`.",
+    "unknown": "Check the dispatcher's log.",
 }
 
 
@@ -41,6 +53,14 @@ class Evidence:
     is_routed: bool
     is_moving: bool
     has_idle_handlers: bool = False
+    running: Running | None = None
+    subscriptions: Sequence[SubscriptionStatus] = ()
+
+    @property
+    def is_stalled(self) -> bool:
+        """Whether a delivery has been due for over a minute while none was acknowledged."""
+        due = (self.queue.oldest_created_at, self.running and self.running.oldest_due_at)
+        return not self.is_moving and any(at and self.queue.read_at - at > OVERDUE for at in due)
 
 
 def diagnose(seen: Evidence) -> Diagnosis:
@@ -52,8 +72,9 @@ def diagnose(seen: Evidence) -> Diagnosis:
         return _diagnosis("receipts_lost", "error", text)
     if seen.queue.paused_at is not None:
         text = f"Delivery is paused until an operator runs `seapost destination resume {seen.queue.destination}`"
-        return _diagnosis("paused", "warning", text)
-    return _dispatchers(seen) or _failures(seen) or _delays(seen) or _progress(seen)
+        return _diagnosis("paused", "warning", text, seen.failure)
+    found = _dispatchers(seen) or _failures(seen) or _delays(seen) or _progress(seen)
+    return replace(found, severity="error") if found.code == "backing_off" and seen.is_stalled else found
 
 
 def _dispatchers(seen: Evidence) -> Diagnosis | None:
@@ -75,7 +96,7 @@ def _dispatchers(seen: Evidence) -> Diagnosis | None:
         causes.append(("breaker_open", "breaker_open", text))
         causes.append(("throttled", "backing_off", "The consumer asked for a pause, so delivery is backing off"))
     if seen.failure is not None and "running" not in states:  # retries of a single delivery never open the breaker
-        text = f"{broker or 'The consumer is unreachable or failed the whole call'}, so delivery is backing off"
+        text = f"{broker or 'The last call to the consumer failed as a whole'}, so delivery is backing off"
         causes.append(("call_failed", "backing_off", text))
     for state, code, text in causes:
         if count := states.count(state):
@@ -111,6 +132,9 @@ def _delays(seen: Evidence) -> Diagnosis | None:
         return _diagnosis("old_snapshot", "warning", text)
     if queue.oldest_expiry_at is not None and queue.read_at - queue.oldest_expiry_at > OVERDUE:
         return _diagnosis("unknown", "warning", "Expired leases are not being recovered; see the dispatcher's log")
+    if seen.running and queue.read_at - seen.running.started_at > OVERDUE and not seen.is_moving:
+        text = "A call to the consumer has been running for over a minute, and nothing was acknowledged meanwhile"
+        return _diagnosis("hung", "error", text, Failure(seen.running.event_id, None, None))
     since = queue.next_available_at if queue.due else queue.oldest_created_at
     if since is None or queue.read_at - since <= OVERDUE or seen.is_moving:
         return None
@@ -122,18 +146,25 @@ def _delays(seen: Evidence) -> Diagnosis | None:
 
 
 def _progress(seen: Evidence) -> Diagnosis:
-    if seen.queue.quarantined_unacknowledged:
+    queue = seen.queue
+    if queue.quarantined_unacknowledged:
         return _diagnosis("quarantined", "warning", "Quarantined deliveries need review", seen.quarantined)
-    if seen.queue.pending or seen.queue.leased:
+    if queue.pending or queue.leased:
         return _diagnosis("delivering", "ok", "Deliveries are in progress")
-    return _diagnosis("idle", "ok", "Nothing is due" if seen.is_routed else "No active route uses this destination")
+    owed = {"scheduled for later": queue.scheduled, "reviewed but still quarantined": queue.quarantined}
+    if parts := [f"{count:,}{'+' * (count >= COUNT_CEILING)} {what}" for what, count in owed.items() if count]:
+        return _diagnosis("waiting", "ok", f"Nothing is due now: {', '.join(parts)}")
+    if not seen.is_routed:
+        return _diagnosis("idle", "ok", "No active route uses this destination")
+    for one in seen.subscriptions:
+        if one.state != "ok" or one.lag or one.held or one.awaited:
+            return _diagnosis("waiting", "ok", f"Nothing is due now, but the stream {one.stream} may still owe events")
+    return _diagnosis("idle", "ok", "Nothing is owed")
 
 
 def _diagnosis(code: DiagnosisCode, severity: Severity, text: str, sample: Failure | None = None) -> Diagnosis:
-    if sample is None:
-        return Diagnosis(code, severity, f"{text}.")
-    cause = sample.error_code
-    if cause == ErrorCode.DEFERRED:  # only the reference says why, as in broker_unavailable
-        cause = sample.error_ref or cause
-    error = f" (last error: {cause})" if cause else ""
-    return Diagnosis(code, severity, f"{text}{error}.", *sample)
+    event_id, error_code, error_ref = sample or (None, None, None)
+    cause = None if code in _OWN_ADVICE else cause_of(error_code, error_ref)
+    advice = _OWN_ADVICE.get(code) or advice_for(error_code, cause) or None
+    message = f"{text} (last error: {cause})." if cause else f"{text}."
+    return Diagnosis(code, severity, message, event_id, error_code, error_ref, cause, advice)

@@ -7,10 +7,11 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from seapost.database.doctor.activity import SNAPSHOT_SECONDS
+from seapost.model.streams import SubscriptionStatus
 from seapost.runtime.databases import Session
 from seapost.runtime.operator.diagnosis import Evidence, diagnose
 from seapost.runtime.operator.results import Status
-from seapost.store import health, inspection, quarantine, status
+from seapost.store import health, inspection, quarantine, status, streams
 from seapost.store.destination import blocked_keys
 from seapost.store.status import DestinationRecord
 
@@ -23,7 +24,8 @@ async def read_status(connection: Session, destinations: Sequence[str], *, audit
     """The state of these destinations, or of all."""
     guards = await status.guards(connection)
     queues = await status.destinations(connection, destinations)
-    evidence = await _evidence(connection, queues) if queues else {}
+    subscriptions = await streams.subscriptions(connection)
+    evidence = await read_evidence(connection, queues, subscriptions)
     info = connection.info
     return Status(
         database=f"{info.dbname} at {info.host or 'a local socket'}:{info.port}",
@@ -36,10 +38,20 @@ async def read_status(connection: Session, destinations: Sequence[str], *, audit
         blocked_keys={name: one.blocked_keys[:BLOCKED_KEYS_MAX] for name, one in evidence.items() if one.queue.ordered},
         workers={name: one.workers for name, one in evidence.items()},
         diagnoses={name: diagnose(one) for name, one in evidence.items()},
+        streams=subscriptions,
     )
 
 
-async def _evidence(connection: Session, queues: Sequence[DestinationRecord]) -> dict[str, Evidence]:
+async def read_evidence(
+    connection: Session,
+    queues: Sequence[DestinationRecord],
+    subscriptions: Sequence[SubscriptionStatus],
+    *,
+    always_keys: bool = True,
+) -> dict[str, Evidence]:
+    """What `diagnose` needs. Without `always_keys`, the scan for blocked keys runs only if something can block one."""
+    if not queues:
+        return {}
     now = queues[0].read_at.astimezone(UTC)
     routed = await health.routed(connection)
     recent = await health.minutes(connection, list(routed), since=now - timedelta(minutes=2))
@@ -48,17 +60,23 @@ async def _evidence(connection: Session, queues: Sequence[DestinationRecord]) ->
     found: dict[str, Evidence] = {}
     for queue in queues:
         name = queue.destination
-        keys = await blocked_keys(connection, destination=name, limit=_KEYS_EXAMINED_MAX) if queue.ordered else []
+        failure = await health.failure(connection, name) if queue.pending or queue.leased else None
+        reads_keys = queue.ordered and (
+            always_keys or (queue.blocked and (failure or queue.quarantined or queue.scheduled))
+        )
+        keys = await blocked_keys(connection, destination=name, limit=_KEYS_EXAMINED_MAX) if reads_keys else []
         found[name] = Evidence(
             queue=queue,
             workers=await health.workers(connection, name),
             blocked_keys=keys,
-            failure=await health.failure(connection, name) if queue.pending or queue.leased else None,
+            failure=failure,
             quarantined=await _unreviewed(connection, name) if queue.quarantined_unacknowledged else None,
             snapshot_holder=holder,
             is_routed=routed[name],
             is_moving=name in moving,
             has_idle_handlers=bool(queue.leased) and await health.has_idle_handlers(connection, name),
+            running=await health.running(connection, name) if queue.leased else None,
+            subscriptions=subscriptions,
         )
     return found
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Generic, TypeVar
 
+from seapost.model.deliveries import DeliveryFilter, DeliveryGroup, DeliverySummary
 from seapost.model.health import ActivityPoint, Diagnosis, WorkerRecord
 from seapost.model.inspection import (
     AuditRecord,
@@ -23,6 +24,7 @@ from seapost.model.inspection import (
     RouteRecord,
     RouteVersion,
 )
+from seapost.model.streams import SubscriptionStatus
 from seapost.store.destination import BlockedKey
 from seapost.store.retention import Decided, SourceStatus
 from seapost.store.status import AttemptRecord, Defect, DeliveryRecord, DestinationRecord, EventRecord
@@ -31,6 +33,9 @@ __all__ = [
     "ActivityPoint",
     "AuditRecord",
     "DeliveryDetails",
+    "DeliveryFilter",
+    "DeliveryGroup",
+    "DeliverySummary",
     "Diagnosis",
     "EventDetails",
     "EventFilter",
@@ -66,6 +71,7 @@ class Status:
         set_aside: the number of quarantined rows of each imported legacy outbox.
         blocked_keys: the first 20 blocked keys of each ordered destination.
         workers, diagnoses: by destination, its live dispatchers and why it is or is not moving.
+        streams: the `state`, `lag`, `missing_events` and `advice` of each stream that this database subscribes to.
     """
 
     database: str
@@ -78,6 +84,7 @@ class Status:
     blocked_keys: Mapping[str, Sequence[BlockedKey]] = field(default_factory=dict[str, Sequence[BlockedKey]])
     workers: Mapping[str, Sequence[WorkerRecord]] = field(default_factory=dict[str, Sequence[WorkerRecord]])
     diagnoses: Mapping[str, Diagnosis] = field(default_factory=dict[str, Diagnosis])
+    streams: Sequence[SubscriptionStatus] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,7 @@
 -- Purpose: records a dispatcher's heartbeat for one destination, adds the attempts that it finished since its last
 -- report to the current minute, and deletes outdated reports. `p_state` is running, call_failed, breaker_open,
--- throttled, stuck or stopped. Latency is estimated from `p_sample`, an even sample of the acknowledged events. Call it
--- every 5 seconds, in its own transaction.
+-- throttled, stuck or stopped. Latency is estimated from `p_sample`, an even sample of the acknowledged events, and
+-- counts from when a delivery, or its redelivery, became due. Call it every 5 seconds, in its own transaction.
 -- Locks: the dispatcher_heartbeat row, then the destination_minute row; outdated rows that are not locked.
 -- Errors: SP013 the sample is too large; 23502 or 23514 another argument is invalid.
 create or replace function seapost.dispatcher_report_v1(
@@ -25,17 +25,21 @@ begin
     if cardinality(p_sample) > 0 then
         select jsonb_object_agg(b.bucket, round(b.number::numeric * p_acknowledged / cardinality(p_sample), 2))
         into v_latency
-        from (select round(4 / ln(2) * ln(greatest(1, 1000 * date_part('epoch', a.acknowledged_at - d.created_at))))
+        from (select round(4 / ln(2) * ln(greatest(1, 1000 * date_part('epoch', a.acknowledged_at - d.due_at))))
                          ::int as bucket,
                      count(*) as number
               from unnest(p_sample) as s (event_id)
               cross join lateral (
-                  select d.created_at from seapost.delivery as d
+                  select greatest(d.created_at, d.not_before, (
+                      select max(g.created_at) from seapost.delivery_generation as g
+                      where g.event_id = s.event_id and g.destination = p_destination)) as due_at
+                  from seapost.delivery as d
                   where d.event_id = s.event_id and d.destination = p_destination limit 1) as d
               cross join lateral (
                   select a.acknowledged_at from seapost.delivery_acknowledgement as a
                   where a.event_id = s.event_id and a.destination = p_destination limit 1) as a
-              where a.acknowledged_at > v_now - interval '5 minutes'  -- a replay keeps its first acknowledgement
+              where a.acknowledged_at > v_now - interval '5 minutes'
+                and a.acknowledged_at >= d.due_at  -- a replay keeps its first acknowledgement
               group by 1) as b;
     end if;
     insert into seapost.dispatcher_heartbeat as h (destination, owner, host, process_id, lanes, state, started_at,

@@ -73,8 +73,8 @@ begin
           on m.definition_id = v_active and m.event_type = a.event_type and m.schema_version = a.schema_version
          and m.mandatory),
     delivered as (
-        insert into seapost.delivery (event_id, created_at, member_id, destination)
-        select o.event_id, v_now, o.member_id, o.destination from routed as o),
+        insert into seapost.delivery (event_id, created_at, member_id, destination, not_before)
+        select o.event_id, v_now, o.member_id, o.destination, nullif(o.due_at, v_now) from routed as o),
     signalled as (
         insert into seapost.ordering_signal (destination, order_key)
         select distinct o.destination, o.order_key from routed as o where o.order_key is not null),

@@ -1,0 +1,76 @@
+"""Names the cause of a failed attempt and says what to do about it, alike for the CLI, the console and metrics."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+# `delivery_list_v1` applies the same rule.
+_LABEL: Final = re.compile(r"([a-z_]+(?:-\w+)?)-[0-9a-f]{16,32}|([a-z]+(?:_[a-z]+)+)")
+
+_CODES: Final = {
+    "ack_invalid": "The consumer's answer had no valid receipt; check its latest deployment.",
+    "bootstrap_unparsable": "A row of the imported outbox is not a valid event.",
+    "capacity_protected": "The consumer is overloaded or asked for a pause.",
+    "deferred": "The handler did not start in time, or the broker or its consumers were unavailable.",
+    "dependency_unavailable": "The consumer could not process the delivery.",
+    "digest_conflict": "The consumer has other bytes for this event ID, or its receipt has expired.",
+    "envelope_invariant_broken": "The producer wrote an inconsistent envelope.",
+    "event_too_large": "The event exceeds the endpoint's body limit.",
+    "fence_unbindable": "The consumer cannot bind the event to its fence yet.",
+    "handler_rejected": "The handler rejected the event. The consumer logs the reason at level debug.",
+    "identity_conflict": "The route does not match the consumer, or another event has this revision.",
+    "lease_expired": "The dispatcher crashed or stalled during the attempt.",
+    "owner_unreadable": "The consumer could not read a record that the event refers to.",
+    "policy_max_attempts": "The delivery reached the destination's `max_attempts`.",
+    "revision_gap": "The projection is waiting for an earlier revision of this key.",
+    "schema_invalid": "The payload does not match the consumer's event class.",
+    "schema_unknown": "The consumer does not know this event type or route version.",
+    "timeout": "The consumer did not finish in time; find what it waits for, or raise `timeout_seconds`.",
+    "version_unsupported": "The consumer does not support the event's version or digest algorithm.",
+    "worker_stopped": "The dispatcher shut down and released the delivery.",
+}
+_LABELS: Final = {
+    "broker_full": "The broker has reached a storage or length limit; delivery resumes when it has space.",
+    "broker_too_large": "The event exceeds the broker's message size limit.",
+    "broker_unavailable": "Check the broker's servers and the dispatcher's login.",
+    "database": "The consumer's database transaction failed with `{}`.",
+    "delivery_set_unregistered": "The consumer's database lacks this route version.",
+    "disconnected": "The connection to the consumer broke during the call; check whether it crashed.",
+    "handler": "The handler raised `{}`; the consumer's log has the traceback.",
+    "http": "The endpoint answered with HTTP status {}.",
+    "http-401": "The endpoint refused the dispatcher's credentials (HTTP 401); compare both sides' keys and clocks.",
+    "http-403": "The endpoint denied access (HTTP 403); check that it allows this producer.",
+    "http-404": "The endpoint does not know the path (HTTP 404); check the destination's `url`.",
+    "http-410": "The endpoint is gone (HTTP 410), which pauses a webhook; change its `url`, or retire it.",
+    "http-429": "The endpoint limits the rate of requests (HTTP 429).",
+    "inbox_unavailable": "The consumer cannot reach its database.",
+    "no_consumer": "Check that `seapost consume` runs and that both sides' keys match.",
+    "no_results": "The consumer started the batch, but returned no results.",
+    "results_lost": "The consumer shut down, or the broker lost a message.",
+    "route_mismatch": "The destination's `url` or `nats_mode` does not match the kind of its route.",
+    "stream_full": "Delivery resumes when the broker's stream has space.",
+    "unknown_consumer": "The consumer's process has no inbox for this route.",
+    "unreachable": "The dispatcher could not connect to the consumer; check that it runs, and the destination's `url`.",
+}
+
+
+def cause_of(error_code: str | None, error_ref: str | None) -> str | None:
+    """The label of an error's reference, such as `handler-KeyError` or `http-401`, or else its code."""
+    match = _LABEL.fullmatch(error_ref or "")
+    return match[1] or match[2] if match else error_code
+
+
+def is_own_label(cause: str | None) -> bool:
+    """Whether Seapost defines this kind of label. A consumer in another language can send any reference."""
+    return (cause or "").partition("-")[0] in _LABELS
+
+
+def advice_for(error_code: str | None, cause: str | None) -> str:
+    """What an error means and what to check, with code in backticks. Empty if neither argument is known."""
+    general = _CODES.get(error_code or "", "")
+    kind, _, name = (cause or "").partition("-")
+    if kind == "handler" and error_code not in {"dependency_unavailable", "policy_max_attempts"}:
+        return general  # the handler chose the code itself
+    specific = _LABELS.get(cause or "", _LABELS.get(kind, "")).format(name)
+    return f"{general} {specific}".strip() if error_code == "policy_max_attempts" else specific or general

@@ -1,0 +1,73 @@
+"""The list of unfinished deliveries."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Final, Literal, get_args
+from uuid import UUID
+
+DeliveryState = Literal["quarantined", "retrying", "blocked", "running", "pending", "scheduled"]
+STATES: Final[tuple[DeliveryState, ...]] = get_args(DeliveryState)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeliveryFilter:
+    """The unfinished deliveries to list. All filters must match.
+
+    Attributes:
+        states: any of `quarantined`, `retrying`, `blocked`, `running`, `pending` and `scheduled`.
+        event_type: `order.placed@1`, or `order.placed` for all versions.
+        error_code, cause: of the last attempt, as in `DeliverySummary`.
+    """
+
+    destination: str | None = None
+    states: Collection[str] = STATES
+    event_type: str | None = None
+    error_code: str | None = None
+    cause: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class DeliverySummary:
+    """An unfinished delivery.
+
+    Attributes:
+        event_type, key: None if the event is only in an archive. The key is the aggregate's kind and ID.
+        since: when it became or becomes due, or when it was quarantined.
+        available_at: the earliest time of its next attempt; None during an attempt and in quarantine.
+        cause: the label of the last error, such as `handler-KeyError` or `http-401`, or else its code.
+        reviewed_at: when an operator acknowledged its quarantine.
+    """
+
+    destination: str
+    event_id: UUID
+    state: DeliveryState
+    event_type: str | None
+    key: str | None
+    attempts: int
+    since: datetime
+    available_at: datetime | None
+    error_code: str | None
+    error_ref: str | None
+    cause: str | None
+    reviewed_at: datetime | None
+
+
+@dataclass(frozen=True, slots=True)
+class DeliveryGroup:
+    """The deliveries of one destination, state and cause.
+
+    Attributes:
+        is_capped: only the oldest deliveries were examined, so `count` is a lower bound, possibly 0.
+        since: the earliest `since` among them.
+    """
+
+    destination: str
+    state: DeliveryState
+    error_code: str | None
+    cause: str | None
+    count: int
+    is_capped: bool
+    since: datetime | None

@@ -1,0 +1,81 @@
+"""Lists unfinished deliveries in short statements, until the page is full or time is up."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import replace
+from typing import Final
+from uuid import UUID
+
+from seapost.model.deliveries import STATES, DeliveryFilter, DeliveryGroup, DeliverySummary
+from seapost.model.errors import InvalidSetting
+from seapost.runtime.databases import Session
+from seapost.runtime.operator.arguments import BAD_CURSOR, check_limit, check_texts
+from seapost.runtime.operator.results import Page, page_of
+from seapost.store import delivery_list, health
+
+SELECTION_MAX: Final = 10_000
+SCAN_MIN: Final = 1_000
+SCAN_MAX: Final = 10_000
+
+_FIRST: Final = UUID(int=0)
+
+
+async def list_deliveries(
+    connection: Session, where: DeliveryFilter, *, limit: int, cursor: str | None, seconds: float
+) -> Page[DeliverySummary]:
+    """One page, by destination and event ID. Every call advances, however small `seconds` is."""
+    check_limit(limit, maximum=SELECTION_MAX)
+    if not seconds >= 0:
+        raise InvalidSetting("search_seconds: must be at least 0.")
+    where, (start, first) = _checked(where), _parse_cursor(cursor)
+    names = [name for name in await _destinations(connection, where) if name >= first]
+    deadline = time.monotonic() + seconds
+    found: list[DeliverySummary] = []
+    for name in names:
+        after = start if name == first else _FIRST
+        while after is not None:
+            matches, after = await delivery_list.page(
+                connection, name, where, after=after, scan=SCAN_MAX, limit=limit + 1 - len(found)
+            )
+            found += matches
+            if len(found) > limit:
+                return page_of(found, limit, lambda last: f"{last.event_id}/{last.destination}")
+            if after is not None and time.monotonic() >= deadline:
+                return Page(found, f"{after}/{name}")
+    return Page(found, None)
+
+
+async def group_deliveries(connection: Session, where: DeliveryFilter) -> list[DeliveryGroup]:
+    """The groups, trouble first. The more destinations there are, the fewer deliveries of each are examined."""
+    where = _checked(where)
+    names = await _destinations(connection, where)
+    return await delivery_list.groups(connection, names, where, scan=max(SCAN_MIN, SCAN_MAX // (len(names) or 1)))
+
+
+def _checked(where: DeliveryFilter) -> DeliveryFilter:
+    check_texts(
+        destination=where.destination, event_type=where.event_type, error_code=where.error_code, cause=where.cause
+    )
+    if isinstance(where.states, str) or not all(state in STATES for state in where.states):
+        raise InvalidSetting(f"states: must be a list of {', '.join(STATES)}.")
+    never_failed = () if where.error_code is None and where.cause is None else ("pending", "scheduled")
+    return replace(where, states=[state for state in STATES if state in where.states and state not in never_failed])
+
+
+async def _destinations(connection: Session, where: DeliveryFilter) -> list[str]:
+    names = sorted(await health.routed(connection))
+    if where.destination is not None and where.destination not in names:
+        raise InvalidSetting(f"destination: no registered route has the destination {where.destination}.")
+    return names if where.destination is None else [where.destination]
+
+
+def _parse_cursor(cursor: str | None) -> tuple[UUID, str]:
+    if cursor is None:
+        return _FIRST, ""
+    check_texts(cursor=cursor)
+    try:
+        event_id, destination = cursor.split("/", 1)
+        return UUID(event_id), destination
+    except ValueError:
+        raise InvalidSetting(BAD_CURSOR) from None
