@@ -20,6 +20,7 @@ from benchmarks import fill
 from benchmarks.events import Measured, kernel_database, prepare
 from benchmarks.server import measured_server
 from seapost.console import Access, create_console
+from seapost.model.deliveries import STATES
 from seapost.runtime import EventFilter, Operator, load_settings
 
 SECONDS_MAX: Final = 0.3
@@ -30,6 +31,11 @@ DESTINATION: Final = "one"
 _QUARANTINE: Final = """
     select seapost.delivery_quarantine_v1(%(name)s, array_agg(event_id), array_agg(attempt_id), array_agg(token),
         array_agg('schema_invalid'::text), array_agg(null::text))
+    from seapost.delivery_claim_v1(%(name)s, 1000, 'bench', '1 minute')"""
+_RETRY: Final = """
+    select seapost.delivery_retry_v1(%(name)s, array_agg(event_id), array_agg(attempt_id), array_agg(token),
+        array_agg(interval '1 hour'), array_agg('dependency_unavailable'::text),
+        array_agg('handler-KeyError-' || left(md5(event_id::text), 16)), array_agg(true), array_agg(false))
     from seapost.delivery_claim_v1(%(name)s, 1000, 'bench', '1 minute')"""
 _HISTORY: Final = """
     insert into seapost.audit_record (occurred_at, actor, action, subject_ref)
@@ -44,14 +50,17 @@ _HISTORY: Final = """
     from generate_series(0, 1439) as n, (select distinct destination from seapost.delivery_set_member) as d"""
 
 
-def populate(dsn: str, events: int) -> None:
-    """Write a day of 1 KB events: 85% acknowledged, 10% pending and 5% quarantined."""
+def populate(dsn: str, events: int, *, is_backlog: bool) -> None:
+    """Write a day of events: 5% quarantined, 2% retrying, and the rest pending or else mostly acknowledged."""
     with psycopg.connect(dsn, autocommit=True) as connection:
-        unfinished = events * 15 // 100
-        fill.finished(connection, DESTINATION, events - unfinished)
-        fill.waiting(connection, DESTINATION, unfinished)
-        for _ in range(0, unfinished // 3, 1_000):
-            connection.execute(_QUARANTINE, {"name": DESTINATION})
+        if is_backlog:
+            fill.waiting(connection, DESTINATION, events * 107 // 100, envelope_bytes=64)
+        else:
+            fill.finished(connection, DESTINATION, events * 85 // 100)
+            fill.waiting(connection, DESTINATION, events * 15 // 100)
+        for statement, percent in ((_QUARANTINE, 5), (_RETRY, 2)):
+            for _ in range(0, events * percent // 100, 1_000):
+                connection.execute(statement, {"name": DESTINATION})
         envelopes = [one.envelope for one in prepare(Measured, 0, 100)]  # filled envelopes are not JSON
         connection.execute("select seapost.outbox_append_v1(%s::bytea[])", (envelopes,))
         connection.execute(_HISTORY)
@@ -62,10 +71,6 @@ async def _pages(operator: Operator) -> dict[str, tuple[str, dict[str, object]]]
     earlier = datetime.now(UTC) - timedelta(hours=20)
     [newest] = (await operator.events(limit=1)).items
     deep = (await operator.events(EventFilter(until=earlier))).next
-    group: dict[str, object] = {"destination": DESTINATION, "reason": "schema_invalid"}
-    cursor = None
-    while following := (await operator.quarantine(limit=1_000, cursor=cursor)).next:
-        cursor = following
     return {
         "overview": ("/", {}),
         "overview of a day": ("/", {"minutes": 1_440}),
@@ -80,12 +85,12 @@ async def _pages(operator: Operator) -> dict[str, tuple[str, dict[str, object]]]
         **{f"by {name}, no match": ("/events", {name: "absent"}) for name in ("key", "type", "correlation")},
         "by key, deep, no match": ("/events", {"key": "absent", "cursor": deep}),
         "event": (f"/events/{newest.event_id}", {}),
-        "quarantine group": ("/quarantine/group", group),
-        "quarantine group, deep": ("/quarantine/group", group | {"cursor": cursor or ""}),
+        "deliveries": ("/deliveries", {}),
+        "deliveries, deep page": ("/deliveries", {"cursor": f"{newest.event_id}/{DESTINATION}"}),
+        **{f"deliveries, {state}": ("/deliveries", {"state": state}) for state in STATES},
+        **{f"deliveries by {name}, no match": ("/deliveries", {name: "absent"}) for name in ("type", "cause")},
         "projection gaps": ("/projections/version", {"name": "totals", "version": "1", "database": "database"}),
-        **{
-            name: (f"/{name}", {}) for name in ("quarantine", "routes", "projections", "archives", "retention", "audit")
-        },
+        **{name: (f"/{name}", {}) for name in ("routes", "projections", "archives", "retention", "audit")},
         "audit, deep page": ("/audit", {"cursor": 1_000}),
     }
 
@@ -104,7 +109,7 @@ async def measure(dsn: str) -> bool:
         (await client.get("/routes")).raise_for_status()
         slowest = time.perf_counter() - started
         print(f"first request, which compiles the shared templates: {slowest * 1_000:.0f} ms")
-        print(f"{'page':<28}{'median ms':>10}{'max ms':>8}")
+        print(f"{'page':<32}{'median ms':>10}{'max ms':>8}")
         for name, (path, query) in (await _pages(operator)).items():
             times: list[float] = []
             for _ in range(REQUESTS):
@@ -112,7 +117,7 @@ async def measure(dsn: str) -> bool:
                 (await client.get(f"{path}?{urlencode(query)}", follow_redirects=True)).raise_for_status()
                 times.append(time.perf_counter() - started)
             slowest = max(slowest, *times)
-            print(f"{name:<28}{statistics.median(times) * 1_000:>10.0f}{max(times) * 1_000:>8.0f}")
+            print(f"{name:<32}{statistics.median(times) * 1_000:>10.0f}{max(times) * 1_000:>8.0f}")
         pages, cursor = 1, None
         while cursor := (await operator.events(EventFilter(key="absent"), cursor=cursor)).next:
             pages += 1
@@ -125,11 +130,13 @@ def main() -> int:
     """Return 1 if any request takes 300 ms or more."""
     parser = argparse.ArgumentParser(prog="benchmarks.console")
     _ = parser.add_argument("--events", type=int, default=1_000_000)
-    events = parser.parse_args().events
+    _ = parser.add_argument("--backlog", action="store_true", help="leave that many events pending")
+    arguments = parser.parse_args()
+    events = arguments.events
     if events < EVENTS_MIN:
         parser.error(f"--events must be at least {EVENTS_MIN}")
     with measured_server(os.environ.get("BENCH_DSN") or None) as server, kernel_database(server) as dsn:
-        populate(dsn, events)
+        populate(dsn, events, is_backlog=arguments.backlog)
         return int(not asyncio.run(measure(dsn)))
 
 

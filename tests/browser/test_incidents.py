@@ -125,12 +125,14 @@ async def test_quarantine_and_redelivery(database, link, page):
     async with Worker(billing(seapost.Reject("unknown customer")), dsn=database.dsn):
         await attempted(database, event_id, "non_retryable")
     await page.goto(link)
-    await follow(page, "Quarantined", "handler_rejected")
+    await follow(page, "Quarantined")
     await shows(page, "The handler rejected the event")
-    await shows(page, "1 × order.placed@1")
+    await page.get_by_label(f"Select {event_id}").check()
+    await page.get_by_role("button", name="Redeliver…").click()
+    await shows(page, re.compile(r"1\s+order.placed@1\s+quarantined"))
     await page.get_by_label("Case").fill("INC-7")
-    await page.get_by_role("button", name="Redeliver 1 event").click()
-    await shows(page, re.compile(r"Deliveries queued: 1\..*Nothing is quarantined.*INC-7\s+operator", re.DOTALL))
+    await page.get_by_role("button", name="Redeliver 1 delivery").click()
+    await shows(page, re.compile(r"Deliveries queued: 1 of 1\..*pending.*INC-7\s+operator", re.DOTALL))
     async with Worker(billing(), dsn=database.dsn):
         await attempted(database, event_id, "acknowledged")
     await page.get_by_role("link", name="Audit log").click()
@@ -165,7 +167,7 @@ async def test_phone_keyboard_theme_and_lost_connection(database, link, page):
     route(database, "billing")
     event_id = place(database, "k" * 120)
     await page.set_viewport_size({"width": 360, "height": 740})
-    for path in ("/", f"/events/{event_id}", "/events"):
+    for path in ("/", "/deliveries", f"/events/{event_id}", "/events"):
         await page.goto(f"{link}&next={path}")
         assert await page.evaluate("document.documentElement.scrollWidth") <= 360
     await page.get_by_label("Switch between light and dark").press("Enter")

@@ -10,6 +10,7 @@ import secrets
 import time
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import KW_ONLY, dataclass
+from hashlib import sha256
 from typing import Final
 
 import jwt
@@ -109,8 +110,8 @@ class Access:
         """A session cookie's value. It is valid in every process that has the same token."""
         return jwt.encode({"exp": int(time.time()) + SESSION_SECONDS}, self._key, "HS256")
 
-    async def identify(self, request: Request) -> User | Response | None:
-        """The request's user, the hook's own response, or None."""
+    async def identify(self, request: Request, prefix: str = "") -> User | Response | None:
+        """The request's user, the hook's own response, or None. `prefix` is the console's path."""
         if self.authenticate is not None:
             try:
                 found = await run_in_threadpool(self.authenticate, request)
@@ -124,16 +125,23 @@ class Access:
         if scheme.lower() == "bearer" and self.accepts(token):
             return self._user
         try:
-            jwt.decode(request.cookies.get(session_cookie(request), ""), self._key, ["HS256"])
+            jwt.decode(request.cookies.get(cookie_name(request, "session", prefix), ""), self._key, ["HS256"])
         except jwt.InvalidTokenError:
             return None
         return self._user
 
 
-def session_cookie(request: Request) -> str:
-    """The session cookie's name. Browsers share cookies between ports, so it includes the port."""
+def cookie_name(request: Request, purpose: str, prefix: str) -> str:
+    """The name of one console's cookie. Browsers share cookies between ports, and send those of `/` to every path."""
     port = request.headers.get("host", "").rpartition(":")[2]
-    return f"seapost_session_{port}" if port.isdecimal() else "seapost_session"
+    path = sha256(prefix.encode()).hexdigest()[:8] if prefix else ""
+    return "_".join(filter(None, ("seapost", purpose, port if port.isdecimal() else "", path)))
+
+
+def csrf_cookie(request: Request) -> str:
+    """The CSRF cookie of the longest path, which browsers send first. Consoles can share it."""
+    found = re.search(rf"(?:^|;)\s*{CSRF_COOKIE}=([0-9a-f]{{32}})(?:;|$)", ";".join(request.headers.getlist("cookie")))
+    return found[1] if found else ""
 
 
 def check_csrf(request: Request, submitted: str) -> None:
@@ -143,6 +151,6 @@ def check_csrf(request: Request, submitted: str) -> None:
         same_origin = site == "same-origin"
     else:
         same_origin = origin is None or origin.partition("://")[2] == request.headers["host"]
-    expected = request.cookies.get(CSRF_COOKIE, "")
+    expected = csrf_cookie(request)
     if not (same_origin and expected and hmac.compare_digest(submitted.encode(), expected.encode())):
         raise Problem(403, "Form not accepted", "It expired or came from another site. Reload the page and try again.")

@@ -19,7 +19,7 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Router, compile_path
 from starlette.types import Receive, Scope, Send
 
-from seapost.console.access import SESSION_SECONDS, Access, session_cookie
+from seapost.console.access import SESSION_SECONDS, Access, cookie_name
 from seapost.console.formats import FILTERS
 from seapost.console.problems import Problem, problem_of
 from seapost.console.visit import Visit
@@ -32,6 +32,8 @@ View = Callable[[Visit], Awaitable[Response]]
 VIEWS_MAX: Final = 4
 """Views that run at once. This bounds the console's database connections."""
 QUEUE_SECONDS: Final = 15
+ACTION_BYTES_MAX: Final = 400_000
+"""The form of an action can name 10,000 events."""
 _HEADERS: Final = {
     "content-security-policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
     "connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
@@ -167,7 +169,7 @@ class Console:
             return Response(_asset(visit.path), 200, {"cache-control": "max-age=86400"}, _ASSETS[visit.path])
         if self.access.authenticate is None and visit.path in ("/login", "/logout"):
             return await self._session(visit)
-        user = await self.access.identify(visit.request)
+        user = await self.access.identify(visit.request, visit.prefix)
         if isinstance(user, Response):
             return user
         if user is None:
@@ -195,7 +197,7 @@ class Console:
     async def _run(self, view: View, visit: Visit) -> Response:
         if visit.request.method == "POST":
             visit.require("actions")
-            await visit.read_form()
+            await visit.read_form(bytes_max=ACTION_BYTES_MAX)
         try:
             async with asyncio.timeout(QUEUE_SECONDS):
                 await self._slots.acquire()
@@ -207,7 +209,7 @@ class Console:
             self._slots.release()
 
     async def _session(self, visit: Visit) -> Response:
-        home, cookie = visit.url("/"), session_cookie(visit.request)
+        home, cookie = visit.url("/"), cookie_name(visit.request, "session", visit.prefix)
         if visit.request.method == "POST":
             await visit.read_form()
             if visit.path == "/logout":

@@ -8,6 +8,8 @@ from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Final
 
+from seapost.model.causes import advice_for, cause_of
+
 MISSING: Final = "–"
 
 
@@ -50,6 +52,6 @@ def pretty(value: object) -> str:
     return json.dumps(value, indent=2, ensure_ascii=False, default=str)
 
 
-FILTERS: Final[Mapping[str, Callable[..., str]]] = {
-    one.__name__: one for one in (number, duration, timestamp, ago, pretty)
+FILTERS: Final[Mapping[str, Callable[..., str | None]]] = {
+    one.__name__: one for one in (number, duration, timestamp, ago, pretty, cause_of, advice_for)
 }

@@ -8,7 +8,7 @@ from starlette.responses import Response
 
 from seapost.console.access import VARIABLE, Access, User
 from seapost.console.app import Console, Section, View
-from seapost.console.pages import destinations, events, quarantine, records
+from seapost.console.pages import deliveries, destinations, events, records
 from seapost.console.visit import Visit
 from seapost.model.errors import InvalidSetting
 from seapost.runtime import Operator, Settings
@@ -62,13 +62,18 @@ def outbox_sections(operator: Operator, *, base: str = "", group: str = "", read
             {"/": destinations.overview, "/destinations/{destination:path}": destinations.show},
             {"/pause": destinations.pause, "/resume": destinations.resume, "/retry": destinations.retry},
         ),
-        section("Events", "search", {"/events": events.search, "/events/{id}": events.show}),
         section(
-            "Quarantine",
-            "alert",
-            {"/quarantine": quarantine.groups, "/quarantine/group": quarantine.preview},
-            {"/quarantine/redeliver": quarantine.redeliver},
+            "Deliveries",
+            "inbox",
+            {
+                "/deliveries": deliveries.search,
+                "/deliveries/preview": deliveries.preview,
+                "/quarantine": deliveries.quarantine,
+                "/quarantine/group": deliveries.quarantine,
+            },
+            {"/deliveries/action": deliveries.act, "/quarantine/redeliver": deliveries.redeliver_group},
         ),
+        section("Events", "search", {"/events": events.search, "/events/{id}": events.show}),
         section("Routes", "route", {"/routes": records.routes}),
         section(
             "Projections", "layers", {"/projections": records.projections, "/projections/version": records.projection}

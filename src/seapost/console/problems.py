@@ -44,8 +44,9 @@ def problem_of(error: BaseException) -> Problem | None:
 def _database_problem(error: psycopg.Error) -> Problem | None:
     match error:
         case psycopg.errors.InsufficientPrivilege():
-            detail = f"PostgreSQL reports: {error.diag.message_primary}. Seapost's pages need `seapost_operator`."
-            return Problem(503, "The database login lacks a role", detail)
+            needs = "Seapost's actions need `seapost_operator`; its pages need that role or `seapost_auditor`."
+            detail = f"PostgreSQL reports: {error.diag.message_primary}. {needs}"
+            return Problem(403, "The database login lacks a role", detail)
         case psycopg.errors.InvalidParameterValue() if error.diag.source_file == "guc.c":  # such as an unknown role
             return Problem(503, "The database refused a setting", f"PostgreSQL reports: {error.diag.message_primary}.")
         case psycopg.errors.UndefinedTable() | psycopg.errors.UndefinedFunction() | psycopg.errors.InvalidSchemaName():
@@ -53,7 +54,7 @@ def _database_problem(error: psycopg.Error) -> Problem | None:
         case psycopg.errors.QueryCanceled() | psycopg.errors.LockNotAvailable():
             return Problem(503, "The database timed out", "Narrow the search, or look for a session that holds a lock.")
         case psycopg.errors.ReadOnlySqlTransaction():
-            return Problem(503, "The database is read-only", "Actions need a connection to a writable primary.")
+            return Problem(403, "The database is read-only", "Actions need a connection to a writable primary.")
         case _ if is_unavailable(error):
             detail = "Check that PostgreSQL is running and accepts this login. The `doctor` command shows the error."
             return Problem(503, "The database is unavailable", detail)

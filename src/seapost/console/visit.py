@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import secrets
 from datetime import UTC, datetime
 from typing import Final, Literal
@@ -13,14 +12,13 @@ from jinja2 import Environment
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 
-from seapost.console.access import CSRF_COOKIE, User, check_csrf
+from seapost.console.access import CSRF_COOKIE, User, check_csrf, cookie_name, csrf_cookie
 from seapost.console.problems import Problem
 from seapost.model.errors import InvalidSetting
 
 FORM_BYTES_MAX: Final = 16_384
 VALUE_LENGTH_MAX: Final = 2_048
 ANONYMOUS: Final = User("anonymous")
-_NOTICE_COOKIE: Final = "seapost_notice"
 
 
 class Visit:
@@ -28,23 +26,25 @@ class Visit:
 
     Attributes:
         path: the request's path within the console.
+        prefix: the console's own path.
         section: the path of the current section.
     """
 
     def __init__(self, request: Request, templates: Environment, *, prefix: str, path: str) -> None:
         self.request = request
         self.user = ANONYMOUS
+        self.prefix = quote(prefix)
         self.path = path
         self.section: str | None = None
         self.base = ""
         self.path_params: dict[str, str] = {}
         self._templates = templates
-        self._prefix = quote(prefix)
-        self._values = dict(request.query_params)
+        self._notice_cookie = cookie_name(request, "notice", self.prefix)
+        self._items = request.query_params.multi_items()
 
     def get(self, name: str) -> str | None:
         """A path parameter, or else a query parameter (GET) or form field (POST). None if absent or empty."""
-        value = self.path_params.get(name) or self._values.get(name, "")
+        value = self.path_params.get(name) or dict(self._items).get(name, "")
         if len(value) > VALUE_LENGTH_MAX or "\0" in value:
             raise InvalidSetting(f"{name}: must have at most {VALUE_LENGTH_MAX} characters and no NUL.")
         return value or None
@@ -61,6 +61,13 @@ class Visit:
             return UUID(self.text(name).strip())
         except ValueError:
             raise InvalidSetting(f"{name}: must be a UUID.") from None
+
+    def uuids(self, name: str) -> list[UUID]:
+        """The UUIDs of a repeated parameter, or of one that separates them by spaces."""
+        try:
+            return [UUID(text) for key, value in self._items if key == name for text in value.split()]
+        except ValueError:
+            raise InvalidSetting(f"{name}: must be UUIDs.") from None
 
     def time(self, name: str) -> datetime | None:
         """An optional ISO 8601 timestamp; UTC unless it has an offset."""
@@ -86,7 +93,7 @@ class Visit:
     def root_url(self, path: str, /, **query: object) -> str:
         """Like `url`, but ignores the section's `base`."""
         encoded = urlencode({name: value for name, value in query.items() if value is not None})
-        return f"{self._prefix}/{quote(path.lstrip('/'))}{'?' if encoded else ''}{encoded}"
+        return f"{self.prefix}/{quote(path.lstrip('/'))}{'?' if encoded else ''}{encoded}"
 
     def here(self, **changes: object) -> str:
         """A link to this page with some query parameters changed; None removes one."""
@@ -95,9 +102,9 @@ class Visit:
     def render(self, template: str, /, **context: object) -> Response:
         """Render a template, which also receives `visit`, `user`, `url` and `now`."""
         cookies = self.request.cookies
-        known = cookies.get(CSRF_COOKIE, "")
-        csrf = known if re.fullmatch(r"[0-9a-f]{32}", known) else secrets.token_hex(16)
-        notice = "" if "hx-request" in self.request.headers else unquote(cookies.get(_NOTICE_COOKIE, ""))
+        known = csrf_cookie(self.request)
+        csrf = known or secrets.token_hex(16)
+        notice = "" if "hx-request" in self.request.headers else unquote(cookies.get(self._notice_cookie, ""))
         shell = {"visit": self, "user": self.user, "url": self.url, "now": datetime.now(UTC), "csrf": csrf}
         page = self._templates.get_template(template).render(
             shell | context, notice=notice, logged_in=self.user is not ANONYMOUS
@@ -106,27 +113,27 @@ class Visit:
         if csrf != known:
             self.set_cookie(response, CSRF_COOKIE, csrf)
         if notice:
-            self.set_cookie(response, _NOTICE_COOKIE, "", seconds=0)
+            self.set_cookie(response, self._notice_cookie, "", seconds=0)
         return response
 
     def redirect(self, url: str, notice: str = "") -> Response:
         """Redirect to a link made by `url`, and show `notice` there once."""
         response = RedirectResponse(url, 303)
         if notice:
-            self.set_cookie(response, _NOTICE_COOKIE, quote(notice[:300], safe=""), seconds=60)
+            self.set_cookie(response, self._notice_cookie, quote(notice[:300], safe=""), seconds=60)
         return response
 
     def set_cookie(self, response: Response, name: str, value: str, *, seconds: int | None = None) -> None:
         """Set an HttpOnly cookie for the console's path."""
         secure = "https" in (self.request.scope.get("scheme"), self.request.headers.get("x-forwarded-proto"))
-        response.set_cookie(name, value, seconds, path=self._prefix or "/", secure=secure, httponly=True)
+        response.set_cookie(name, value, seconds, path=self.prefix or "/", secure=secure, httponly=True)
 
-    async def read_form(self) -> None:
+    async def read_form(self, *, bytes_max: int = FORM_BYTES_MAX) -> None:
         """Read a POST body and check its CSRF token. The shell calls this before an action."""
         body = b""
         async for chunk in self.request.stream():
             body += chunk
-            if len(body) > FORM_BYTES_MAX:
-                raise Problem(413, "Form too large", f"A form must have at most {FORM_BYTES_MAX} bytes.")
-        self._values = dict(parse_qsl(body.decode(errors="replace")))
-        check_csrf(self.request, self._values.get("csrf", ""))
+            if len(body) > bytes_max:
+                raise Problem(413, "Form too large", f"A form must have at most {bytes_max} bytes.")
+        self._items = parse_qsl(body.decode(errors="replace"))
+        check_csrf(self.request, dict(self._items).get("csrf", ""))

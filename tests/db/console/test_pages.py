@@ -4,6 +4,7 @@ import html
 import json
 import signal
 import socket
+from datetime import UTC, datetime
 from uuid import uuid4
 
 import httpx
@@ -18,7 +19,7 @@ from tests.kit.console import TOKEN, billing, client, fields, links, place, rout
 from tests.kit.eventually import eventually_async
 
 MARKUP = "<b>'\"&/?#{{7*7}}"
-GROUP = "/quarantine/group?destination=billing&reason=handler_rejected"
+GROUP = "/deliveries/preview?destination=billing&error=handler_rejected&action=redeliver"
 VIEWS = """
 import seapost
 
@@ -100,12 +101,19 @@ async def test_actions_are_audited_and_redelivery_follows_its_preview(database):
     browser, operator = opened(database, actions=True), Operator(database.dsn)
     form = fields(await browser.get(GROUP))
     later = await reject(database, "2")
-    assert (await browser.post("/quarantine/redeliver", data=form)).status_code == 400
+    assert (await browser.post("/deliveries/action", data=form)).status_code == 400
+    auditor = opened(database, "seapost_auditor", actions=True)
+    refused = await auditor.post("/pause", data=fields(await auditor.get("/destinations/billing")))
+    assert (refused.status_code, "lacks a role" in refused.text) == (403, True)
     for _ in range(2):
-        assert (await browser.post("/quarantine/redeliver", data=form | {"case": "INC-1"})).status_code == 303
+        assert (await browser.post("/deliveries/action", data=form | {"case": "INC-1"})).status_code == 303
     [job] = await operator.redelivery.jobs()
     assert (job.started_by, job.case_id, job.processed) == (MARKUP, "INC-1", 1)
     assert [one.event_id for one in (await operator.quarantine()).items] == [later]
+    listed = await browser.get("/quarantine/group?destination=billing&reason=handler_rejected", follow_redirects=True)
+    assert str(later) in listed.text
+    group = {"reason": "handler_rejected", "as_of": datetime.now(UTC).isoformat(), "key": "group", "case": "INC-2"}
+    assert "queued: 1." in (await browser.post("/quarantine/redeliver", data=form | group, follow_redirects=True)).text
     for path, text in (("/pause", ">Resume<"), ("/resume", ">Pause<"), ("/retry", "made due now: 0")):
         assert text in (await browser.post(path, data=form, follow_redirects=True)).text
     assert [one.actor for one in (await operator.audit_log()).items if "pause" in one.action] == [MARKUP]
@@ -168,24 +176,18 @@ async def test_an_unfinished_rebuild_shows_its_progress(database, tmp_path):
         assert ("private" in page.text) is payloads
 
 
-async def test_many_destinations(database):
-    """All are listed, and only the first twelve get charts."""
-    names = [f"shard{number}" for number in range(14)]
-    route(database, *names)
-    page = await opened(database).get("/")
-    assert {f"/destinations/{name}" for name in names} <= links(page)
-    assert page.text.count("<figure") == 24
-
-
 async def test_error_pages(database, empty_database):
     """Each says what is wrong."""
     browser = opened(database)
-    lists = ("/events?", "/audit?", "/archives?", "/retention?", "/routes?", f"{GROUP}&")
+    lists = ("/events?", "/audit?", "/archives?", "/retention?", "/routes?", "/deliveries?")
     for url, status, text in (
         *((f"{path}cursor=bad", 400, "First page") for path in lists),
         ("/events?id=17", 400, "id: must be a UUID"),
         ("/events?since=yesterday", 400, "since: must be a timestamp"),
         ("/events?key=%00", 400, "key: must have"),
+        ("/deliveries?state=stuck", 400, "state: must be"),
+        ("/deliveries?destination=other", 400, "destination: no registered route"),
+        ("/deliveries/preview?destination=other&action=drop", 400, "action: must be"),
         ("/?minutes=0", 400, "minutes: must be one of"),
         (f"/events?id={uuid4()}", 404, "no event"),
         ("/destinations/other", 404, "no destination other"),

@@ -59,6 +59,22 @@ async def test_login_and_logout():
     assert (await browser.get("/")).status_code == 401
 
 
+async def test_consoles_on_one_host_keep_separate_logins():
+    """A browser sends the cookies of `/` to every path, and those of one port to all."""
+    other = TOKEN + "2"
+    browser = client(Starlette(routes=[Mount("/q", console(token=other)), Mount("", console())]), None)
+    inner, outer = fields(await browser.get("/q/")), fields(await browser.get("/"))
+    assert (await browser.post("/login", data=outer | {"token": TOKEN})).status_code == 303
+    assert (await browser.post("/q/login", data=inner | {"token": other})).status_code == 303
+
+    async def statuses():
+        return [(await browser.get(url)).status_code for url in ("/", "/q/", "http://127.0.0.1:81/")]
+
+    assert await statuses() == [200, 200, 401]
+    await browser.post("/q/logout", data=inner)
+    assert await statuses() == [200, 401, 401]
+
+
 async def test_a_session_expires(monkeypatch):
     """The server checks the expiry, even if the browser keeps the cookie."""
     monkeypatch.setattr("seapost.console.access.SESSION_SECONDS", -1)
@@ -102,7 +118,7 @@ async def test_csrf():
         (form, {"origin": "http://127.0.0.1:81"}, 403),
         (form, {"origin": "null"}, 403),
         (form, {"sec-fetch-site": "same-site"}, 403),
-        (form | {"case": "x" * 20_000}, {}, 413),
+        (form | {"case": "x" * 400_000}, {}, 413),
     ):
         assert (await browser.post("/act", data=data, headers=headers)).status_code == status
     assert (await browser.get("/act", params=form)).status_code == 405

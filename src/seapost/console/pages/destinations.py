@@ -16,8 +16,8 @@ from seapost.model.errors import InvalidSetting
 from seapost.runtime import ActivityPoint, Operator
 from seapost.store.status import COUNT_CEILING
 
-CARDS_MAX: Final = 12
-"""Further destinations get a table row instead of charts."""
+CARDS_MAX: Final = 3
+"""With more destinations, each gets a table row instead of charts."""
 PERIODS: Final = {"15": "15 min", "60": "1 h", "360": "6 h", "1440": "24 h"}
 _SEVERITIES: Final = ("error", "warning", "ok")
 
@@ -25,14 +25,18 @@ _SEVERITIES: Final = ("error", "warning", "ok")
 async def overview(visit: Visit, operator: Operator) -> Response:
     """Every destination, the most severe diagnosis first."""
     status = await operator.status()
-    ranked = sorted(status.destinations, key=lambda one: _SEVERITIES.index(status.diagnoses[one.destination].severity))
+    ranked = sorted(
+        status.destinations,
+        key=lambda one: (_SEVERITIES.index(status.diagnoses[one.destination].severity), -one.pending),
+    )
+    names = [one.destination for one in ranked]
     return visit.render(
         "outbox/overview.html",
         status=status,
-        cards=ranked[:CARDS_MAX],
-        others=ranked[CARDS_MAX:],
+        ranked=ranked,
+        ceiling=COUNT_CEILING,
         dispatchers=len({worker.owner for workers in status.workers.values() for worker in workers}),
-        **await _activity(visit, operator, [one.destination for one in ranked[:CARDS_MAX]]),
+        **(await _activity(visit, operator, names) if len(names) <= CARDS_MAX else {}),
     )
 
 
@@ -42,7 +46,13 @@ async def show(visit: Visit, operator: Operator) -> Response:
     status = await operator.status(name)
     if not status.destinations:
         raise Problem(404, "Not found", f"There is no destination {name}.")
-    return visit.render("outbox/destination.html", name=name, status=status, **await _activity(visit, operator, [name]))
+    return visit.render(
+        "outbox/destination.html",
+        name=name,
+        status=status,
+        ceiling=COUNT_CEILING,
+        **await _activity(visit, operator, [name]),
+    )
 
 
 async def pause(visit: Visit, operator: Operator) -> Response:
@@ -73,7 +83,7 @@ async def _activity(visit: Visit, operator: Operator, names: Sequence[str]) -> d
         raise InvalidSetting(f"minutes: must be one of {', '.join(PERIODS)}.")
     found = await operator.activity(*names, minutes=int(minutes))
     charts = {name: _charts(found.get(name, ())) for name in names}
-    return {"charts": charts, "periods": PERIODS, "ceiling": COUNT_CEILING}
+    return {"charts": charts, "periods": PERIODS}
 
 
 def _charts(points: Sequence[ActivityPoint]) -> tuple[Chart, Chart]:

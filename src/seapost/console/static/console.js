@@ -4,8 +4,8 @@
 const root = document.documentElement;
 const all = (selector) => [...document.querySelectorAll(selector)];
 const typing = () => document.activeElement.matches("input, select, textarea");
-const controls = () => all("#page :is(a, button, summary)");
-const identity = (control) => control.id || control.href || control.textContent;
+const controls = () => all("#page :is(a, button, summary, [tabindex])");
+const identity = (control) => control.id || control.href || control.ariaLabel || control.textContent;
 let frozen = false;
 let restore = () => {};
 

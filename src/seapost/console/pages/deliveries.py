@@ -1,0 +1,150 @@
+"""The list of unfinished deliveries, and the actions on a selection of them (RTY-07)."""
+
+from __future__ import annotations
+
+import secrets
+from collections import Counter
+from dataclasses import replace
+from datetime import datetime
+from typing import Final
+from uuid import UUID
+
+from starlette.responses import Response
+
+from seapost.console.visit import Visit
+from seapost.model.deliveries import STATES, DeliveryFilter
+from seapost.model.errors import InvalidSetting
+from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, Selection
+from seapost.runtime import Operator
+from seapost.runtime.operator.deliveries import SELECTION_MAX
+
+SELECT_SECONDS: Final = 10.0
+GROUPS_MAX: Final = 30
+_ACTIONS: Final = {"retry": ("retrying",), "redeliver": ("quarantined",), "retire": STATES}
+_OPTIONS: Final = RedeliveryOptions(wait_seconds=5)
+
+
+async def search(visit: Visit, operator: Operator) -> Response:
+    """One page of the matches. The first page also has their groups and the latest jobs."""
+    where, cursor = _filter(visit), visit.get("cursor")
+    page = await operator.deliveries(where, cursor=cursor)
+    groups = [] if cursor else await operator.delivery_groups(where)
+    destinations = {one.destination for one in (*groups, *page.items)} if groups else ()
+    return visit.render(
+        "outbox/deliveries.html",
+        page=page,
+        groups=groups[:GROUPS_MAX],
+        groups_left_out=len(groups[GROUPS_MAX:]),
+        jobs=[] if cursor else await operator.redelivery.jobs(limit=5),
+        states=STATES,
+        wanted=where.states,
+        target=where.destination or (next(iter(destinations)) if len(destinations) == 1 else None),
+        filtered=where != DeliveryFilter(),
+    )
+
+
+async def quarantine(visit: Visit, _operator: Operator) -> Response:
+    """The list of the quarantine, or of one of its groups."""
+    group = {"destination": visit.get("destination"), "error": visit.get("reason")}
+    return visit.redirect(visit.url("/deliveries", state="quarantined", **group))
+
+
+async def preview(visit: Visit, operator: Operator) -> Response:
+    """What an action would change. Its form names the deliveries, and has a key that makes a repeat harmless."""
+    action, destination, ticked = visit.text("action"), visit.text("destination"), visit.uuids("event")
+    if action not in _ACTIONS:
+        raise InvalidSetting(f"action: must be one of {', '.join(_ACTIONS)}.")
+    where = _filter(visit)
+    where = replace(where, states=[state for state in where.states if state in _ACTIONS[action]])
+    context: dict[str, object] = {
+        "action": action,
+        "destination": destination,
+        "key": f"console-{secrets.token_hex(8)}",
+    }
+    if not ticked:
+        page = await operator.deliveries(where, limit=SELECTION_MAX, search_seconds=SELECT_SECONDS)
+        found, has_more = page.items, page.next is not None
+    else:  # the ticked rows are on the page that starts at the cursor, unless they have changed since
+        page = await operator.deliveries(where, limit=1_000, cursor=visit.get("cursor"), search_seconds=1)
+        found, has_more = [one for one in page.items if one.event_id in ticked], False
+        context["left_out"] = len({*ticked}) - len(found)
+    event_ids = [one.event_id for one in found]
+    counts = Counter((one.event_type or "(archived)", one.state, one.cause) for one in found)
+    if action != "retry" and event_ids and visit.user.actions:
+        context["job"] = await operator.redelivery.preview(
+            _kind(action), Selection(destination=destination, event_ids=event_ids)
+        )
+    return visit.render(
+        "outbox/delivery_action.html", counts=counts.most_common(), event_ids=event_ids, has_more=has_more, **context
+    )
+
+
+async def act(visit: Visit, operator: Operator) -> Response:
+    """Carry out a preview."""
+    action, destination, event_ids = visit.text("action"), visit.text("destination"), visit.uuids("events")
+    if not event_ids:
+        raise InvalidSetting("events: must be the deliveries of a preview.")
+    back = visit.url("/deliveries", destination=destination)
+    if action == "retry":
+        count = await operator.retry_now(destination, event_ids)
+        return visit.redirect(
+            back, f"Deliveries made due now: {count:,} of {len(event_ids):,}. Others were not waiting."
+        )
+    kind, as_of = _kind(action), _as_of(visit)
+    selection = Selection(destination=destination, event_ids=event_ids, until=as_of if kind == "redeliver" else None)
+    job = await operator.redelivery.run(
+        replace(await operator.redelivery.preview(kind, selection), as_of=as_of),
+        key=visit.text("key"),
+        case=visit.text("case"),
+        authorization=_authorization(visit),
+        options=_OPTIONS,
+    )
+    return visit.redirect(back, _notice(job, f" of {len(event_ids):,}"))
+
+
+async def redeliver_group(visit: Visit, operator: Operator) -> Response:
+    """Queue all deliveries that were quarantined for one reason before a time."""
+    job = await operator.redelivery.run_group(
+        visit.text("destination"),
+        visit.text("reason"),
+        as_of=_as_of(visit),
+        key=visit.text("key"),
+        case=visit.text("case"),
+        authorization=_authorization(visit),
+        options=_OPTIONS,
+    )
+    return visit.redirect(visit.url("/deliveries", state="quarantined"), _notice(job))
+
+
+def _filter(visit: Visit) -> DeliveryFilter:
+    states = visit.get("state")
+    if states and not {*states.split(",")} <= {*STATES}:
+        raise InvalidSetting(f"state: must be one or more of {', '.join(STATES)}, separated by commas.")
+    return DeliveryFilter(
+        destination=visit.get("destination"),
+        states=states.split(",") if states else STATES,
+        event_type=visit.get("type"),
+        error_code=visit.get("error"),
+        cause=visit.get("cause"),
+    )
+
+
+def _kind(action: str) -> JobKind:
+    if action not in ("redeliver", "retire"):
+        raise InvalidSetting(f"action: must be one of {', '.join(_ACTIONS)}.")
+    return action
+
+
+def _as_of(visit: Visit) -> datetime:
+    if (as_of := visit.time("as_of")) is None:
+        raise InvalidSetting("as_of: must be the time of a preview.")
+    return as_of
+
+
+def _authorization(visit: Visit) -> UUID | None:
+    return visit.uuid("authorization") if visit.get("authorization") else None
+
+
+def _notice(job: RedeliveryJob, selected: str = "") -> str:
+    done = "retired" if job.kind == "retire" else "queued"
+    return f"Deliveries {done}: {job.processed:,}{selected}. Job {job.idempotency_key} is {job.state}."
