@@ -50,7 +50,10 @@ HORIZONS = {"retention_expirable_v1", "retention_holders_v1", "retention_horizon
 
 SELECT: dict[str, set[str]] = {
     "producer": READS_FOR_ALL | DEFINITIONS,
-    "dispatcher": READS_FOR_ALL | DEFINITIONS | {"bootstrap_status", "destination_status", "stream_subscriptions"},
+    "dispatcher": READS_FOR_ALL
+    | DEFINITIONS
+    | {"bootstrap_status", "destination_status", "stream_subscriptions"}
+    | {"destination_activity", "live_dispatchers", "outbox_quarantine"},
     "consumer": READS_FOR_ALL
     | DEFINITIONS
     | {"archives", "projection_rebuilds", "projection_switches", "projection_versions"},
@@ -88,7 +91,10 @@ EXECUTE: dict[str, set[str]] = {
         "delivery_recover_v1",
         "delivery_renew_v1",
         "delivery_retry_v1",
+        "destination_failure_v1",
         "destination_gone_v1",
+        "destination_running_v1",
+        "ordering_blocked_keys_v1",
         "destination_held",
         "destination_waiting",
         "dispatcher_report_v1",
@@ -135,7 +141,9 @@ EXECUTE: dict[str, set[str]] = {
         "stream_listed_v1",
         "stream_resend_v1",
         *HORIZONS,
+        "delivery_list_v1",
         "destination_failure_v1",
+        "destination_running_v1",
         "inbox_lookup_v1",
         "outbox_search_v1",
         "inbox_compare_v1",
@@ -158,6 +166,7 @@ EXECUTE: dict[str, set[str]] = {
         "delivery_set_declare_v1",
         "delivery_set_register_v1",
         "destination_retry_now_v1",
+        "destination_retry_now_v2",
         "destination_set_fair_lanes_v1",
         "destination_set_ordered_v1",
         "destination_set_paused_v1",
@@ -188,7 +197,9 @@ EXECUTE: dict[str, set[str]] = {
     "auditor": {
         *RECONCILIATION,
         *HORIZONS,
+        "delivery_list_v1",
         "destination_failure_v1",
+        "destination_running_v1",
         "inbox_lookup_v1",
         "outbox_search_v1",
         "ordering_blocked_keys_v1",

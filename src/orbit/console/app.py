@@ -67,6 +67,6 @@ async def _run(dsn: str, role: str | None, page: Page, visit: Visit) -> Response
         raise Problem(error.facts.status or 409, error.facts.title, detail) from error
     except errors.InsufficientPrivilege as error:
         detail = "Orbit's pages need `orbit_auditor`. Payloads and actions need `orbit_operator`."
-        raise Problem(503, "The database login lacks a role", detail) from error
+        raise Problem(403, "The database login lacks a role", detail) from error
     except (errors.InvalidSchemaName, errors.UndefinedFunction) as error:
         raise Problem(503, "The database is not migrated", "Run `orbit migrate up`.") from error

@@ -148,7 +148,7 @@ async def test_errors_say_what_to_do(shared, orbit_empty_database, monkeypatch):
     assert "Queue not found" in await read(client, "/queues/nothing", 404)
     assert "orbit migrate up" in await read(_client(orbit_empty_database), "/", 503)
     assert "orbit_auditor" in await read(
-        mounted(create_console(shared.dsn, access=Access(), role="orbit_server")), "/", 503
+        mounted(create_console(shared.dsn, access=Access(), role="orbit_server")), "/", 403
     )
     monkeypatch.setattr(connections, "CONNECTION_SECONDS", 0.1)
     missing = create_console(make_conninfo(shared.dsn, dbname="missing"), access=Access())
