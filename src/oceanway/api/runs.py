@@ -205,8 +205,8 @@ def read_runs(session: Session, run_ids: Sequence[str]) -> list[Run]:
 def shown(names: Names, row: Row) -> Run:
     """A row of `run_read_v2` as the tenant sees it."""
     row["lines"] = [names.shown(line, "price_book") for line in row["lines"]]
-    window, tags = row.pop("window_run"), row.pop("tags") or {}
-    return Run(**names.shown(row, "id", "account", "price_book"), window=window, tags=tags)
+    row |= {"window": row.pop("window_run"), "tags": row["tags"] or {}}
+    return Run(**names.shown(row, "id", "account", "price_book"))
 
 
 def _missing(session: Session, run_id: str) -> Exception:

@@ -7,7 +7,7 @@ from decimal import Decimal
 
 import pytest
 
-from oceanway.client import AsyncClient, Client, InsufficientFunds, InvalidRequest, Unavailable
+from oceanway.client import AsyncClient, Client, InsufficientFunds, InvalidRequest, NotFound, Unavailable
 
 USAGE = {"input_tokens": 1000}
 COST = Decimal("0.00015")
@@ -47,6 +47,20 @@ def test_an_outage_leaves_the_run_open_for_its_report(client, monkeypatch):
     with pytest.raises(Unavailable), client.meter("acme", "mini", reserve=1, run_id="a") as call:
         call.report(USAGE)
     assert client.close_run("a", USAGE).total == COST
+
+
+async def test_both_clients_use_the_environments_proxy_except_for_loopback(api, client, monkeypatch):
+    """The API stands in for the proxy, and has no route for an absolute URL."""
+    for name in ("no_proxy", "NO_PROXY"):
+        monkeypatch.delenv(name, raising=False)
+    monkeypatch.setenv("http_proxy", api.url)
+    with Client("http://billing.invalid", "key", retry_seconds=0) as remote, pytest.raises(NotFound):
+        remote.price_books()
+    async with AsyncClient("http://billing.invalid", "key", retry_seconds=0) as service:
+        with pytest.raises(NotFound):
+            await service.price_books()
+    with Client(api.url, api.key()) as local:
+        assert local.price_books() == [] != client.price_books()
 
 
 def test_both_clients_have_the_same_methods():

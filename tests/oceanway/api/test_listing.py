@@ -72,6 +72,28 @@ def test_totals_and_lists_follow_corrections_of_every_kind_of_run(api, client, m
         assert (_ids(other), other.totals("project")) == ([], [])
 
 
+def test_totals_survive_a_purge(api, client):
+    """Purged calls leave the list. A bound inside a daily total is refused."""
+    client.publish_prices("images", {"images": "0.01"})
+    calls = {"a": (8, 1, SEARCH), "b": (20, 2, SEARCH), "c": (8, 4, CHAT), "d": (8, 8, None)}
+    for name, (hour, images, tags) in calls.items():
+        fields = {"usage": {"images": images}, "occurred_at": datetime(2024, 1, 5, hour, tzinfo=UTC), "tags": tags}
+        client.record([UsageRecord(id=name, account="acme", price_book="images", **fields)])
+    api.settle()
+    api.sql("update api.spending_window set posted_at = '2024-02-01' where run_id = %s", client.run("a").window)
+    with api.pipeline.connect(Database.BILLING) as billing:
+        [(window, lines)] = billing.execute("select * from api.window_export_v1('1 day')")
+        billing.execute("select api.window_purge_v1(%s, sha256(%s))", [window, lines])
+    assert (_ids(client), client.totals("project", start=date(2024, 1, 6))) == ([], [])
+    assert _totals(client, "project", "acme", date(2024, 1, 5), date(2024, 1, 6)) == [
+        (None, "USD", 1, 0, "0.08"),
+        ("chat", "USD", 1, 0, "0.04"),
+        ("search", "USD", 2, 0, "0.03"),
+    ]
+    with pytest.raises(InvalidRequest, match="end: must be midnight UTC"):
+        client.totals("project", end=datetime(2024, 1, 5, 12, tzinfo=UTC))
+
+
 def test_tags_belong_to_an_admission(api, client, tenant):
     """A repeat must have the same ones. The fingerprint of an untagged admission is that of release 0.2.0."""
     first = client.admit("acme", "mini", reserve="0.1", run_id="a", tags=SEARCH)
@@ -119,5 +141,7 @@ async def test_the_command_and_the_async_client_list_and_total(api, client, tena
     text = output("acme", "--tag", "project=chat", "--state", "settled", "--limit", "1")
     assert ("second" in text, "project=chat" in text, "first" in text) == (True, True, False)
     assert [run["id"] for run in json.loads(output("--after", text.split()[-1], "--json"))["runs"]] == ["first"]
-    assert output("--by", "project").splitlines()[-1].split() == ["chat", "USD", "2", "0", "0.02"]
+    assert output("--by", "project", "--start", "2024-01-01T00:00:00+01:00", "--end", "2999-01-01").splitlines()[
+        -1
+    ].split() == ["chat", "USD", "2", "0", "0.02"]
     assert oceanway(["runs", "--by", "project", "--state", "open"]) == oceanway(["runs", "--tag", "project"]) == 2

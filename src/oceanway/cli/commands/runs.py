@@ -3,15 +3,17 @@
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import UTC, datetime
 from enum import StrEnum
-from typing import Annotated
+from typing import Annotated, Final
 
 import typer
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import JsonOption
 from seapost.runtime.cli import Output, Table
+
+_TIMES: Final = ["%Y-%m-%d", "%Y-%m-%dT%H:%M:%S%z"]
 
 
 class State(StrEnum):
@@ -25,11 +27,9 @@ class State(StrEnum):
 def runs(
     account: Annotated[str | None, typer.Argument(metavar="[ACCOUNT]", help="Account ID. Default: all.")] = None,
     start: Annotated[
-        datetime | None, typer.Option(formats=["%Y-%m-%d"], metavar="DATE", help="First day (UTC).")
+        datetime | None, typer.Option(formats=_TIMES, metavar="TIME", help="A UTC date, or a time.")
     ] = None,
-    end: Annotated[
-        datetime | None, typer.Option(formats=["%Y-%m-%d"], metavar="DATE", help="Day after the last one (UTC).")
-    ] = None,
+    end: Annotated[datetime | None, typer.Option(formats=_TIMES, metavar="TIME", help="The same; exclusive.")] = None,
     tag: Annotated[
         list[str] | None, typer.Option(metavar="NAME=VALUE", help="Only runs with this tag. Repeatable.")
     ] = None,
@@ -47,7 +47,8 @@ def runs(
         raise typer.BadParameter("must have the form NAME=VALUE, with each name once", param_hint="--tag")
     if by is not None and (state or limit or after):
         raise typer.BadParameter("cannot be combined with --state, --limit or --after", param_hint="--by")
-    first, last, output = start and start.date(), end and end.date(), Output(as_json=as_json)
+    first, last = (at and at.replace(tzinfo=at.tzinfo or UTC) for at in (start, end))
+    output = Output(as_json=as_json)
     with Client() as client:
         if by is not None:
             found = [one.model_dump(mode="json") for one in client.totals(by, account, first, last, tags=tags)]
@@ -55,7 +56,13 @@ def runs(
             output.emit({"totals": found}, Table(headings, [list(one.values()) for one in found]))
             return ExitCode.DONE
         page = client.list_runs(
-            account, first, last, tags=tags, state=state and state.value, after=after, limit=limit or 100
+            account,
+            first,
+            last,
+            tags=tags,
+            state=None if state is None else state.value,
+            after=after,
+            limit=limit or 100,
         )
     document = page.model_dump(mode="json")
     names = ("occurred_at", "id", "account", "price_book", "state", "outcome", "total", "currency")

@@ -1,5 +1,6 @@
 -- Purpose: ends an open call: swaps its hold for its exact cost, even above the balance, and adds it to a window. A
 --   failed call with usage keeps its hold for a run of its own, because metering decides whether it is charged.
+--   Stores the reports of p_call too.
 -- Locks: the account, then its window; the caller holds the call.
 -- Errors: OW003 as call_cost.
 create or replace function api.call_close(p_call api.call, p_outcome text)
@@ -17,7 +18,7 @@ begin
         p_call.account, case when v_needs_run then 0 else v_cost.amount - p_call.reserved end, false);
     v_window := api.window_add(p_call.account, p_call.price_book, p_call.occurred_at, v_cost.amount, v_cost.volume);
     update api.call as c
-    set outcome = p_outcome, closed_at = now(), share = v_share, amount = v_cost.amount, window_id = v_window,
-        run_due_at = case when v_needs_run then now() end
+    set outcome = p_outcome, closed_at = now(), reports = p_call.reports, share = v_share, amount = v_cost.amount,
+        window_id = v_window, run_due_at = case when v_needs_run then now() end
     where c.call_id = p_call.call_id;
 end $$;

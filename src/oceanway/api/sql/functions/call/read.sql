@@ -32,21 +32,25 @@ begin
     elsif v_call.run_due_at is not null or (v_call.is_reduced and api.window_is_pending(v_call.window_id)) then
         state := 'pending';
     end if;
-    select coalesce(jsonb_agg(jsonb_build_object('price_book', v_book.name, 'price_book_version', v_book.version,
-        'unit', l.unit, 'unit_price', v_book.prices ->> l.unit, 'quantity', l.quantity::text, 'amount', l.amount::text,
-        'debt', l.debt::text, 'waived', l.waived::text) order by l.unit collate "C"), '[]')
-    into lines
-    from (
-        select p.unit, sum(p.quantity) as quantity, sum(p.amount) as amount, sum(p.debt) as debt,
-            sum(p.waived) as waived
+    lines := '[]';
+    if v_call.share <> '{}' or v_own_lines <> '[]' then
+        select coalesce(jsonb_agg(jsonb_build_object('price_book', v_book.name, 'price_book_version', v_book.version,
+            'unit', l.unit, 'unit_price', v_book.prices ->> l.unit, 'quantity', l.quantity::text,
+            'amount', l.amount::text, 'debt', l.debt::text, 'waived', l.waived::text) order by l.unit collate "C"),
+            '[]')
+        into lines
         from (
-            select s.key, s.value::numeric, s.value::numeric * (v_book.prices ->> s.key)::numeric, 0, 0
-            from jsonb_each_text(v_call.share) as s
-            union all
-            select * from jsonb_to_recordset(v_own_lines)
-                as o (unit text, quantity numeric, amount numeric, debt numeric, waived numeric)
-        ) as p (unit, quantity, amount, debt, waived)
-        group by p.unit) as l;
+            select p.unit, sum(p.quantity) as quantity, sum(p.amount) as amount, sum(p.debt) as debt,
+                sum(p.waived) as waived
+            from (
+                select s.key, s.value::numeric, s.value::numeric * (v_book.prices ->> s.key)::numeric, 0, 0
+                from jsonb_each_text(v_call.share) as s
+                union all
+                select * from jsonb_to_recordset(v_own_lines)
+                    as o (unit text, quantity numeric, amount numeric, debt numeric, waived numeric)
+            ) as p (unit, quantity, amount, debt, waived)
+            group by p.unit) as l;
+    end if;
     return query
     select p_call, v_call.account, v_book.name, v_book.version,
         coalesce(v_call.units, array(select jsonb_object_keys(v_book.prices) collate "C" order by 1)), v_book.currency,

@@ -11,7 +11,16 @@ language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
 as $$
+declare
+    v_call api.call;
 begin
+    select * into v_call from api.call as c where c.call_id = p_run for no key update;
+    if found and v_call.outcome is null and v_call.reports = '[]' and p_usage is not null then
+        v_call.reports := jsonb_build_array(p_usage);  -- the usual case writes the row once
+        perform api.call_close(v_call, p_outcome);
+        return query select * from api.call_read(p_run);
+        return;
+    end if;
     if p_usage is not null then
         perform api.run_report_v1(p_run, p_usage, false);
     end if;
