@@ -1,4 +1,4 @@
-"""Admits, reports, corrects, closes and reads runs.
+"""Admits, reports, closes and reads runs.
 
 What clients know as a run is stored as a call, which shares the run of a spending window, or on request as a whole run.
 The SQL functions for reports, closing and reading accept both.
@@ -133,16 +133,13 @@ def run_manifest(tenant: str, account: str, run_id: str, charge_keys: Sequence[s
     return admission_manifest(subject, steps={STEP: charge_keys}, created_at=now)
 
 
-def report(session: Session, run_id: str, reported: Usage, *, is_correction: bool = False) -> Run:
-    """Store a run's usage, or a correction of it."""
+def report(session: Session, run_id: str, reported: Usage) -> Run:
+    """Store a run's usage."""
 
     def store(stored: Jsonb) -> list[Row]:
-        return session.call("run_report_v1", session.stored(run_id), stored, is_correction)
+        return session.call("run_report_v1", session.stored(run_id), stored, False)  # noqa: FBT003 - no correction
 
-    if is_correction:
-        store(stored_usage(_read_prices(session, run_id), reported))
-    else:
-        _first_report(session, run_id, reported, store)
+    _first_report(session, run_id, reported, store)
     return read_run(session, run_id)
 
 

@@ -29,7 +29,7 @@ from oceanway.bench import store_bench as store
 from oceanway.bench.waiting import wait_for
 from oceanway.client import Client
 from oceanway.contracts import money
-from oceanway.demo import store_platform, supervise
+from oceanway.demo import store_day, store_platform, supervise
 from oceanway.installation.databases import named_dsn
 from oceanway.installation.layout import Database
 from seapost.database import EmbeddedServer
@@ -198,7 +198,7 @@ class _Site:
     def post_windows(self) -> None:
         """Close all windows, and wait until the pipeline is idle."""
         billing = self._sessions[Database.BILLING]
-        wait_for("windows", lambda: store.close_windows(billing))
+        wait_for("windows", lambda: store_day.close_windows(billing))
         self.wait_for_bills()
         wait_for("the pipeline", lambda: not store_platform.is_quiet(self._sessions))
 

@@ -82,14 +82,6 @@ def unbilled(billing: Connection[Any]) -> int:
     return count
 
 
-def close_windows(billing: Connection[Any]) -> int:
-    """Close the open spending windows, and return how many are not posted yet. Release 0.2.0 has none."""
-    if billing.execute("select to_regclass('api.spending_window')").fetchone() == (None,):
-        return 0
-    [(count,)] = billing.execute("select api.window_close_v1()")
-    return count
-
-
 def database_size(connection: Connection[Any]) -> int:
     """Bytes on disk, including indexes and free space."""
     [(size,)] = connection.execute("select pg_database_size(current_database())")
