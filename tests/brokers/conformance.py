@@ -40,9 +40,8 @@ async def retried(call):
 class Stream(AsyncExitStack):
     """A new stream. `connect(name)` builds a broker for it, as another process would."""
 
-    def __init__(self, connect, *, finds_times=True):
+    def __init__(self, connect):
         super().__init__()
-        self.finds_times = finds_times
         self.name, self._connect = f"s{uuid4().hex[:12]}.a", connect
         self.publisher = self.broker()
 
@@ -169,8 +168,6 @@ async def a_subscription_starts_where_it_says(stream):
     expected = {"now": range(10, 30), "beginning": range(30), middle: range(10, 30)}
     if not stream.publisher.keeps_history:
         expected |= {"beginning": range(20, 30), middle: range(20, 30)}
-    if not stream.finds_times:
-        del expected[middle]
     subscriptions = [await stream.subscribe("time" if start is middle else start, start) for start in expected]
     await stream.publish(numbered(range(20, 30)))
     arrived = await asyncio.gather(*map(read, subscriptions, expected.values()))

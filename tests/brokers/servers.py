@@ -89,3 +89,21 @@ class MockKafka:
     def stop(self):
         """Lose everything."""
         self._owner = None
+
+
+def consumer_that_finds_times():
+    """A consumer class that looks up times by reading the partition, since the mock finds none."""
+    kafka = pytest.importorskip("confluent_kafka")
+
+    class Consumer(kafka.Consumer):
+        def offsets_for_times(self, partitions, timeout):
+            return [kafka.TopicPartition(one.topic, one.partition, self._first(one, timeout)) for one in partitions]
+
+        def _first(self, asked, timeout):
+            _, count = self.get_watermark_offsets(asked, timeout=timeout)
+            self.assign([kafka.TopicPartition(asked.topic, asked.partition, 0)])
+            records = self.consume(count, timeout) if count else []
+            self.unassign()
+            return next((one.offset() for one in records if one.timestamp()[1] >= asked.offset), kafka.OFFSET_END)
+
+    return Consumer

@@ -160,10 +160,11 @@ async def test_kafka(monkeypatch):
         real = partial(connect, url=url, kafka_partitions=4, kafka_message_bytes_max=servers.BYTES_MAX)
         await conforms(partial(Stream, real), others_read_cloudevents)
         return
-    options = import_module("seapost.transport.brokers.kafka_subscription").CONSUMER
-    monkeypatch.setitem(options, "session.timeout.ms", 4_000)  # the mock's rebalances take as long
-    monkeypatch.setitem(options, "heartbeat.interval.ms", 200)
+    module = import_module("seapost.transport.brokers.kafka_subscription")
+    monkeypatch.setattr(module, "Consumer", servers.consumer_that_finds_times())
+    monkeypatch.setitem(module.CONSUMER, "session.timeout.ms", 4_000)  # the mock's rebalances take as long
+    monkeypatch.setitem(module.CONSUMER, "heartbeat.interval.ms", 200)
     cluster = servers.MockKafka()
     url = f"kafka://127.0.0.1:{cluster.port}"
-    await conforms(partial(Stream, on_mock, finds_times=False), others_read_cloudevents, a_new_cluster_takes_over)
+    await conforms(partial(Stream, on_mock), others_read_cloudevents, a_new_cluster_takes_over)
     cluster.stop()

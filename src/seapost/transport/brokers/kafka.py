@@ -61,8 +61,8 @@ class KafkaBroker:
     keeps_history = True
 
     def __init__(self, topic: str, options: dict[str, Any], settings: BrokerSettings) -> None:
-        self._topic, self._options, self._settings = topic, options, settings
-        self._problems = Problems()
+        self._topic, self._settings, self._problems = topic, settings, Problems()
+        self._options: dict[str, Any] = {**options, "error_cb": self._problems.add}
         self._starting: asyncio.Task[Producer | Unconfirmed] | None = None
 
     async def publish(self, messages: Sequence[Message], *, timeout_seconds: float) -> list[Confirmed | Unconfirmed]:
@@ -86,7 +86,11 @@ class KafkaBroker:
     async def subscribe(self, name: str, start: Start) -> Subscription:
         """Join the consumer group, or do so as soon as the topic exists."""
         subscription = KafkaSubscription(self._topic, f"{self._topic}:{name}", self._options, start_time(start))
-        await subscription.join()
+        try:
+            await subscription.join()
+        except BaseException:
+            await subscription.close()
+            raise
         return subscription
 
     async def check(self) -> str:
@@ -106,7 +110,7 @@ class KafkaBroker:
         limit = self._settings.kafka_message_bytes_max
         try:
             self._ensure_topic(may_create=True)
-            return Producer({**self._options, **_PRODUCER, "message.max.bytes": limit, "error_cb": self._problems.add})
+            return Producer({**self._options, **_PRODUCER, "message.max.bytes": limit})
         except BrokerUnavailable as error:
             return Unconfirmed("unavailable", str(error))
         except KafkaException as error:
@@ -116,7 +120,7 @@ class KafkaBroker:
         """The number of partitions that the topic had before."""
         settings, admin = self._settings, None
         try:
-            admin = AdminClient({**self._options, "error_cb": self._problems.add})
+            admin = AdminClient(self._options)
             partitions, brokers = partitions_of(admin, self._topic)
             if not partitions and not settings.kafka_provision:
                 raise BrokerUnavailable(f"the topic {self._topic} is missing, and kafka_provision is off")

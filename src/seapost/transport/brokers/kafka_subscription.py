@@ -1,6 +1,6 @@
 """A subscription on Kafka: a consumer group whose offsets never pass a message that was not acknowledged."""
 
-# pyright: reportUnknownMemberType=false, reportUnknownVariableType=false
+# pyright: reportUnknownMemberType=false, reportUnknownVariableType=false, reportUnknownArgumentType=false
 
 from __future__ import annotations
 
@@ -215,5 +215,5 @@ def _message(record: confluent_kafka.Message) -> Message:
     return Message.of(record.value() or b"", headers)
 
 
-def _text(value: bytes | str | None) -> str:
-    return value.decode(errors="replace") if isinstance(value, bytes) else value or ""
+def _text(value: object) -> str:
+    return value.decode(errors="replace") if isinstance(value, bytes) else str(value or "")

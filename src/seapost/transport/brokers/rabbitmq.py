@@ -13,7 +13,7 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import aio_pika
 from aio_pika import exceptions
@@ -164,7 +164,11 @@ class RabbitBroker:
     async def subscribe(self, name: str, start: Start) -> Subscription:  # noqa: ARG002 - there is no history
         """Declare the queue and bind it."""
         subscription = _Subscription(_Link(self._address), f"{self._address.exchange}:{name}")
-        await subscription.lag()
+        try:
+            await subscription.lag()
+        except asyncio.CancelledError:
+            await subscription.close()
+            raise
         return subscription
 
     async def check(self) -> str:
@@ -261,7 +265,8 @@ class _Subscription:
     async def _is_consuming(self) -> bool:
         if self._consumer is None or self._consumer[0].is_closed:
             return False
-        return self._consumer[1] in (await self._consumer[0].get_underlay_channel()).consumers
+        channel: Any = await self._consumer[0].get_underlay_channel()  # its abstract type omits `consumers`
+        return self._consumer[1] in channel.consumers
 
     async def _consume(self, limit: int) -> None:
         """Start on a new channel, which gives back everything that was delivered on the old one."""
