@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import aclosing
 from dataclasses import dataclass, field
 from importlib.metadata import entry_points
 from importlib.util import find_spec
@@ -16,7 +18,7 @@ from seapost.inbox.read import CONFLICTING, ReceiptReadRequest
 from seapost.inbox.versions import Versions
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.settings import AddressSettings, Settings
-from seapost.transport.brokers.interface import Broker
+from seapost.transport.brokers.interface import Broker, BrokerUnavailable
 from seapost.transport.brokers.schemes import broker_of
 from seapost.transport.brokers.settings import BrokerSettings
 from seapost.transport.lookup import ReceiptReader
@@ -131,7 +133,7 @@ def factories_of(endpoint: Endpoint) -> Factories | None:
             entry.load()
     if scheme not in (known := (*_HTTP, *_registered)):
         raise InvalidSetting(f"{section}.url: the scheme must be one of {', '.join(known)}.")
-    foreign = ("webhook_", "proxy") if scheme in SCHEMES else ("nats_",)
+    foreign = ("amqp_", "kafka_", *(("webhook_", "proxy") if scheme in SCHEMES else ("nats_",)))
     for name in sorted(endpoint.address.model_fields_set):
         if name.startswith(foreign):
             raise InvalidSetting(f"{section}.{name}: must not be set for a URL with the scheme {scheme}.")
@@ -148,6 +150,51 @@ def open_broker(stream: str, url: str, settings: BrokerSettings, *, ca_file: Pat
         return broker_of(stream, url, settings, ca_file)
     except InvalidSetting as error:
         raise InvalidSetting(f"{section}.{error.message}") from None
+
+
+class BrokerCheck(NamedTuple):
+    """The state of the broker of one section of the settings."""
+
+    section: str
+    is_usable: bool
+    detail: str
+
+
+async def check_brokers(settings: Settings) -> list[BrokerCheck]:
+    """Connect to the broker of every NATS destination, stream destination and subscription. Creates nothing."""
+
+    async def check(section: str, call: Awaitable[str]) -> BrokerCheck:
+        try:
+            return BrokerCheck(section, is_usable=True, detail=await call)
+        except (BrokerUnavailable, InvalidSetting) as error:
+            return BrokerCheck(section, is_usable=False, detail=str(error).removeprefix(f"{section}."))
+
+    calls: dict[str, Awaitable[str]] = {}
+    for name, entry in settings.destinations.items():
+        address, section = entry.address, f"destinations.{name}"
+        if address.stream is not None:
+            calls[section] = _check_stream(address.stream, address.url or "", address, address.ca_file)
+        elif (address.url or "").partition(":")[0].lower() in SCHEMES:
+            calls[section] = _check_nats(Endpoint(name, address, settings))
+    for name, subscription in settings.subscriptions.items():
+        calls[f"subscriptions.{name}"] = _check_stream(name, subscription.url, subscription, subscription.ca_file)
+    return await asyncio.gather(*(check(section, call) for section, call in calls.items()))
+
+
+async def _check_stream(stream: str, url: str, settings: BrokerSettings, ca_file: Path | None) -> str:
+    broker = broker_of(stream, url, settings, ca_file)
+    try:
+        return await broker.check()
+    finally:
+        await broker.close()
+
+
+async def _check_nats(endpoint: Endpoint) -> str:
+    address = _nats_address(endpoint)
+    from seapost.transport.nats import connection, streams  # noqa: PLC0415 - needs the extra
+
+    async with aclosing(connection.Connection(address)) as link:
+        return await streams.Stream(link).check()
 
 
 def _nats_address(endpoint: Endpoint) -> Address:

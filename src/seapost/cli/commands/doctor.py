@@ -18,10 +18,14 @@ from seapost.runtime.cli.output import Output
 from seapost.runtime.databases import examining
 from seapost.runtime.operator.audit import audit_findings
 from seapost.runtime.settings import Settings, load_settings
+from seapost.runtime.transports import check_brokers
 
 
 def doctor(
     audit: AuditOption = True,
+    brokers: Annotated[
+        bool, typer.Option("--brokers/--no-brokers", help="Also connect to the brokers in the settings.")
+    ] = True,
     dispatchers: Annotated[
         int, typer.Option("--dispatchers", min=1, max=10_000, help="Number of dispatcher processes using the database.")
     ] = 1,
@@ -30,13 +34,13 @@ def doctor(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Check for schema drift, inconsistent data and unsafe server settings.
+    """Check for schema drift, inconsistent data, unsafe server settings and unusable brokers.
 
     Compares every table, column, constraint, index, trigger, function, view, sequence, grant and role, and the
     migration history, with what this release installs. Changes nothing.
 
-    Exits with 1 on schema drift, 7 on inconsistent data or a setting that breaks a guarantee, 8 if the role lacks the
-    privileges for a check, and otherwise 0. Warnings do not affect the exit code.
+    Exits with 1 on schema drift, 7 on inconsistent data, a setting that breaks a guarantee or an unusable broker, 8 if
+    the role lacks the privileges for a check, and otherwise 0. Warnings do not affect the exit code.
     """
     section = "consumer" if consumer else "database"
     settings = load_settings(file=config, flags={(section, "dsn"): dsn})
@@ -60,9 +64,18 @@ def doctor(
             return name, examination, defects
 
     name, examination, defects = asyncio.run(run_checks())
+    with output.progress("checking the brokers") if brokers else output.quiet():
+        checks = asyncio.run(check_brokers(settings)) if brokers else []
+    usable = {one.section: one.detail for one in checks if one.is_usable}
+    defects += [
+        Finding(FindingKind.DEFECT, one.section, f"the broker of {one.section} is not usable: {one.detail}")
+        for one in checks
+        if not one.is_usable
+    ]
     examination = replace(examination, findings=[*examination.findings, *defects])
-    document = {"database": name, "guardLevel": examination.guard_level, **examination.to_json()}
-    output.emit(document, *examination_blocks(examination, guard_level=True))
+    document = {"database": name, "guardLevel": examination.guard_level, "brokers": usable, **examination.to_json()}
+    lines = [f"{section}: {detail}" for section, detail in usable.items()]
+    output.emit(document, *lines, *examination_blocks(examination, guard_level=True))
     return exit_code(examination.findings)
 
 
