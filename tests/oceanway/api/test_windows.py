@@ -60,7 +60,7 @@ def balances(client):
 
 
 def test_calls_are_billed_at_once_and_posted_as_one_run(api, client, tenant):
-    """Posting changes no balance, bill or statement. Units without usage get no ledger entry."""
+    """Posting changes no balance, bill or statement. The ledger gets one charge."""
     client.admit("acme", "media", reserve="0.2", run_id="open")
     with client.meter("acme", "media", reserve="0.5", run_id="a") as call:
         assert call.report({"images": 3}).total == Decimal("0.03")
@@ -77,7 +77,7 @@ def test_calls_are_billed_at_once_and_posted_as_one_run(api, client, tenant):
     assert (seen(), ledger(api, tenant), api.prove().pending_windows) == (before, [], 1)
     api.settle()
     assert seen() == before
-    assert ledger(api, tenant) == [(Decimal("0.0006"), "output_tokens"), (Decimal("0.07"), "images")]
+    assert ledger(api, tenant) == [(Decimal("0.0706"), "amount")]
 
 
 def test_calls_and_whole_runs_cannot_spend_the_same_funds(api, client):

@@ -1,5 +1,6 @@
 -- Purpose: reports a window's summed quantities and the digest of its calls: as a new run, or as a correction of that
---   run. A charge key is the ordinal of a price book version, a dot and a unit. A window without usage gets no run.
+--   run. A quantity's key is the ordinal of a price book version, a dot and a unit; window_combine chooses the charges.
+--   A window without usage gets no run.
 -- Locks: the account, the window, then its run.
 -- Errors: OW001 the calls do not add up to the window's amount.
 -- Returns: the held amount that a new run must reserve, or null if no run was created.
@@ -32,6 +33,7 @@ begin
     if v_amount <> v_window.amount then
         raise exception using errcode = 'OW001', message = 'the calls do not add up to the amount of their window';
     end if;
+    select * into v_report, v_charges from api.window_combine(v_window, v_report, v_charges);
     select v_report || jsonb_build_object('digest', encode(sha256(convert_to(string_agg(
         jsonb_build_array(c.call_id, c.price_book, c.share)::text, '' order by c.call_id), 'UTF8')), 'hex'))
     into v_report from api.call as c where c.window_id = v_window.window_id;
