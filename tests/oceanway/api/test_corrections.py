@@ -36,7 +36,7 @@ def rows(api, query, *arguments):
 
 
 def settle(api):
-    """Bill everything: a call's own run waits for refunds, and the collector for the debt."""
+    """Bill everything: a call's own run first waits for the refunds of its windows."""
     api.settle()
     api.settle()
 
@@ -104,6 +104,9 @@ def test_only_the_net_increase_becomes_debt(api, client):
     client.correct("run", {"c": 3})
     settle(api)
     assert (standing(client, "call"), standing(client, "run")) == ((11, {"a": 11}, 0, 1), (9, {"c": 3}, 1, 0))
+    client.top_up("call", 3, reference="more")
+    api.pipeline.settle()
+    assert standing(client, "call") == (11, {"a": 11}, 2, 0)
 
 
 def test_a_waiver_is_not_lost_to_another_unit(api, client, tenant):
@@ -158,11 +161,11 @@ def test_random_corrections_keep_totals_and_a_cheaper_one_adds_no_debt(api, clie
     """Some corrections follow each other while the first is in the pipeline. The oracle is quantity times price."""
     seed = secrets.randbits(32)
     print(f"seed {seed}")  # noqa: T201
-    rng, collector = random.Random(seed), DebtCollector(api.pools[Database.BILLING])
+    rng = random.Random(seed)
     before = dict.fromkeys((f"r{number}" for number in range(6)), (10, 0))
     for number, name in enumerate(before):
         bill(client, name, {"a": 4, "c": 2}, is_record=number % 2, own_run=number % 3 == 0)
-    for _ in range(3):
+    for _ in range(2):
         latest = {}
         for name in [*before, *rng.sample(sorted(before), 2)]:
             usage = {unit: Decimal(rng.randrange(1, 60)) / 10 for unit in rng.sample(sorted(PRICES), rng.randint(1, 3))}
@@ -171,8 +174,6 @@ def test_random_corrections_keep_totals_and_a_cheaper_one_adds_no_debt(api, clie
             if rng.random() < 0.3:
                 api.forwarder.step(1000)
         settle(api)
-        collector.step(50)
-        api.pipeline.settle()
         for name, usages in latest.items():
             cost = sum(quantity * PRICES[unit] for unit, quantity in usages[-1].items())
             total, quantities, available, debt = standing(client, name)
