@@ -57,7 +57,7 @@ def void(session: Session, account: str, entry: Void) -> Account:
 
 def set_low_balance(session: Session, account: str, alert: LowBalance) -> Account:
     """Set or remove the threshold of the low-balance webhook."""
-    session.call("account_alert_v1", session.tenant, session.stored(account), alert.threshold)
+    session.call("alert_set_v1", session.tenant, session.stored(account), alert.threshold)
     return read_account(session, account)
 
 

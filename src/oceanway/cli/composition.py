@@ -10,13 +10,14 @@ from typing import TYPE_CHECKING, Final
 
 from oceanway.api.schema import api_tree
 from oceanway.billing.schema import billing_tree
+from oceanway.contracts.alerts import WEBHOOK, BalanceLow
 from oceanway.core.schema import core_tree
 from oceanway.execution.schema import execution_tree
 from oceanway.gateway.schema import gateway_tree
 from oceanway.installation.layout import DESTINATIONS, OWNERS, Database
 from oceanway.metering.schema import metering_tree
 from oceanway.operations.schema import operations_tree
-from seapost import ProjectionTarget
+from seapost import Destination, ProjectionTarget
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -52,11 +53,14 @@ def trees_of(database: Database) -> list[SqlTree]:
     return [*trees, api_tree()] if database is Database.BILLING else trees
 
 
-def release(view: str | None = None) -> Application:
+def release(view: str | None = None, *, has_webhook: bool = False) -> Application:
     """The routes that all five databases activate. `view` is the version of the operations projection."""
     from oceanway.contracts.release import application
 
-    return application() if view is None else application(("operations", view))
+    routes = application() if view is None else application(("operations", view))
+    if has_webhook:
+        routes.route(BalanceLow, Destination(WEBHOOK, webhook=True))
+    return routes
 
 
 def projections_of(owners: Sequence[str], application: Application) -> list[ProjectionTarget]:
@@ -75,11 +79,11 @@ def receipts() -> ReceiptRegistry:
     return RECEIPTS
 
 
-def events_of(database: Database) -> list[type[Event]]:
+def events_of(database: Database, *, has_webhook: bool = False) -> list[type[Event]]:
     """The events that the owners of a database write."""
     from oceanway.contracts.events import EVENTS
 
-    return [event for event in EVENTS if event.event_producer == database]
+    return [event for event in (*EVENTS, *[BalanceLow] * has_webhook) if event.event_producer == database]
 
 
 def inboxes_of(owner: str, reader: Reader, versions: Sequence[str] = ()) -> list[Inbox]:

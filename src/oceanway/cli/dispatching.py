@@ -11,24 +11,27 @@ from urllib.parse import urlsplit
 
 from oceanway.cli.composition import events_of, receipts
 from oceanway.cli.monitoring import exported
+from oceanway.contracts.alerts import WEBHOOK
 from oceanway.installation.keys import load_signer
-from oceanway.installation.layout import DESTINATIONS, DISPATCHED, Kind, process_of
+from oceanway.installation.layout import DESTINATIONS, Kind, process_of
 from seapost.dispatcher import Destination, DestinationSettings, Dispatcher
+from seapost.errors import AddressRefused, InvalidSetting
 from seapost.runtime import assemble_dispatcher
 from seapost.runtime.signals import stop_signals
 from seapost.telemetry import metrics
 from seapost.transport import AddressPolicy, HttpLimits, HttpTransport
+from seapost.transport.webhook import WebhookTransport
 
 if TYPE_CHECKING:
     from oceanway.installation.layout import Database, Process
-    from oceanway.installation.settings import Settings
+    from oceanway.installation.settings import Settings, WebhookSettings
     from seapost.transport import TokenSigner
 
 
 async def run(settings: Settings, database: Database, *, metrics_port: int | None = None) -> dict[str, object]:
     """Dispatch until SIGTERM or SIGINT, and return the report."""
     process = process_of(Kind.DISPATCH, database.value)
-    names = DISPATCHED[database]
+    names = settings.dispatched(database)
     report: dict[str, object] = {"workload": process.workload, "destinations": list(names), "drained": True}
     with stop_signals() as orders:
         try:
@@ -59,10 +62,11 @@ async def dispatcher(
     process = process_of(Kind.DISPATCH, database.value)
     signer = load_signer(settings.trust.folder, process.workload, issuer=settings.trust.issuer)
     metrics.worker(process.workload, region=settings.monitor.region)
+    names = settings.dispatched(database)
     async with AsyncExitStack() as stack:
         destinations = [
             Destination(one, await stack.enter_async_context(_transport(settings, signer, one.name, one.lanes)))
-            for one in (_destination_settings(settings, name) for name in DISPATCHED[database])
+            for one in (_destination_settings(settings, name) for name in names)
         ]
         yield await stack.enter_async_context(
             assemble_dispatcher(
@@ -70,7 +74,7 @@ async def dispatcher(
                 destinations,
                 receipts=receipts(),
                 sample_seconds=settings.monitor.interval_seconds,
-                event_types={event.event_type for event in events_of(database)},
+                event_types={event.event_type for event in events_of(database, has_webhook=WEBHOOK in names)},
                 program="oceanway",
                 part=f"dispatch-{process.subject}",
             )
@@ -92,8 +96,12 @@ def _destination_settings(settings: Settings, name: str) -> DestinationSettings:
     )
 
 
-def _transport(settings: Settings, signer: TokenSigner, destination: str, lanes: int) -> HttpTransport:
+def _transport(
+    settings: Settings, signer: TokenSigner, destination: str, lanes: int
+) -> HttpTransport | WebhookTransport:
     """The transport to a destination's service. Its configured address may be a private one."""
+    if destination == WEBHOOK:
+        return _webhook_transport(settings.webhook)
     url = settings.address(DESTINATIONS[destination])
     return HttpTransport(
         url,
@@ -101,3 +109,17 @@ def _transport(settings: Settings, signer: TokenSigner, destination: str, lanes:
         policy=AddressPolicy.allowing(urlsplit(url).hostname or ""),
         limits=HttpLimits(connections_max=lanes),
     )
+
+
+def _webhook_transport(webhook: WebhookSettings) -> WebhookTransport:
+    url = webhook.url.get_secret_value() if webhook.url else ""
+    secrets = [one.get_secret_value() for one in webhook.secrets]
+    try:
+        secrets += [path.read_text(encoding="latin-1") for path in webhook.secret_files]
+        return WebhookTransport(url, secrets=secrets, policy=AddressPolicy.allowing(urlsplit(url).hostname or ""))
+    except OSError as error:
+        raise InvalidSetting(f"webhook.secret_files: {error.filename} cannot be read: {error.strerror}") from None
+    except (InvalidSetting, AddressRefused, ValueError) as error:
+        if str(error).startswith("webhook_secrets"):
+            raise InvalidSetting(str(error).replace("_", ".", 1)) from None
+        raise InvalidSetting("webhook.url: must be an http or https URL with a host and no credentials.") from None

@@ -17,7 +17,7 @@ from oceanway.installation.grant_keys import ensure_grant_keys, read_public_key
 from oceanway.installation.keys import ensure_keys
 from oceanway.installation.layout import LOGIN_PREFIX, OWNERS, Database
 from oceanway.installation.logins import ensure_logins, other_installation
-from oceanway.installation.release import VERSION, current_view, version_of
+from oceanway.installation.release import VERSION, current_view, routes_webhook, version_of
 from oceanway.installation.settings import LOGIN_PREFIX_LENGTH_MAX, load_settings
 from seapost.database import SECRET_PARAMETERS
 from seapost.errors import InvalidSetting
@@ -52,8 +52,10 @@ def prepare(
         yield str(file), _write_settings(file, made, login_prefix)
     settings = load_settings(file if file.exists() else None)
     view = current_view(made.get(Database.CORE) or settings.dsn(Database.CORE))
-    application, version = release(view), version_of(view)
     dsns = {one: made.get(one) or settings.dsn(one) for one in Database}
+    # The route stays when the setting is removed, because an earlier version cannot be activated again.
+    has_webhook = settings.webhook.url is not None or any(routes_webhook(dsn) for dsn in dsns.values())
+    application, version = release(view, has_webhook=has_webhook), version_of(view, has_webhook=has_webhook)
 
     def set_up(database: Database) -> Installed:
         projections = projections_of(OWNERS[database], application)

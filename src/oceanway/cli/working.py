@@ -10,6 +10,7 @@ from datetime import timedelta
 from threading import Event
 from typing import TYPE_CHECKING, Any, Final
 
+from oceanway.api.balances import BalanceWatch
 from oceanway.cli.composition import events_of, release, steps_of
 from oceanway.cli.monitoring import exported
 from oceanway.cli.starting import wait_for_release
@@ -28,6 +29,7 @@ if TYPE_CHECKING:
 
 EXPIRY: Final = "expiry"
 EXPIRY_SECONDS_MAX: Final = 30.0
+_BALANCES: Final = Pace(batch=50, linger_seconds=1, idle_seconds_min=1, idle_seconds_max=1)
 
 
 def run(settings: Settings, loop: str, *, wait_seconds: float, metrics_port: int | None = None) -> dict[str, object]:
@@ -39,7 +41,9 @@ def run(settings: Settings, loop: str, *, wait_seconds: float, metrics_port: int
     dsn = settings.process_dsn(process)
     _ = load_signer(settings.trust.folder, process.workload, issuer=settings.trust.issuer)  # fail before waiting
     running: list[WorkLoop] = []
-    if wait_for_release(dsn, release(), events_of(process.database), wait_seconds=wait_seconds, stop=stop):
+    has_webhook = settings.webhook.url is not None
+    routes, written = release(has_webhook=has_webhook), events_of(process.database, has_webhook=has_webhook)
+    if wait_for_release(dsn, routes, written, wait_seconds=wait_seconds, stop=stop):
         with (
             loops(settings, loop) as running,
             exported(
@@ -83,6 +87,8 @@ def loops(settings: Settings, loop: str) -> Generator[list[WorkLoop]]:
         running = [WorkLoop(name, step, _pace(work)) for name, step in steps]
         if loop == "finalization":
             running.append(stack.enter_context(counting_unbilled(settings, pool)))
+            watch = BalanceWatch(pool, has_webhook=settings.webhook.url is not None)
+            running.append(WorkLoop("balances", watch.step, _BALANCES))
         metrics.worker(process.workload, region=settings.monitor.region)
         yield running
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from psycopg import Connection
 
+from oceanway.contracts.alerts import WEBHOOK
 from oceanway.contracts.release import PROJECTION
 from oceanway.installation import store
 from oceanway.installation.errors import ReleaseIncomplete
@@ -30,9 +31,17 @@ ACTOR: Final = "oceanway.installation"
 RETIRED: Final = "retired"
 
 
-def version_of(view: str) -> str:
+def version_of(view: str, *, has_webhook: bool = False) -> str:
     """The release version that routes to this version of the operations view: `1`, then `1.2` and so on."""
-    return VERSION if view == PROJECTION[1] else f"{VERSION}.{view}"
+    return (VERSION if view == PROJECTION[1] else f"{VERSION}.{view}") + ".webhook" * has_webhook
+
+
+def routes_webhook(dsn: str) -> bool:
+    """Whether the database's active definition has the seller's webhook."""
+    with connect(part_dsn(dsn, "release", program="oceanway")) as connection:
+        candidate = store.active_candidate(connection) if store.is_installed(connection) else None
+    members = () if candidate is None else DeliverySetDefinition.from_candidate(candidate).members
+    return any(one.destination == WEBHOOK for one in members)
 
 
 def current_view(dsn: str) -> str:

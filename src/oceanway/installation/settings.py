@@ -14,7 +14,8 @@ from typing import Annotated, Any, ClassVar, Final, Self
 from psycopg import conninfo
 from pydantic import BaseModel, ConfigDict, Field, SecretStr, model_validator
 
-from oceanway.installation.layout import LOGIN_PREFIX, SERVED, Database, Process
+from oceanway.contracts.alerts import WEBHOOK
+from oceanway.installation.layout import DISPATCHED, LOGIN_PREFIX, SERVED, Database, Process
 from seapost.database import check_dsn
 from seapost.errors import InvalidSetting
 from seapost.runtime.settings.loader import find_file, load_model
@@ -173,6 +174,22 @@ class RetentionSettings(_Section):
         return self
 
 
+class WebhookSettings(_Section):
+    """Where low-balance alerts are sent. Off unless `url` is set; only billing's dispatcher needs the secrets."""
+
+    url: SecretStr | None = Field(default=None, description="The endpoint. It may have a private address.")
+    secrets: tuple[SecretStr, ...] = Field(
+        default=(), description="`whsec_` signing secrets. List two during a rotation."
+    )
+    secret_files: tuple[Path, ...] = Field(default=(), description="Files with one signing secret each.")
+
+    @model_validator(mode="after")
+    def _is_complete(self) -> Self:
+        if self.url is None and (self.secrets or self.secret_files):
+            raise ValueError("secrets and secret_files require url")
+        return self
+
+
 class Settings(_Section):
     """All settings of an installation."""
 
@@ -185,6 +202,12 @@ class Settings(_Section):
     monitor: MonitorSettings = MonitorSettings()
     policy: PolicySettings = PolicySettings()
     retention: RetentionSettings = RetentionSettings()
+    webhook: WebhookSettings = WebhookSettings()
+
+    def dispatched(self, database: Database) -> tuple[str, ...]:
+        """The destinations that a database's dispatcher delivers to."""
+        has_webhook = database is Database.BILLING and self.webhook.url is not None
+        return (*DISPATCHED[database], *[WEBHOOK] * has_webhook)
 
     def dsn(self, database: Database) -> str:
         """The connection string of a database as the settings have it; raise InvalidSetting when there is none."""

@@ -13,6 +13,7 @@ import typer
 from typer.testing import CliRunner
 
 from oceanway.api import statements
+from oceanway.api.balances import BalanceWatch
 from oceanway.api.store import Session, call
 from oceanway.cli.commands import accounts as commands
 from oceanway.client import Client, Conflict, InsufficientFunds, InvalidRequest, NotFound, UsageRecord
@@ -226,6 +227,35 @@ def test_expiry_spares_open_calls_and_credit_pays_an_overdraft(api, client, tena
     assert funds(client) == (9, 2, 7)
     client.void("shop", "sorry")
     assert funds(client) == (7, 0, 7)
+
+
+def test_an_alert_fires_once_per_crossing(api, client):
+    """A reservation is no crossing, and a top-up re-arms only if it reaches the threshold. Debt counts."""
+
+    def alerts():
+        with api.pools[Database.BILLING].connection() as billing:
+            return [row["balance"] for row in call(billing, "alert_claim_v1", 10)]
+
+    client.top_up("shop", 10, reference="a")
+    client.set_low_balance("shop", 5)
+    client.admit("shop", "flat", reserve=6, run_id="call")
+    assert alerts() == []
+    client.close_run("call", {"images": 6})
+    BalanceWatch(api.pools[Database.BILLING], has_webhook=False).step(10)
+    assert alerts() == [4]
+    client.set_low_balance("shop", 5)
+    use(client, "more", 2)
+    client.top_up("shop", 2, reference="b")
+    assert alerts() == []
+    client.top_up("shop", 1, reference="c")
+    use(client, "again", 2)
+    assert (alerts(), alerts()) == ([3], [])
+    client.correct("call", {"images": 1})
+    assert alerts() == []
+    client.correct("call", {"images": 101})
+    api.settle()
+    assert alerts() == [-92]
+    assert client.set_low_balance("shop", None).low_balance is None
 
 
 def test_the_commands_reach_the_api(api, client, tenant):

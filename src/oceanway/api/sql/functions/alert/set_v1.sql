@@ -1,7 +1,7 @@
 -- Purpose: sets an account's low-balance threshold, or removes it if it is null. Another threshold re-arms the alert.
 -- Locks: the alert.
 -- Errors: none; the caller checks that the account exists.
-create or replace function api.account_alert_v1(p_tenant text, p_account text, p_threshold numeric)
+create or replace function api.alert_set_v1(p_tenant text, p_account text, p_threshold numeric)
 returns void
 language sql
 security definer
