@@ -24,6 +24,8 @@ from oceanway.contracts import money
 from oceanway.contracts.errors import InvalidValue, NotFound
 
 ACCOUNTS_PER_TRANSACTION: Final = 20
+STORE_TIMEOUT: Final = "30min"
+"""A close reads all retained calls of its accounts, and blocks no admission meanwhile."""
 
 _FUNDS: Final = {
     "top_ups": "top_up",
@@ -42,6 +44,7 @@ def close_period(session: Session, new: NewPeriod) -> Period:
 
 def store_statements(session: Session, after: str) -> str | None:
     """Store the missing statements of the next accounts. Returns the next call's `after`, or None when done."""
+    session.connection.execute("select set_config('statement_timeout', %s, true)", (STORE_TIMEOUT,))
     [row] = session.call("period_store_v1", session.tenant, session.stored(""), after, ACCOUNTS_PER_TRANSACTION)
     return row["value"]
 
@@ -89,9 +92,9 @@ def _with_totals(session: Session, found: Row) -> Statement:
         total, billed = charged + debt, charged + debt + adjusted
         closing = opening + money.total(moved.values()) - billed
     billed_rounded = rounded(billed, found["currency"])
+    found |= {name: amount.copy_abs() for name, amount in moved.items()}
     return Statement(
         **{name: value for name, value in found.items() if name in Statement.model_fields},
-        **{name: amount.copy_abs() for name, amount in moved.items()},
         charged=charged,
         debt=debt,
         total=total,

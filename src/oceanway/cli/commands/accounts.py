@@ -213,5 +213,5 @@ def _fields(document: dict[str, Any]) -> Fields:
 
 
 def _table(names: Sequence[str], documents: Sequence[dict[str, Any]]) -> Table:
-    headings = [name.replace("price_book_", "").replace("_", " ") for name in names]
+    headings = tuple(name.replace("price_book_", "").replace("_", " ") for name in names)
     return Table(headings, [[one[name] for name in names] for one in documents])
