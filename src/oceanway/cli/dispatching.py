@@ -19,8 +19,7 @@ from seapost.errors import AddressRefused, InvalidSetting
 from seapost.runtime import assemble_dispatcher
 from seapost.runtime.signals import stop_signals
 from seapost.telemetry import metrics
-from seapost.transport import AddressPolicy, HttpLimits, HttpTransport
-from seapost.transport.webhook import WebhookTransport
+from seapost.transport import AddressPolicy, HttpLimits, HttpTransport, WebhookTransport
 
 if TYPE_CHECKING:
     from oceanway.installation.layout import Database, Process

@@ -181,7 +181,9 @@ class WebhookSettings(_Section):
     secrets: tuple[SecretStr, ...] = Field(
         default=(), description="`whsec_` signing secrets. List two during a rotation."
     )
-    secret_files: tuple[Path, ...] = Field(default=(), description="Files with one signing secret each.")
+    secret_files: tuple[Path, ...] = Field(
+        default=(), description="Files with one signing secret each, relative to the settings file."
+    )
 
     @model_validator(mode="after")
     def _is_complete(self) -> Self:
@@ -261,4 +263,6 @@ def load_settings(file: Path | None = None, environment: Mapping[str, str] | Non
     if retention.archive_to is not None and "://" not in retention.archive_to:
         retention = retention.model_copy(update={"archive_to": str(base / retention.archive_to)})
     trust = settings.trust.model_copy(update={"folder": base / settings.trust.folder})
-    return settings.model_copy(update={"trust": trust, "retention": retention})
+    secret_files = tuple(base / one for one in settings.webhook.secret_files)
+    webhook = settings.webhook.model_copy(update={"secret_files": secret_files})
+    return settings.model_copy(update={"trust": trust, "retention": retention, "webhook": webhook})

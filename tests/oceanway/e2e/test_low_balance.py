@@ -57,21 +57,20 @@ def _run(server, url, requests):
 
         [port] = free_ports(1)
         start("up", f"--port={port}", "--no-console")
-        client = stack.enter_context(
-            Client(f"http://{supervise.HOST}:{port}", create_key(billing, "shop"), retry_seconds=90)
-        )
+        eventually(lambda: processes.tend() or "ready" in processes.members["up"].last_lines(), deadline_seconds=40)
+        client = stack.enter_context(Client(f"http://{supervise.HOST}:{port}", create_key(billing, "shop")))
         client.create_account("acme")
         client.top_up("acme", "2.5", reference="pay")
         client.grant_credit("acme", 9, reference="trial", expires_at=datetime.now(UTC) + timedelta(days=1))
         client.set_low_balance("acme", 5)
         billing.execute("update api.credit set ends_at = now()")
-        eventually(lambda: delivered(1), deadline_seconds=60)
+        eventually(lambda: delivered(1), deadline_seconds=40)
         assert processes.end(["up"]) == {"up": 0}
 
         accounts.set_low_balance(Session(billing, "shop"), "acme", LowBalance(threshold=7))
         start("work", "finalization")
         start("dispatch", "billing")
-        eventually(lambda: delivered(2), deadline_seconds=60)
+        eventually(lambda: delivered(2), deadline_seconds=40)
         assert processes.end(["work", "dispatch"]) == {"work": 0, "dispatch": 0}
         platform.config.write_text(plain)
         assert "installed" not in dict(installing.prepare(platform.config, server=None, prefix="")).values()
