@@ -46,7 +46,7 @@ help: ## Show this list
 
 venv: $(VENV)/.dev ## Create or refresh .venv for tests, checks and docs
 
-demo: $(addsuffix -demo,$(or $(WHAT),seapost)) ## Deliver real data while killing processes (WHAT=orbit|oceanway, FLIGHTS=all, SEED=n, TRANSPORT=nats)
+demo: $(addsuffix -demo,$(or $(WHAT),seapost)) ## Deliver real data while killing processes (WHAT=orbit|oceanway, FLIGHTS=all, SEED=n, TRANSPORT=nats|stream)
 
 # The = matters: pytest takes a file that stands alone and exists for the only one to test.
 test: venv ## Test every feature on an embedded PostgreSQL; about four minutes (WORKERS=n, PYTEST_ARGS=...)

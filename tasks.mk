@@ -48,7 +48,7 @@ rivals: build/.rivals
 
 # Demos -----------------------------------------------------------------------------------------------
 
-seapost-demo: runtime # Deliver a month of flight data to two consumers while killing processes (FLIGHTS=all, SEED=n, TRANSPORT=nats)
+seapost-demo: runtime # Deliver a month of flight data to two consumers while killing processes (FLIGHTS=all, SEED=n, TRANSPORT=nats|stream)
 	@TRANSPORT=$(TRANSPORT) FLIGHTS=$(FLIGHTS) SEED=$(SEED) $(BIN)/python -m examples.flights
 
 orbit-demo: runtime # Deliver task results to three subscribers while killing processes (TASKS=n, SEED=n)
@@ -175,6 +175,9 @@ bench-oceanway: venv ##bench Benchmark OceanWay (RUNS=n)
 
 bench-restore-detection: venv ##bench Measure the CPU cost of detecting a restored consumer; 75 s
 	@$(BIN)/python -m benchmarks.restore_detection
+
+bench-streams: venv ##bench Compare a stream producer's cost with one subscriber and ten; fail above 1.1 times; 3 min
+	@$(BIN)/python -m benchmarks.streams
 
 bench-counters: venv ##bench Compare per-delivery WAL and round trips with benchmarks/baseline.json; fail if 10 % worse
 	@$(BIN)/python -m benchmarks.gate

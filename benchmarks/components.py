@@ -126,16 +126,17 @@ class _Pipeline:
         nodes = self._workers.broker_ids
         return {
             PRODUCER: Usage(meters.tree_cpu_seconds(self._producer.process_id)),
-            OUTBOX: _database(self._outbox),
+            OUTBOX: database_usage(self._outbox),
             DISPATCHER: Usage(meters.tree_cpu_seconds(self._dispatcher)),
             BROKER: Usage(
                 sum(map(meters.tree_cpu_seconds, nodes)), written_bytes=sum(map(meters.written_bytes, nodes))
             ),
             CONSUMER: Usage(meters.tree_cpu_seconds(self._workers.consumer_id)),
-            INBOX: _database(self._inbox),
+            INBOX: database_usage(self._inbox),
         }
 
 
-def _database(connection: meters.Connection) -> Usage:
+def database_usage(connection: meters.Connection) -> Usage:
+    """What a database and its local server have used so far."""
     size = meters.scalar(connection, "select pg_database_size(current_database())")
     return Usage(meters.server_cpu_seconds(connection), meters.wal_position(connection), size)

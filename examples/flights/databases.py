@@ -1,4 +1,4 @@
-"""The three databases of the demo: the producer's and one for each consumer, made new for each run.
+"""The databases of the demo: the producer's and one for each consumer, made new for each run.
 
 Every process connects with no more rights than its part needs: the role is set when the session starts, so that a
 missing grant would show here first.
@@ -16,11 +16,15 @@ from typing import Final, LiteralString
 import psycopg
 from psycopg import conninfo, sql
 
-from examples.flights.events import MILEAGE, PUNCTUALITY, application
+from examples.flights.events import MILEAGE, PUNCTUALITY, STREAM, application, routes_to
+from seapost import Destination
 from seapost.database import migrate
 from seapost.outbox import routes
+from seapost.runtime import apply_routes
 
 SOURCE: Final = "source"
+LATECOMER: Final = "latecomer"
+"""A stream's third subscriber, which also counts punctuality."""
 ACTOR: Final = "flights-demo"
 OBSERVER: Final = "flights-observer"
 """How the demo's own sessions call themselves, so that the chaos never ends them."""
@@ -86,10 +90,10 @@ class Databases:
         return psycopg.connect(self.dsns[part], autocommit=True, application_name=OBSERVER)
 
 
-def choose_names(server_dsn: str) -> Databases:
+def choose_names(server_dsn: str, *, is_stream: bool = False) -> Databases:
     """Names for the databases of one run, which nobody else on the server has."""
     suffix = secrets.token_hex(4)
-    names = {part: f"flights_{part}_{suffix}" for part in TABLES}
+    names = {part: f"flights_{part}_{suffix}" for part in (*TABLES, *[LATECOMER] * is_stream)}
     dsns = {part: conninfo.make_conninfo(server_dsn, dbname=name) for part, name in names.items()}
     return Databases(names, dsns, server_dsn)
 
@@ -99,11 +103,17 @@ def create(databases: Databases) -> None:
     with psycopg.connect(databases.server_dsn, autocommit=True, application_name=OBSERVER) as connection:
         for name in databases.names.values():
             _ = connection.execute(sql.SQL("create database {}").format(sql.Identifier(name)))
-    for part, statements in TABLES.items():
-        _ = migrate(databases.dsns[part])
+    is_stream = LATECOMER in databases.dsns
+    for part, dsn in databases.dsns.items():
+        kind = PUNCTUALITY if part == LATECOMER else part
+        _ = migrate(dsn)
         with databases.observe(part) as connection:
-            _ = connection.execute(statements)
-    asyncio.run(_apply_routes(databases))
+            _ = connection.execute(TABLES[kind])
+        if is_stream:
+            destination = Destination(STREAM, publish_only=True) if part == SOURCE else Destination(kind)
+            _ = apply_routes(routes_to(destination), dsn)
+    if not is_stream:
+        asyncio.run(_apply_routes(databases))
 
 
 def drop(databases: Databases) -> None:

@@ -6,6 +6,7 @@ import seapost
 
 PUNCTUALITY = "punctuality"
 MILEAGE = "mileage"
+STREAM = "flights"
 
 
 class FlightCompleted(seapost.Event, type="flight.completed@1", producer="flights"):
@@ -30,3 +31,12 @@ class FlightCancelled(seapost.Event, type="flight.cancelled@1", producer="flight
 application = seapost.Application("flights")
 application.route(FlightCompleted, PUNCTUALITY, MILEAGE)
 application.route(FlightCancelled, PUNCTUALITY)
+
+
+def routes_to(destination: seapost.Destination) -> seapost.Application:
+    """The routes of one database that has a single destination, as the producer and subscribers of a stream do."""
+    one = seapost.Application("flights")
+    one.route(FlightCompleted, destination)
+    if destination.name != MILEAGE:
+        one.route(FlightCancelled, destination)
+    return one

@@ -145,6 +145,7 @@ def _both_tables(facts: Facts, expected: Expected) -> Iterator[tuple[str, _Rows,
     """Each table by name: the consumer's rows, the rows of the file, and the columns."""
     columns = ("flights", "on_time", "delay_minutes", "cancelled")
     yield "punctuality", facts.tables.punctuality, expected.tables.punctuality, columns
+    yield "latecomer", facts.tables.latecomer, expected.tables.latecomer, columns
     yield "mileage", facts.tables.mileage, expected.tables.mileage, ("flights", "miles")
 
 

@@ -37,8 +37,8 @@ class Expected:
 
     @property
     def deliveries(self) -> int:
-        """A completed flight goes to both consumers, a cancelled one to punctuality only."""
-        return 2 * self.completed + self.cancelled
+        """A completed flight goes to both consumers, a cancelled one to punctuality only. A latecomer gets all."""
+        return 2 * self.completed + self.cancelled + (self.events if self.tables.latecomer else 0)
 
 
 def compute(selection: Selection) -> Expected:

@@ -5,7 +5,7 @@ The questions go to the fact tables themselves. Nothing is asked of a dispatcher
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Final, LiteralString
@@ -17,15 +17,16 @@ from examples.flights.tables import Mileage, Punctuality, Tables
 
 DEFECTS_KEPT_MAX: Final = 20
 
-_COUNTS: Final = """
+_EVENT_COUNTS: Final = """
 select (select count(*) from seapost.event where event_type = 'flight.completed@1'),
        (select count(*) from seapost.event where event_type = 'flight.cancelled@1'),
        (select count(*) from flight),
        (select count(*) from flight as f
         where not exists (select from seapost.event as e where e.event_id = f.event_id)),
        (select count(*) from seapost.event as e join taken_back as t on t.event_id = e.event_id),
-       (select count(*) from taken_back),
-       (select count(*) from seapost.delivery),
+       (select count(*) from taken_back)"""
+_DELIVERY_COUNTS: Final = """
+select (select count(*) from seapost.delivery),
        (select count(*) from seapost.delivery_attempt_start),
        (select count(*) from seapost.delivery_acknowledgement),
        (select count(*) from seapost.delivery_quarantine),
@@ -169,24 +170,41 @@ class Facts:
         return self.completed + self.cancelled
 
 
-def gather(source: psycopg.Connection, punctuality: psycopg.Connection, mileage: psycopg.Connection) -> Facts:
-    """Read the facts once nothing moves any more; the connections may see every table."""
-    counts = source.execute(_COUNTS).fetchone()
-    assert counts is not None, "counts always come back"  # noqa: S101 - for the type checker
+def gather(
+    source: psycopg.Connection,
+    punctuality: psycopg.Connection,
+    mileage: psycopg.Connection,
+    subscribers: Mapping[str, tuple[psycopg.Connection, str]] | None = None,
+) -> Facts:
+    """Read the facts once nothing moves any more; the connections may see every table.
+
+    Args:
+        subscribers: of a stream, each with its database and destination. Deliveries are then counted there.
+    """
+    pairs = {name: (source, one, name) for name, one in (("punctuality", punctuality), ("mileage", mileage))}
+    pairs |= {name: (one, one, destination) for name, (one, destination) in (subscribers or {}).items()}
+    outboxes = [one for one, _ in subscribers.values()] if subscribers else [source]
+    audited = {source, *outboxes}
+    deliveries = [row for outbox in outboxes for row in outbox.execute(_DELIVERY_COUNTS)]
+    [events] = source.execute(_EVENT_COUNTS)
     pace = source.execute(_PACE).fetchone() or (None, None, None)
+    late = read_punctuality(pairs["latecomer"][1]) if "latecomer" in pairs else {}
     return Facts(
-        *(int(count) for count in counts),
-        stale={rule: _count(source, query) for rule, query in STALE_RULES.items()},
+        *events,
+        *map(sum, zip(*deliveries, strict=True)),
+        stale={rule: sum(_count(one, query) for one in audited) for rule, query in STALE_RULES.items()},
         defects=tuple(
-            " ".join(part or "" for part in row) for row in source.execute(_DEFECTS, (DEFECTS_KEPT_MAX,)).fetchall()
+            " ".join(part or "" for part in row)
+            for one in audited
+            for row in one.execute(_DEFECTS, (DEFECTS_KEPT_MAX,))
         ),
         endings={str(ending): int(count) for ending, count in source.execute(_OUTCOMES).fetchall()},
         receipts={
-            name: compare_receipts(_acknowledged(source, name), _receipts(consumer, name))
-            for name, consumer in (("punctuality", punctuality), ("mileage", mileage))
+            name: compare_receipts(_acknowledged(outbox, destination), _receipts(consumer, destination))
+            for name, (outbox, consumer, destination) in pairs.items()
         },
         pace=Pace(pace[0], pace[1], tuple(pace[2] or ()), dict(source.execute(_PER_SECOND).fetchall())),
-        tables=Tables(read_punctuality(punctuality), read_mileage(mileage)),
+        tables=Tables(read_punctuality(punctuality), read_mileage(mileage), late),
     )
 
 

@@ -26,11 +26,12 @@ from examples.flights.producer import ProducerSettings
 from examples.flights.progress import ProgressView, Standing
 from examples.flights.report import ProcessRecord, Run, show
 from examples.flights.settings import LEASE_SECONDS, DemoSettings, measure_for
+from examples.flights.stream import StreamRun
 from examples.flights.workers import CONSUMERS, DISPATCHERS, PAUSE_SECONDS, PRELOAD, PRODUCER, Workers
 from seapost.database import EmbeddedServer
 from seapost.harness import Deadline, DemoFailed, NatsCluster, Supervisor
 
-SERVER_SETTINGS: Final = {"log_min_messages": "fatal", "max_connections": "60"}
+SERVER_SETTINGS: Final = {"log_min_messages": "fatal", "max_connections": "100"}
 STANDSTILL_SECONDS_MAX: Final = 45.0
 SETTLE_LEASES: Final = 3
 """Leases of time that stay for the last deliveries once everything else is done."""
@@ -41,7 +42,7 @@ class Outcome:
     """What a run came to, for the caller that prints the last line; `drilled` only where a drill was asked for."""
 
     evidence: Evidence
-    run: Run
+    run: Run | None
     drilled: Drilled | None
 
 
@@ -51,6 +52,8 @@ def run(settings: DemoSettings, console: Console) -> Outcome:
     Raises:
         DemoFailed: it could not be run to its end.
     """
+    if settings.transport == "stream":
+        return _run_stream(settings, console)
     with ExitStack() as stack:
         expected = compute(settings.selection)
         measure = measure_for(expected.events)
@@ -87,6 +90,21 @@ def run(settings: DemoSettings, console: Console) -> Outcome:
             with console.status("archiving everything, and restoring it on a second server"):
                 drilled = drill(databases, folder)
         return Outcome(evidence, record, drilled)
+
+
+def _run_stream(settings: DemoSettings, console: Console) -> Outcome:
+    expected = compute(settings.selection)
+    console.print(f"[bold]{expected.events:,} flights from New York in 2013, on a stream[/]; seed {settings.seed}")
+    with (
+        _folder() as folder,
+        _databases(settings, folder) as databases,
+        NatsCluster(folder / "private/nats") as broker,
+        closing(Supervisor(folder / "private", preload=PRELOAD)) as supervisor,
+    ):
+        evidence = StreamRun(settings, console, folder / "private", databases, supervisor).run(broker, expected)
+    for finding in evidence.findings:
+        console.print(finding, style="red", markup=False)
+    return Outcome(evidence, None, None)
 
 
 def gather_from(databases: Databases) -> Facts:
@@ -178,15 +196,16 @@ def _folder() -> Generator[Path, None, None]:
 @contextmanager
 def _databases(settings: DemoSettings, folder: Path) -> Generator[Databases, None, None]:
     """The run's databases on the user's server, or on one made for the run and as durable as any."""
+    is_stream = settings.transport == "stream"
     with ExitStack() as stack:
         if settings.server_dsn is None:
             server = EmbeddedServer(folder / "data", settings=SERVER_SETTINGS)
             _ = stack.callback(server.stop)
             with held_back():
                 server.start()
-            databases = databases_of_run.choose_names(server.dsn())
+            databases = databases_of_run.choose_names(server.dsn(), is_stream=is_stream)
         else:
-            databases = databases_of_run.choose_names(settings.server_dsn)
+            databases = databases_of_run.choose_names(settings.server_dsn, is_stream=is_stream)
             _ = stack.callback(databases_of_run.drop, databases)
         databases_of_run.create(databases)
         yield databases

@@ -33,7 +33,7 @@ class DemoSettings:
         seed: SEED, decides every random choice of the chaos and of the producer.
         server_dsn: SEAPOST_DEMO_DSN, a server on which we may create roles and databases; absent, an embedded one.
         drills: DRILL, whether everything is archived and restored on a second server afterwards; 1 or absent.
-        transport: TRANSPORT, `http` or `nats`.
+        transport: TRANSPORT, `http`, `nats` or `stream`.
     """
 
     selection: Selection
@@ -60,10 +60,12 @@ class DemoSettings:
         if drills not in {"0", "1"}:
             raise InvalidChoice(f"DRILL must be 1 or 0, not {drills!r}")
         transport = environment.get("TRANSPORT") or "http"
-        if transport not in {"http", "nats"}:
-            raise InvalidChoice(f"TRANSPORT must be http or nats, not {transport!r}")
-        if transport == "nats" and find_nats_server() is None:
-            raise InvalidChoice("TRANSPORT=nats needs nats-server; on Debian, run: apt-get install nats-server")
+        if transport not in {"http", "nats", "stream"}:
+            raise InvalidChoice(f"TRANSPORT must be http, nats or stream, not {transport!r}")
+        if transport != "http" and find_nats_server() is None:
+            raise InvalidChoice(f"TRANSPORT={transport} needs nats-server; on Debian, run: apt-get install nats-server")
+        if transport == "stream" and drills == "1":
+            raise InvalidChoice("DRILL needs TRANSPORT=http or nats")
         return cls(selection, int(seed), environment.get("SEAPOST_DEMO_DSN") or None, drills == "1", transport)
 
 

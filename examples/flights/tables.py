@@ -35,7 +35,8 @@ class Mileage:
 
 @dataclass(frozen=True, slots=True)
 class Tables:
-    """Punctuality by carrier code, mileage by tail number."""
+    """Punctuality by carrier code, mileage by tail number, and the punctuality of a stream's late subscriber."""
 
     punctuality: dict[str, Punctuality] = field(default_factory=dict[str, Punctuality])
     mileage: dict[str, Mileage] = field(default_factory=dict[str, Mileage])
+    latecomer: dict[str, Punctuality] = field(default_factory=dict[str, Punctuality])

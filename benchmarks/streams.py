@@ -1,0 +1,169 @@
+"""`python -m benchmarks.streams`: what a stream costs its producer with one subscriber and with ten.
+
+Two pipelines run by turns. Each has its own producer server and stream; they share a three-node NATS cluster and a
+server for the subscribers. A round lasts from the first append until every subscriber has applied every event, and the
+other pipeline's processes are suspended meanwhile. Fails if the producer's cost with ten exceeds `RATIO_MAX`.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import signal
+import sys
+import tempfile
+import time
+from contextlib import ExitStack
+from pathlib import Path
+from statistics import median
+from typing import Any, Final
+
+import psycopg
+
+import seapost
+from benchmarks import capacity, meters
+from benchmarks.components import BROKER, CONSUMER, DISPATCHER, INBOX, OUTBOX, PRODUCER, Usage, database_usage
+from benchmarks.events import Measured, prepare
+from benchmarks.server import fresh_database, measured_server
+from seapost.database import migrate
+from seapost.harness import Deadline, DemoFailed, NatsCluster, Supervisor
+from seapost.runtime import apply_routes
+from seapost.runtime.keys import ensure_pair
+
+RATIO_MAX: Final = 1.1
+MANY: Final = 10
+BATCH: Final = 100
+ROUND_SECONDS_MAX: Final = 180.0
+_SEAPOST: Final = ("-c", "from seapost.cli.main import main; main()", "dispatch")
+_PUBLISH: Final = (
+    '[workload]\nprivate_key_file = "private.pem"\n[destinations.out]\nurl = "{url}"\nstream = "{stream}"\n'
+)
+_SUBSCRIBE: Final = (
+    '[subscriptions.{stream}]\nurl = "{url}"\nsubscriber = "{name}"\npublic_key_files = ["public.pem"]\n'
+)
+
+inbox: Final = seapost.Inbox("effects")
+
+
+@inbox.consumer(Measured)
+async def insert(transaction: psycopg.AsyncConnection[Any], event: Measured) -> None:
+    """One row per event; the primary key refuses a second."""
+    _ = await transaction.execute("insert into effect values (%s)", (event.number,))
+
+
+class _Pipeline:
+    """A producer, its dispatcher and its subscribers."""
+
+    def __init__(
+        self, stack: ExitStack, folder: Path, broker: NatsCluster, inbox_server: str, subscribers: int
+    ) -> None:
+        self._folder, self._appended = folder, 0
+        self._names = {"url": broker.url, "stream": f"bench{subscribers}"}
+        databases = [stack.enter_context(fresh_database(inbox_server)) for _ in range(subscribers)]
+        outbox = stack.enter_context(fresh_database(stack.enter_context(measured_server(None))))
+        self._outbox = _install(stack, outbox, seapost.Destination("out", publish_only=True))
+        self._inboxes = [_install(stack, one, seapost.Destination("effects")) for one in databases]
+        self._supervisor = Supervisor(folder, preload=("seapost.cli.main",))
+        _ = stack.callback(self._supervisor.close)
+        self._start(f"dispatcher{subscribers}", _PUBLISH, outbox)
+        for number, dsn in enumerate(databases):
+            _ = self._inboxes[number].execute("create table effect (number int primary key)")
+            self._start(f"subscriber{subscribers}-{number}", _SUBSCRIBE, dsn, "--app", "benchmarks.streams:inbox")
+
+    def _start(self, name: str, settings: str, dsn: str, *options: str) -> None:
+        file = self._folder / f"{name}.toml"
+        _ = file.write_text(settings.format(name=name, **self._names), encoding="utf-8")
+        environment = {"SEAPOST_CONFIG": str(file), "SEAPOST_DATABASE_DSN": dsn}
+        self._supervisor.start(name, *_SEAPOST, *options, environment=environment)
+
+    def deliver(self, count: int) -> dict[str, Usage]:
+        """Append a backlog before the processes continue, so that batches are full, as under high load."""
+        before = self._usage()
+        started = time.process_time()
+        for first in range(self._appended, self._appended + count, BATCH):
+            with self._outbox.transaction():
+                _ = seapost.append_many(self._outbox, prepare(Measured, first, BATCH))
+        producing = time.process_time() - started
+        self._appended += count
+        self._signal(signal.SIGCONT)
+        deadline = Deadline(ROUND_SECONDS_MAX)
+        for connection in self._inboxes:
+            while meters.scalar(connection, "select count(*) from effect") < self._appended:
+                self._supervisor.tend()
+                if deadline.is_over:
+                    raise DemoFailed(f"the round did not finish\n{self._supervisor.warnings()}")
+                time.sleep(0.2)
+        for connection in (self._outbox, *self._inboxes):
+            while (
+                meters.scalar(connection, "select exists (select from seapost.delivery_queue)") and not deadline.is_over
+            ):
+                time.sleep(0.05)
+        self._signal(signal.SIGSTOP)
+        costs = {name: usage.since(before[name], count) for name, usage in self._usage().items()}
+        return {PRODUCER: Usage(producing / count)} | costs
+
+    def _signal(self, number: signal.Signals) -> None:
+        for member in self._supervisor.members.values():
+            member.send_signal(number)
+
+    def _usage(self) -> dict[str, Usage]:
+        """The consumer's figures are those of the first subscriber, but its server's CPU and WAL are of all."""
+        dispatcher, subscriber, *_ = (one.process.pid for one in self._supervisor.members.values() if one.process)
+        nodes = [
+            one for one in meters.children(os.getpid()) if Path(f"/proc/{one}/comm").read_text() == "nats-server\n"
+        ]
+        return {
+            OUTBOX: database_usage(self._outbox),
+            DISPATCHER: Usage(meters.tree_cpu_seconds(dispatcher)),
+            BROKER: Usage(
+                sum(map(meters.tree_cpu_seconds, nodes)), written_bytes=sum(map(meters.written_bytes, nodes))
+            ),
+            CONSUMER: Usage(meters.tree_cpu_seconds(subscriber)),
+            INBOX: database_usage(self._inboxes[0]),
+        }
+
+
+def _install(stack: ExitStack, dsn: str, destination: seapost.Destination) -> meters.Connection:
+    _ = migrate(dsn)
+    application = seapost.Application("bench")
+    application.route(Measured, destination)
+    _ = apply_routes(application, dsn)
+    return stack.enter_context(psycopg.connect(dsn, autocommit=True))
+
+
+def main() -> int:
+    """Print the ratios, and the figures of the scaling page for one subscriber."""
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.streams")
+    _ = parser.add_argument("--events", type=int, default=4_000, help=f"events per round, a multiple of {BATCH}")
+    _ = parser.add_argument("--rounds", type=int, default=5)
+    options = parser.parse_args()
+    if options.events < BATCH or options.events % BATCH or options.rounds < 1:
+        parser.error(f"--events must be a positive multiple of {BATCH}, and --rounds at least 1")
+    if meters.cpu_seconds(os.getpid()) is None:
+        parser.error("needs Linux process accounting")
+    with ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        _ = ensure_pair(folder / "private.pem", folder / "public.pem")
+        broker, inbox_server = (
+            stack.enter_context(NatsCluster(folder / "nats")),
+            stack.enter_context(measured_server(None)),
+        )
+        pipelines: list[_Pipeline] = []
+        for subscribers in (1, MANY):
+            pipelines.append(_Pipeline(stack, folder, broker, inbox_server, subscribers))
+            _ = pipelines[-1].deliver(5 * BATCH)
+        rounds = [[pipeline.deliver(options.events) for pipeline in pipelines] for _ in range(options.rounds)]
+    print(
+        capacity.figures({"Stream, one subscriber": {name: [one[name] for one, _ in rounds] for name in rounds[0][0]}})
+    )
+    print(f"\nThe producer's database, per event, with {MANY} subscribers against one:")
+    medians: list[float] = []
+    for label, field in (("CPU", "cpu_seconds"), ("storage", "stored_bytes"), ("WAL", "wal_bytes")):
+        ratios = [getattr(many[OUTBOX], field) / getattr(one[OUTBOX], field) for one, many in rounds]
+        medians.append(median(ratios))
+        print(f"- {label}: {medians[-1]:.2f} × ({min(ratios):.2f} to {max(ratios):.2f})")
+    return int(max(medians) > RATIO_MAX)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
