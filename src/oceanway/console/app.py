@@ -10,17 +10,24 @@ import os
 from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
+from typing import Final
 
 from starlette.concurrency import run_in_threadpool
 from starlette.responses import Response
 
-from oceanway.console import pages, runs
+from oceanway.console import books, pages, runs
 from oceanway.installation.layout import DISPATCHED, Database, Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
 from oceanway.operations.queries import Audience
 from seapost import runtime
 from seapost.console import Access, Console, Section, Visit, outbox_sections
 from seapost.errors import InvalidSetting
+
+_ACCOUNT_PAGES: Final = {
+    "/account/calls": books.calls,
+    "/account/statement": books.statement,
+    "/account/payments": books.payments,
+}
 
 
 def create_console(
@@ -45,8 +52,10 @@ def create_console(
     if audience == Audience.OPERATOR:
         sections = [
             section("Overview", "activity", {"/": pages.overview}),
-            section("Accounts", "wallet", {"/accounts": pages.accounts, "/account": pages.account}),
+            section("Accounts", "wallet", {"/accounts": pages.accounts, "/account": pages.account} | _ACCOUNT_PAGES),
             *sections,
+            section("Prices", "list", {"/prices": books.price_books}),
+            section("Imports", "inbox", {"/imports": books.import_list}),
             section("Stuck runs", "clock", {"/stuck": pages.stuck}),
             section("Cases", "alert", {"/cases": pages.cases}),
         ]

@@ -9,8 +9,9 @@ from typing import Any, Final
 from psycopg import Connection
 from starlette.responses import Response
 
+from oceanway.api.accounts import read_account
 from oceanway.console import store
-from oceanway.console.sessions import reading
+from oceanway.console.sessions import api_session, reading
 from oceanway.console.spend import aligned, exact, read_spend
 from oceanway.installation.layout import Database
 from oceanway.installation.settings import Settings
@@ -65,11 +66,13 @@ def account(settings: Settings, visit: Visit) -> Response:
         if not found or found[0].account != name:
             raise Problem(404, "Account not found", "Accounts of other tenants than `default` are `ow.api/TENANT|ID`.")
         spend = read_spend(billing, visit.get("period"), name)
+        funds = read_account(*api_session(billing, name))
         charges = store.charges(billing, name, int(cursor), PAGE_SIZE + 1)
     following = charges[PAGE_SIZE - 1].entry_id if charges[PAGE_SIZE:] else None
     return visit.render(
         "oceanway/account.html",
         one=found[0],
+        funds=funds,
         spend=spend,
         charges=charges[:PAGE_SIZE],
         amounts=aligned(one.amount for one in charges),
@@ -82,7 +85,7 @@ def stuck(settings: Settings, visit: Visit) -> Response:
     """The runs that `oceanway status` lists."""
     with reading(settings, Database.BILLING) as billing:
         found = _stuck(settings, billing, PAGE_SIZE, visit.get("cursor"))
-    following = found.runs[-1].run_id if found.total > PAGE_SIZE else None
+    following = found.runs[-1].run_id if found.total > len(found.runs) else None
     seconds = settings.policy.stuck_after_seconds
     return visit.render("oceanway/stuck.html", stuck=found, seconds=seconds, next=following, money=exact)
 

@@ -7,13 +7,14 @@ from typing import Final
 
 from starlette.responses import Response
 
-from oceanway.console import store
-from oceanway.console.sessions import reading
+from oceanway.api.runs import read_runs
+from oceanway.console.sessions import api_session, reading
 from oceanway.console.spend import exact
 from oceanway.contracts.errors import InvalidArgument
 from oceanway.installation.layout import Database, Kind
 from oceanway.installation.settings import Settings
 from oceanway.operations.queries import Audience, IdentifierKind, find
+from oceanway.upkeep.store import window_of
 from seapost.console import Visit
 from seapost.errors import InvalidSetting
 
@@ -22,11 +23,12 @@ KINDS: Final = tuple(kind.value for kind in IdentifierKind if kind is not Identi
 
 
 def timeline(audience: Audience, settings: Settings, visit: Visit) -> Response:
-    """The search form, and the runs that the identifier belongs to."""
+    """The search form, and the runs that the identifier belongs to. An operator also sees a call's bill."""
     kind, value = visit.get("kind") or "run", visit.get("id")
     if kind not in KINDS:
         raise InvalidSetting(f"kind: must be one of {', '.join(KINDS)}.")
-    found = call = None
+    found = call = bill = None
+    prefix = ""
     if value is not None:
         # The auditor's login must not read the key of the pseudonyms.
         login = Kind.DRIVE if audience is Audience.SUPPORT else Kind.AUDIT
@@ -37,11 +39,15 @@ def timeline(audience: Audience, settings: Settings, visit: Visit) -> Response:
                 raise InvalidSetting(f"id: {error}") from None
         if kind == "run" and audience is Audience.OPERATOR:
             with reading(settings, Database.BILLING) as billing:
-                call = store.call(billing, value.strip())
+                session, name = api_session(billing, value.strip())
+                call, prefix = window_of(billing, value.strip()), session.stored("")
+                bill = next(iter(read_runs(session, [name])), None)
     return visit.render(
         "oceanway/runs.html",
         found=found,
         call=call,
+        bill=bill,
+        prefix=prefix,
         kinds=KINDS,
         audience=audience.value,
         money=exact,

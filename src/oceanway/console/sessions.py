@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Generator
 from contextlib import contextmanager
 from typing import Any, Final
 
 import psycopg
 
+from oceanway.api.store import DEFAULT_TENANT, Session
 from oceanway.installation.layout import Database, Kind, process_of
 from oceanway.installation.settings import Settings
 from seapost.console import Problem
@@ -34,3 +36,11 @@ def reading(settings: Settings, database: Database, kind: Kind = Kind.AUDIT) -> 
             psycopg.errors.UndefinedTable,
         ) as error:
             raise Problem(503, "A database is not set up for this release", "Run `oceanway init`.") from error
+
+
+def api_session(billing: psycopg.Connection[Any], stored: str) -> tuple[Session, str]:
+    """The session of the tenant that owns a stored name, and the name as that tenant knows it."""
+    tenant, name = (
+        found.groups() if (found := re.fullmatch(r"ow\.api/([^|]+)\|(.*)", stored)) else (DEFAULT_TENANT, stored)
+    )
+    return Session(billing, tenant), name

@@ -29,9 +29,6 @@ from (
     order by booked_at desc limit %(limit)s) as e
 join billing.account as a using (billing_account_id)
 group by 1, 2"""
-_WINDOW: Final = """
-select w.run_id, w.state in ('open', 'closed') from api.call as c left join api.spending_window as w using (window_id)
-where c.call_id = %s"""
 _CHARGES: Final = """
 select e.entry_id, e.booked_at, e.amount,
     (select r.run_id from billing.reservation as r where r.billing_reservation_id = e.billing_reservation_id),
@@ -87,13 +84,6 @@ class Charge(NamedTuple):
     dimension: str | None
 
 
-class Call(NamedTuple):
-    """A call's spending window. Both fields are None while the call is open."""
-
-    window: str | None
-    is_window_open: bool | None
-
-
 class Case(NamedTuple):
     """An open case."""
 
@@ -122,11 +112,6 @@ def spend(billing: Connection[Any], account: str | None, start: datetime, step: 
 def charges(billing: Connection[Any], account: str, before: int, limit: int) -> list[Charge]:
     """An account's charges before an entry, newest first; 0 starts at the newest."""
     return [Charge(*row) for row in billing.execute(_CHARGES, {"account": account, "before": before, "limit": limit})]
-
-
-def call(billing: Connection[Any], call_id: str) -> Call | None:
-    """Where a call is billed; None if the ID is not that of a call."""
-    return next((Call(*row) for row in billing.execute(_WINDOW, (call_id,))), None)
 
 
 def cases(billing: Connection[Any], after: str, limit: int) -> list[Case]:

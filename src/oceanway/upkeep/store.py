@@ -121,6 +121,13 @@ class Held(NamedTuple):
     total: int
 
 
+class Window(NamedTuple):
+    """A call's spending window. Both fields are None while the call is open."""
+
+    run_id: str | None
+    is_posted: bool | None
+
+
 class Executed(NamedTuple):
     """A run's progress in execution."""
 
@@ -169,9 +176,9 @@ def unposted(billing: Connection[Any], age: timedelta, limit: int) -> list[Held]
     return [Held(*row) for row in billing.execute(_UNPOSTED, (age, limit))] if _has_api(billing) else []
 
 
-def window_of(billing: Connection[Any], call_id: str) -> tuple[str | None, bool | None] | None:
-    """The run ID of a call's spending window, and whether that is posted. None if there is no such call."""
-    return billing.execute(_WINDOW_OF, (call_id,)).fetchone() if _has_api(billing) else None
+def window_of(billing: Connection[Any], call_id: str) -> Window | None:
+    """A call's spending window, or None if there is no such call."""
+    return next((Window(*row) for row in billing.execute(_WINDOW_OF, (call_id,))), None) if _has_api(billing) else None
 
 
 def _has_api(billing: Connection[Any]) -> bool:

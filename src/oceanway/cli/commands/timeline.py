@@ -81,7 +81,7 @@ def timeline(
     return ExitCode.DONE if found.operations else ExitCode.NOT_FOUND
 
 
-def _window_of(settings: Settings, call_id: str) -> tuple[str | None, bool | None] | None:
+def _window_of(settings: Settings, call_id: str) -> store.Window | None:
     """None also if billing cannot be read: a timeline needs only core's login."""
     try:
         with store.session(settings, Kind.AUDIT, Database.BILLING) as billing:
