@@ -79,6 +79,7 @@ nav:
       - guides/consumers.md
       - guides/ordering.md
       - guides/webhooks.md
+      - guides/streams.md
       - guides/nats.md
       - guides/runtime.md
       - guides/projections.md
@@ -126,6 +127,8 @@ nav:
   - OceanWay:
       - oceanway/overview.md
       - oceanway/api.md
+      - oceanway/prices.md
+      - oceanway/accounts.md
       - oceanway/import.md
       - oceanway/metering.md
       - oceanway/billing.md

@@ -26,7 +26,7 @@ LOWEST := build/lowest
 LOWEST_TESTS := tests/durability tests/compat/test_dependencies.py tests/compat/test_stored_data.py tests/conformance/test_append.py \
 	tests/conformance/test_django.py tests/conformance/test_sqlalchemy.py tests/db/archive/test_places.py \
 	tests/db/test_sessions_and_pools.py tests/db/test_alembic.py tests/e2e/test_django_app.py \
-	tests/db/inbox/test_quick_replies.py tests/db/test_spans.py tests/nats/test_command.py \
+	tests/db/inbox/test_quick_replies.py tests/db/test_spans.py tests/nats/test_command.py tests/brokers/test_settings.py \
 	tests/db/runtime tests/db/testing tests/orbit/contract/test_event_socket.py \
 	tests/orbit/e2e/test_conformance.py tests/orbit/e2e/test_http_problems.py \
 	$(addprefix tests/unit/,cli console contracts server telemetry transport)

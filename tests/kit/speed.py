@@ -13,6 +13,7 @@ MOSTLY_WAITING = (
     "test_random_faults.py",
     "tests/fault/",
     "tests/nats/",
+    "tests/brokers/",
 )
 
 # Modules and collected tests live until the end, so scanning them for garbage is wasted time.

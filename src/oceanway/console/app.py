@@ -16,7 +16,7 @@ from starlette.concurrency import run_in_threadpool
 from starlette.responses import Response
 
 from oceanway.console import books, pages, runs
-from oceanway.installation.layout import DISPATCHED, Database, Kind, process_of
+from oceanway.installation.layout import Database, Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
 from oceanway.operations.queries import Audience
 from seapost import runtime
@@ -78,7 +78,7 @@ class _Outbox(runtime.Operator):
         values = {"database": {"dsn": settings.process_dsn(process_of(Kind.AUDIT, database))}}
         # `seapost.toml` and `SEAPOST_*` variables may name the role and databases of another application.
         super().__init__(settings=runtime.load_settings(values, file=Path(os.devnull), environment={}))
-        self._dispatched = DISPATCHED[database]
+        self._dispatched = settings.dispatched(database)
 
     async def status(self, *destinations: str, audit: bool = False) -> runtime.Status:
         """Every database registers all destinations; those it never sends to would appear to lack a dispatcher."""

@@ -1,14 +1,17 @@
 """The console shows a tenant's calls, statements, payments, prices and imports with the auditor's rights."""
 
 import asyncio
-from contextlib import contextmanager
-from datetime import UTC, datetime
+from contextlib import ExitStack, contextmanager
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
 from oceanway.client import UsageRecord
 from oceanway.console import books, create_console, pages, runs
+from oceanway.installation.layout import Database
 from oceanway.installation.settings import Settings
+from oceanway.upkeep import store
+from oceanway.upkeep.stuck import find_stuck
 from seapost.console import Access
 from tests.kit.html_pages import all_rows, mounted, read
 
@@ -72,3 +75,24 @@ async def test_the_pages_show_what_the_api_does(api, client, tenant, console, mo
     assert "Account not found" in await read(browser, "/account/calls", 404, id="acme")
     for name, path in {"month": "statement", "state": "calls", "tag": "calls", "cursor": "payments"}.items():
         assert f"{name}:" in await read(browser, f"/account/{path}", 400, id=account, **{name: "?"})
+
+
+def test_a_window_that_cannot_be_posted_is_stuck(api, client, tenant):
+    """It is listed however often its lease is renewed, and not once it is posted."""
+
+    def stuck():
+        with ExitStack() as stack:
+            names = Database.BILLING, Database.EXECUTION, Database.METERING
+            billing, *others = (stack.enter_context(api.pipeline.connect(name)) for name in names)
+            billing.execute("set role oceanway_auditor")
+            found = find_stuck(billing, *others, timedelta(0), 100).runs
+            window = store.window_of(billing, f"ow.api/{tenant}|call")
+            return [(one.run_id == window[0], one.held, one.cause) for one in found if tenant in one.account_id]
+
+    client.close_run(client.admit("acme", "mini", reserve="0.01", run_id="call").id, USAGE)
+    assert stuck() == []
+    api.sql("select api.post_claim_v1(100, interval '1 hour', interval '0')")
+    assert stuck() == [(True, "0.00021", "not_posted")]
+    api.sql("update api.spending_window set due_at = now() where state = 'closed'")
+    api.settle()
+    assert stuck() == []

@@ -1,15 +1,11 @@
 """After a purge, the API answers as before and bills nothing twice."""
 
-from contextlib import ExitStack
-from datetime import timedelta
 from decimal import Decimal
 
 import pytest
 
 from oceanway.client import Conflict, UsageRecord
 from oceanway.installation.layout import Database
-from oceanway.upkeep import store
-from oceanway.upkeep.stuck import find_stuck
 from tests.oceanway.kit.retention import simulated
 
 USAGE = {"input_tokens": 1000, "output_tokens": 100}
@@ -54,24 +50,3 @@ def test_statements_and_idempotency_survive_a_purge(api, client, tmp_path):
         assert api.prove().is_complete
         assert client.account("acme").charged == sum(map(Decimal, ("0.0003", "0.00045", "0.00021", "0.0006")))
         assert site.admin[Database.BILLING].execute("select * from billing.audit_balance").fetchall() == []
-
-
-def test_a_window_that_cannot_be_posted_is_stuck(api, client, tenant):
-    """It is listed however often its lease is renewed, and not once it is posted."""
-
-    def stuck():
-        with ExitStack() as stack:
-            names = Database.BILLING, Database.EXECUTION, Database.METERING
-            billing, *others = (stack.enter_context(api.pipeline.connect(name)) for name in names)
-            billing.execute("set role oceanway_auditor")
-            found = find_stuck(billing, *others, timedelta(0), 100).runs
-            window = store.window_of(billing, f"ow.api/{tenant}|call")
-            return [(one.run_id == window[0], one.held, one.cause) for one in found if tenant in one.account_id]
-
-    client.close_run(client.admit("acme", "mini", reserve="0.01", run_id="call").id, USAGE)
-    assert stuck() == []
-    api.sql("select api.post_claim_v1(100, interval '1 hour', interval '0')")
-    assert stuck() == [(True, "0.00021", "not_posted")]
-    api.sql("update api.spending_window set due_at = now() where state = 'closed'")
-    api.settle()
-    assert stuck() == []

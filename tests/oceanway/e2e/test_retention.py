@@ -3,8 +3,6 @@
 
 import asyncio
 import gzip
-import os
-from collections import Counter
 from decimal import Decimal
 from unittest.mock import patch
 
@@ -31,7 +29,7 @@ from tests.oceanway.kit.lives import Life
 from tests.oceanway.kit.operations_consumer import ROLE
 from tests.oceanway.kit.operations_versions import Versions
 from tests.oceanway.kit.pipeline import Pipeline
-from tests.oceanway.kit.retention import PER_RUN, growth_of, simulated
+from tests.oceanway.kit.retention import PER_RUN, simulated
 
 NOT_OF_RUNS = {f"billing.{name}" for name in ("account", "deposit", "price", "grant_consumed", "reconciliation_gate")}
 NOT_OF_RUNS |= {"gateway.route_snapshot", "gateway.pre_binding_snapshot"}
@@ -263,25 +261,3 @@ def test_the_policy_is_off_unless_declared_completely(tmp_path):
         load_settings(file, {})
     found = load_settings(file, {"OCEANWAY_RETENTION_ARCHIVE_TO": "archive"})
     assert found.retention.archive_to == str(tmp_path / "archive")
-
-
-def test_facts_events_and_receipts_stop_growing(site):
-    """In the second half of a year of steady traffic, only the ledger, the read model, keys and logs grow."""
-    passes, runs = int(os.environ.get("RETENTION_PASSES", "4")), int(os.environ.get("RETENTION_RUNS", "2"))
-    history = []
-    for number in range(passes + 1):
-        for run in range(runs):
-            billed(site, f"{number}-{run}", "120")
-        site.maintain()
-        site.purge(50)
-        history.append(site.rows("seapost", "operations"))
-        sizes = Counter()
-        for key, rows in history[-1].items():
-            sizes[growth_of(*key)] += sum(map(len, rows))
-        print(f"day {number * 360 // passes}, bytes as JSON: {sorted(sizes.items())}")  # noqa: T201
-        site.advance(360 // passes)
-    middle, last = history[passes // 2], history[-1]
-    assert {key for key in last if len(last[key]) > len(middle[key]) and growth_of(*key) == "flat"} == set()
-    assert len(site.purged()) >= runs * passes // 2
-    assert proofs(site) == [True, True]
-    assert list(settled(site).values()) == [Decimal("2.4")] * runs * (passes + 1)

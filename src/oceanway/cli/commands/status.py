@@ -10,7 +10,7 @@ import typer
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
-from oceanway.installation.layout import DISPATCHED, Database, Kind, process_of
+from oceanway.installation.layout import Database, Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
 from oceanway.upkeep.stuck import stuck_runs
 from seapost.database import RoleTimeouts, SessionOptions, connect_async, part_dsn
@@ -64,7 +64,7 @@ async def _read_destinations(settings: Settings) -> dict[Database, list[Destinat
         dsn = part_dsn(settings.process_dsn(process_of(Kind.AUDIT, database.value)), "status", program="oceanway")
         async with await connect_async(dsn, SessionOptions(LOOKING), autocommit=True) as connection:
             every = await store.destinations(connection)
-        found[database] = [one for one in every if one.destination in DISPATCHED[database]]
+        found[database] = [one for one in every if one.destination in settings.dispatched(database)]
     return found
 
 

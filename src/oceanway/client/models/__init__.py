@@ -29,7 +29,7 @@ from oceanway.client.models.fields import (
     Usage,
 )
 from oceanway.client.models.prices import UNITS_MAX, NewPriceBook, PriceBook
-from oceanway.client.models.records import RecordResult, UsageBatch, UsageRecord
+from oceanway.client.models.records import Import, RecordResult, SimilarRecords, UsageBatch, UsageRecord
 from oceanway.client.models.runs import (
     Admission,
     Closure,
@@ -57,6 +57,7 @@ __all__ = [
     "Currency",
     "Entry",
     "Id",
+    "Import",
     "Instant",
     "Line",
     "Lookup",
@@ -76,6 +77,7 @@ __all__ = [
     "Report",
     "Run",
     "RunPage",
+    "SimilarRecords",
     "Statement",
     "TagTotal",
     "TagTotals",
