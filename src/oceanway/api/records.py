@@ -6,7 +6,6 @@ they are billed one by one or combined into a run.
 
 from __future__ import annotations
 
-import json
 import secrets
 from collections.abc import Sequence
 from contextlib import suppress
@@ -96,8 +95,9 @@ def _price(one: UsageRecord, books: PriceBooks, now: datetime) -> _Item | Except
     try:
         book = books.find(one)
         quantities = usage.priced(usage.parse(one.usage, book.prices), book.prices)
-        amount = usage.cost(quantities, book.prices)
-        return _Item(one, book, quantities, amount, one.occurred_at or now, usage.identity(one.usage, book.prices))
+        is_plain = quantities == one.usage  # then a second reading would find the same
+        identity = usage.canonical(quantities) if is_plain else usage.identity(one.usage, book.prices)
+        return _Item(one, book, quantities, usage.cost(quantities, book.prices), one.occurred_at or now, identity)
     except REJECTIONS as error:
         return error
 
@@ -108,7 +108,7 @@ def _time(one: UsageRecord) -> str | None:
 
 def _likeness(session: Session, one: UsageRecord, identity: dict[str, str]) -> int:
     """What a record keeps when a spreadsheet alters its ID or time. It is stored: keep the format."""
-    return crc32(json.dumps([session.stored(one.account), identity]).encode()) - 2**31
+    return crc32(f"{session.stored(one.account)} {identity!a}".encode()) - 2**31
 
 
 def _bill(session: Session, books: PriceBooks, items: list[_Item], batch: UsageBatch, ordinal: int | None) -> None:

@@ -51,6 +51,7 @@ class Columns:
 
     Attributes:
         ignored: the headings seen so far that have no meaning.
+        required: the fields with a default that only some JSON lines have. The other lines must not get the default.
     """
 
     def __init__(self, options: Options, units: Collection[str]) -> None:
@@ -73,6 +74,7 @@ class Columns:
         self._tags = {TAG + name: _key(heading) for name, heading in options.tags.items()}
         self._samples: dict[str, list[object]] = {}
         self.ignored: set[str] = set()
+        self.required: set[str] = set()
 
     def count_known(self, headings: Sequence[str]) -> int:
         """How many of the headings have a meaning."""

@@ -81,6 +81,8 @@ class Export:
                 raise
             self._order = order
             self.row_count, self._kept, self.sample = self._scan()
+        if self.columns.required:
+            self.row_count, self._kept, self.sample = self._scan()
 
     @property
     def digest(self) -> str:
@@ -91,6 +93,7 @@ class Export:
         return iter(self._kept) if len(self._kept) == self.row_count else self._parse()
 
     def _scan(self) -> tuple[int, list[Row | BadRow], list[Row]]:
+        self.ids.clear()
         count, kept, sample, step = 0, list[Row | BadRow](), list[Row](), 1
         for count, row in enumerate(self._parse(), start=1):
             if count <= ROWS_KEPT_MAX:

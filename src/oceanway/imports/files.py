@@ -21,6 +21,7 @@ from oceanway.imports.options import UnreadableFile
 FILE_BYTES_MAX: Final = 64 * 2**20
 TITLE_LINES_MAX: Final = 50
 HEADER_LENGTH_MAX: Final = 65_536
+DEFAULTED: Final = frozenset({"time", "price_book_version"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +71,7 @@ def split(text: str, columns: Columns) -> Iterator[Cells | BadRow]:
 
 def _json_lines(text: str, columns: Columns) -> Iterator[Cells | BadRow]:
     match = lru_cache(columns.match)
-    found: set[str] = set()
+    found, omitted = set[str](), set[str]()
     for line, content in enumerate(io.StringIO(text), start=1):
         if content.isspace():
             continue
@@ -84,7 +85,9 @@ def _json_lines(text: str, columns: Columns) -> Iterator[Cells | BadRow]:
         row = cast("dict[str, Any]", document)
         layout = match(tuple(row))
         found.update(layout.positions)
-        yield line, layout.cells(list(row.values()))
+        omitted.update(DEFAULTED.difference(layout.positions))
+        yield line, dict.fromkeys(columns.required) | layout.cells(list(row.values()))
+    columns.required = found & omitted
     columns.check(found)
     columns.check_unknown()
 

@@ -24,6 +24,8 @@ RUNS_PER_REQUEST_MAX: Final = 100
 """For whole runs. A request locks its accounts until it commits, and must not keep live admissions waiting long."""
 REQUEST_BYTES_MAX: Final = 300_000
 """Under a third of the API's limit, because JSON escapes can triple the size of UTF-8."""
+RECORD_BYTES: Final = 150
+"""For a record's field names, time and version."""
 REQUESTS_MAX: Final = 2
 ROWS_SORTED_MAX: Final = 50_000
 
@@ -176,7 +178,9 @@ def batches(
     size = 0
     for line, record in _records(rows, version, rejected):
         batch[line] = record
-        size += len(record.model_dump_json(exclude_none=True).encode())
+        size += RECORD_BYTES + len(
+            f"{record.id}{record.account}{record.price_book}{record.usage}{record.tags}".encode()
+        )
         if own_run:
             minute = record.occurred_at and record.occurred_at.replace(second=0, microsecond=0)
             runs.add((record.account, record.price_book, minute, repr(record.tags)) if combine else line)
