@@ -13,7 +13,7 @@ from oceanway.client.models.records import Import, NewImport, RecordResult
 from oceanway.contracts import money
 from oceanway.contracts.errors import NotFound
 
-UNDO_RECORDS_MAX: Final = 500
+UNDO_RECORDS_MAX: Final = 200
 """Per transaction, which keeps the admissions of the records' accounts waiting."""
 
 
