@@ -58,9 +58,10 @@ def populate(dsn: str, events: int, *, is_backlog: bool) -> None:
         else:
             fill.finished(connection, DESTINATION, events * 85 // 100)
             fill.waiting(connection, DESTINATION, events * 15 // 100)
-        for statement, percent in ((_QUARANTINE, 5), (_RETRY, 2)):
-            for _ in range(0, events * percent // 100, 1_000):
-                connection.execute(statement, {"name": DESTINATION})
+        for _ in range(0, events * 5 // 100, 1_000):
+            connection.execute(_QUARANTINE, {"name": DESTINATION})
+        for _ in range(0, events * 2 // 100, 1_000):
+            connection.execute(_RETRY, {"name": DESTINATION})
         envelopes = [one.envelope for one in prepare(Measured, 0, 100)]  # filled envelopes are not JSON
         connection.execute("select seapost.outbox_append_v1(%s::bytea[])", (envelopes,))
         connection.execute(_HISTORY)
