@@ -76,7 +76,7 @@ async def test_the_list_filters_pages_and_groups(database, lean_kernel, monkeypa
             *((state, None, 1, False) for state in ("blocked", "running", "pending", "scheduled")),
         ]
         for scan in (10_000, 1):
-            monkeypatch.setattr("seapost.runtime.operator.deliveries.SCAN_MAX", scan)
+            monkeypatch.setattr("seapost.runtime.operator.deliveries.PAGE_SCAN", scan)
             everything = await listed(operator)
             assert [one.destination for one in everything] == ["billing"] * 9 + ["crm"] * 10
             assert [one.event_id for one in everything[:9]] == sorted(one for ids in staged.values() for one in ids)
@@ -90,7 +90,8 @@ async def test_the_list_filters_pages_and_groups(database, lean_kernel, monkeypa
             ):
                 found = await listed(operator, destination="billing", **filters)
                 assert [one.event_id for one in found] == expected, (scan, filters)
-        monkeypatch.setattr("seapost.runtime.operator.deliveries.SCAN_MIN", 1)
+        for name in ("GROUPS_SCAN", "GROUP_SCAN_MIN"):
+            monkeypatch.setattr(f"seapost.runtime.operator.deliveries.{name}", 1)
         capped = await operator.delivery_groups(DeliveryFilter(destination="crm"))
         assert [(one.state, one.count, one.is_capped) for one in capped] == [
             ("pending", 1, True),

@@ -18,6 +18,7 @@ from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, 
 from seapost.runtime import Operator
 from seapost.runtime.operator.deliveries import SELECTION_MAX
 
+PAGE_SECONDS: Final = 0.08  # leaves time for the groups
 SELECT_SECONDS: Final = 10.0
 GROUPS_MAX: Final = 30
 _ACTIONS: Final = {"retry": ("retrying",), "redeliver": ("quarantined",), "retire": STATES}
@@ -27,7 +28,7 @@ _OPTIONS: Final = RedeliveryOptions(wait_seconds=5)
 async def search(visit: Visit, operator: Operator) -> Response:
     """One page of the matches. The first page also has their groups and the latest jobs."""
     where, cursor = _filter(visit), visit.get("cursor")
-    page = await operator.deliveries(where, cursor=cursor)
+    page = await operator.deliveries(where, cursor=cursor, search_seconds=PAGE_SECONDS)
     groups = [] if cursor else await operator.delivery_groups(where)
     destinations = {one.destination for one in (*groups, *page.items)} if groups else ()
     return visit.render(

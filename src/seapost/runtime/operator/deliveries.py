@@ -15,8 +15,10 @@ from seapost.runtime.operator.results import Page, page_of
 from seapost.store import delivery_list, health
 
 SELECTION_MAX: Final = 10_000
-SCAN_MIN: Final = 1_000
-SCAN_MAX: Final = 10_000
+PAGE_SCAN: Final = 2_000
+GROUPS_SCAN: Final = 12_000
+"""Shared between the destinations and states of one call, but each gets 1,000 to 10,000."""
+GROUP_SCAN_MIN: Final = 1_000
 
 _FIRST: Final = UUID(int=0)
 
@@ -36,7 +38,7 @@ async def list_deliveries(
         after = start if name == first else _FIRST
         while after is not None:
             matches, after = await delivery_list.page(
-                connection, name, where, after=after, scan=SCAN_MAX, limit=limit + 1 - len(found)
+                connection, name, where, after=after, scan=PAGE_SCAN, limit=limit + 1 - len(found)
             )
             found += matches
             if len(found) > limit:
@@ -47,10 +49,11 @@ async def list_deliveries(
 
 
 async def group_deliveries(connection: Session, where: DeliveryFilter) -> list[DeliveryGroup]:
-    """The groups, trouble first. The more destinations there are, the fewer deliveries of each are examined."""
+    """The groups, trouble first. The narrower the filter, the more deliveries of each group are examined."""
     where = _checked(where)
     names = await _destinations(connection, where)
-    return await delivery_list.groups(connection, names, where, scan=max(SCAN_MIN, SCAN_MAX // (len(names) or 1)))
+    share = GROUPS_SCAN // (len(names) * len(where.states) or 1)
+    return await delivery_list.groups(connection, names, where, scan=min(max(share, GROUP_SCAN_MIN), SELECTION_MAX))
 
 
 def _checked(where: DeliveryFilter) -> DeliveryFilter:
