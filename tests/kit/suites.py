@@ -28,17 +28,21 @@ def listed_suite(name):
     return SUITE_OF.get(name, "fast")
 
 
-def one_case(cases, seed):
-    """One ID of each parametrized test; the choice depends only on the seed and on that test's cases."""
+def sample(cases, seed, count=1):
+    """At most `count` IDs of each parametrized test; the choice depends only on the seed and on that test's cases."""
     groups = defaultdict(list)
     for case in cases:
         groups[case.partition("[")[0]].append(case)
-    return {random.Random(seed + name).choice(group) for name, group in groups.items()}
+    return {
+        case
+        for name, group in groups.items()
+        for case in random.Random(seed + name).sample(group, min(count, len(group)))
+    }
 
 
 def divide(cases, randomized=()):
     """Map each test ID to its suite; `randomized` are the IDs of Hypothesis tests."""
-    representatives = one_case(cases, "fast")
+    representatives = sample(cases, "fast")
     suites = {}
     for case in cases:
         name = case.partition("[")[0].removeprefix("tests/")
@@ -51,12 +55,12 @@ def divide(cases, randomized=()):
 def pytest_addoption(parser):
     """Add the options."""
     parser.addoption("--suite", choices=["fast", "slow", "lint"], help="run one suite, unless paths are given")
-    parser.addoption("--one-case", metavar="SEED", help="run one case of each parametrized test, chosen by this seed")
+    parser.addoption("--sample", metavar="N:SEED", help="run N cases of each parametrized test, chosen by the seed")
 
 
 def pytest_report_header(config):
     """Print the seed."""
-    return [f"--one-case={seed}"] if (seed := config.getoption("--one-case")) else []
+    return [f"--sample={choice}"] if (choice := config.getoption("--sample")) else []
 
 
 def _wanted_suite(config):
@@ -80,8 +84,15 @@ def pytest_collection_modifyitems(config, items):
         randomized = {item.nodeid for item in items if hasattr(item.obj, "hypothesis")}
         suites = divide([item.nodeid for item in items], randomized)
         _keep(config, items, {case for case, found in suites.items() if found == suite})
-    if seed := config.getoption("--one-case"):
-        _keep(config, items, one_case([item.nodeid for item in items], seed))
+    if choice := config.getoption("--sample"):
+        count, _, seed = choice.partition(":")
+        traced = {item.nodeid for item in items if suite and _has_own_requirement(item)}
+        _keep(config, items, traced | sample([item.nodeid for item in items], seed, int(count)))
+
+
+def _has_own_requirement(item):
+    """`make trace` needs such a case to run."""
+    return hasattr(item, "callspec") and any(mark.name == "req" for mark in item.callspec.marks)
 
 
 def _keep(config, items, cases):

@@ -1,6 +1,6 @@
 """The division of the tests among `make test`, `make test-slow` and `make check`."""
 
-from tests.kit.suites import SUITE_OF, TESTS, divide
+from tests.kit.suites import SUITE_OF, TESTS, divide, sample
 
 
 def test_every_entry_names_existing_tests():
@@ -9,6 +9,14 @@ def test_every_entry_names_existing_tests():
         path, _, function = entry.partition("::")
         assert (TESTS / path).exists(), entry
         assert not function or f"def {function}(" in (TESTS / path).read_text(encoding="utf-8"), entry
+
+
+def test_a_sample_keeps_every_test_and_changes_with_the_seed():
+    """So that, over many days, every case runs."""
+    cases = ["plain", *(f"matrix[{number}]" for number in range(12))]
+    samples = [sample(cases, str(day), 4) for day in range(30)]
+    assert {(len(one), "plain" in one) for one in samples} == {(5, True)}
+    assert set().union(*samples) == set(cases)
 
 
 def test_a_matrix_keeps_one_case_and_the_others_are_slow():
