@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import io
 import json
+import os
 import shlex
 from collections.abc import Iterator
 from contextlib import redirect_stderr, redirect_stdout
@@ -68,7 +69,10 @@ class Service:
 
     def worker(self) -> Worker:
         """A process of this service."""
-        values = {"database": {"dsn": self.database.dsn}, "dispatcher": {"poll_seconds": (0.005, 0.01, 0.05)}}
+        values = {
+            "database": {"dsn": self.database.dsn, "role": "seapost_dispatcher"},
+            "dispatcher": {"poll_seconds": (0.005, 0.01, 0.05)},
+        }
         return Worker(*self.inboxes, settings=load_settings(values | self.values, environment={}))
 
     def rows(self, query: str, *values: object) -> list[tuple]:
@@ -113,7 +117,8 @@ class Service:
         """Run a command on this database, and return its exit code and JSON output."""
 
         def call() -> tuple[int, dict[str, Any]]:
-            with redirect_stdout(io.StringIO()) as out, redirect_stderr(io.StringIO()):
+            role = {"SEAPOST_DATABASE_ROLE": "seapost_operator"} if line.startswith("stream") else {}
+            with redirect_stdout(io.StringIO()) as out, redirect_stderr(io.StringIO()), patch.dict(os.environ, role):
                 code = main.run([*shlex.split(line), "--json", "--dsn", self.database.dsn])
             return int(code), json.loads(out.getvalue())
 
@@ -158,8 +163,8 @@ class Stream:
 
     async def subscriber(self, *, ordered: bool = True, guard: GuardLevel = GuardLevel.LEAN, **settings) -> Service:
         """A database whose inbox writes each `Changed` to `public.applied`."""
-        subscription = {"url": "nats://unused", "subscriber": f"s{len(self.services)}", "gap_seconds": 0.4}
-        subscription |= {"public_key_files": [self.public]} | settings
+        subscription = {"url": "nats://unused", "subscriber": f"s{len(self.services)}", "gap_seconds": 0.3}
+        subscription |= {"public_key_files": [self.public], "role": "seapost_producer"} | settings
         service = self._service({"subscriptions": {"orders": subscription}, "destinations": {"books": FAST}}, guard)
         service.connection.execute(APPLIED)
         await self.route(service, Changed, ordered=ordered)

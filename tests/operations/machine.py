@@ -10,11 +10,12 @@ from tests.operations.deliveries import Deliveries
 from tests.operations.restores import Restores
 from tests.operations.retention import Retention
 from tests.operations.routes import Routes
+from tests.operations.streams import Streams
 
 STEPS = 12
 
 
-class Operations(Deliveries, Routes, Restores, Retention):
+class Operations(Streams, Deliveries, Routes, Restores, Retention):
     """Later classes recover first, and earlier ones verify first."""
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 from threading import Thread
@@ -34,16 +34,18 @@ class Processes:
         self._thread = Thread(target=self._loop.run_forever, daemon=True)
         self._thread.start()
         self._running = {}
-        self._keys = folder / "private.pem", folder / "public.pem"
+        self.keys = folder / "private.pem", folder / "public.pem"
         self._url = self._receiver = None
+        self.streams: dict[str, dict] = {}
+        """The settings of the stream destinations."""
 
         async def receive(scope, receive, send) -> None:
             if scope["type"] == "http":
                 await self._receiver(scope, receive, send)
 
+        ensure_pair(*self.keys)
         if http:
-            ensure_pair(*self._keys)
-            self._url = self._start("server", serving(receive))
+            self._url = self.enter("server", serving(receive))
 
     @property
     def is_dispatching(self) -> bool:
@@ -53,44 +55,58 @@ class Processes:
     def start(self, inboxes: Sequence[Inbox], producer: str, consumer: str) -> None:
         """Start whatever is not running."""
         values = {"database": {"dsn": producer}, "dispatcher": {"poll_seconds": (0.005, 0.01, 0.05)}}
+        values["workload"] = {"private_key_file": self.keys[0]}
         consuming = {"consumer": {"dsn": consumer, "pool_size": 2}}
         destination = DESTINATION
         if self._url is None:
             values |= consuming
         else:
             destination = destination | {"url": f"{self._url}/seapost/v1/deliveries", "allow_networks": ["127.0.0.1"]}
-            values["workload"] = {"private_key_file": self._keys[0]}
             if "receiver" not in self._running:
-                settings = load_settings(consuming | {"receiver": {"public_key_files": self._keys[1:]}}, environment={})
-                self._receiver = self._start("receiver", Receiver(*inboxes, settings=settings))
+                settings = load_settings(consuming | {"receiver": {"public_key_files": self.keys[1:]}}, environment={})
+                self._receiver = self.enter("receiver", Receiver(*inboxes, settings=settings))
         if not self.is_dispatching:
-            values["destinations"] = {inbox.destination: destination for inbox in inboxes}
+            values["destinations"] = {inbox.destination: destination for inbox in inboxes} | self.streams
             local = () if self._url else inboxes
-            self._start("dispatcher", Worker(*local, settings=load_settings(values, environment={})))
+            self.enter("dispatcher", Worker(*local, settings=load_settings(values, environment={})))
 
     def stop_dispatcher(self) -> None:
         """Close every connection to the producer's database."""
-        self._stop("dispatcher")
+        self.stop("dispatcher")
 
     def stop_consumers(self) -> None:
         """Close every connection to the consumers' database."""
-        self._stop("receiver" if self._url else "dispatcher")
+        self.stop("receiver" if self._url else "dispatcher")
+
+    def stop_all(self) -> None:
+        """Stop every process."""
+        for name in ("subscriber", "dispatcher", "receiver", "server"):
+            self.stop(name)
 
     def close(self) -> None:
-        """Stop everything."""
-        for name in ("dispatcher", "receiver", "server"):
-            self._stop(name)
+        """Stop the processes and their thread."""
+        self.stop_all()
         self._wait(self._loop.shutdown_default_executor())
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join()
         self._loop.close()
 
-    def _start(self, name: str, manager: AbstractAsyncContextManager):
+    def call(self, function: Callable):
+        """Call a function between the steps of the processes."""
+
+        async def call():
+            return function()
+
+        return self._wait(call())
+
+    def enter(self, name: str, manager: AbstractAsyncContextManager):
+        """Start a process."""
         entered = self._wait(manager.__aenter__())
         self._running[name] = manager
         return entered
 
-    def _stop(self, name: str) -> None:
+    def stop(self, name: str) -> None:
+        """Stop a process if it runs."""
         if manager := self._running.pop(name, None):
             self._wait(manager.__aexit__(None, None, None))
 

@@ -9,6 +9,9 @@ import seapost
 ORDERED = {"search": True, "billing": False, "ledger": True}
 """The consumers by role. A role keeps its rows when its destination or consumer is renamed."""
 
+FEED = "feed"
+"""The stream destination."""
+
 TABLE = """
 create table public.applied (
     position int generated always as identity, role text, step int, key text, revision bigint, cents int)"""
@@ -28,6 +31,7 @@ class Release:
     routed: set[str] = field(default_factory=lambda: {"search", "billing"})
     destinations: dict[str, str] = field(default_factory=lambda: {role: role for role in ORDERED})
     consumers: dict[str, str] = field(default_factory=lambda: {role: role for role in ORDERED})
+    has_stream: bool = False
 
     def build(self) -> tuple[seapost.Application, type[seapost.Event]]:
         """A new event class too, because a class keeps the name of the first application that declares it."""
@@ -37,6 +41,8 @@ class Release:
             application.route(
                 event, seapost.Destination(self.destinations[role], self.consumers[role], ordered=ORDERED[role])
             )
+        if self.has_stream:
+            application.route(event, seapost.Destination(FEED, publish_only=True, ordered=True))
         return application, event
 
 

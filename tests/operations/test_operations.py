@@ -47,6 +47,14 @@ HISTORIES = {
         ("restart_while_busy", {"backlog": [A, A, A]}),
         ("freeze_consumer", {"meanwhile": [A, A]}),
     ],
+    "a broker loses events that are then purged": [
+        ("add_stream", {"then": [A, DELIVER]}),
+        ("lose_events", {"meanwhile": [A], "then": [A]}),
+        ("repair_stream", {}),
+        ("pass_days", {"days": 40}),
+        ("wipe_broker", {"meanwhile": [A, A]}),
+        ("pass_days", {"days": 40, "then": [A]}),
+    ],
 }
 
 

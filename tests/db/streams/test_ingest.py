@@ -62,7 +62,7 @@ def test_any_message_id_works_and_a_concurrent_repeat_waits(database, connection
         for one in (*ids, "-17"):
             assert seapost.ingest(connection, Changed(step=1), source="s", message_id=one) is None
         for source, one in (("s", ""), ("s", None), ("s", True), ("s", 1.5), ("", "a"), ("\x00", "a")):
-            with pytest.raises(seapost.ContractError, match="message_id|source"):
+            with pytest.raises(seapost.ContractError, match=r"message_id|source"):
                 seapost.ingest(connection, Changed(step=1), source=source, message_id=one)
     with pytest.raises(seapost.AppendOutsideTransaction):
         seapost.ingest(connection, Changed(step=1), source="s", message_id="b")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import random
 from contextlib import contextmanager
@@ -10,10 +11,12 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+import seapost
 from seapost.database.installer import GuardLevel
 from seapost.model.errors import InvalidSetting
 from seapost.runtime import load_settings
 from seapost.runtime.keys import ensure_pair
+from seapost.runtime.maintenance import maintain
 from seapost.streams.messages import Writer
 from seapost.transport.brokers.interface import Message
 from seapost.transport.token import load_private_key
@@ -212,24 +215,21 @@ async def test_bad_messages_are_kept_and_shown_without_stopping_the_others(strea
 
 
 async def test_purged_events_are_republished_from_archives_and_recognized(stream, monkeypatch):
-    """Both sides have purged an event, and its ID is older than their partitions. Nothing is applied twice."""
+    """Both sides have purged an event, and its ID is older than their partitions. Nothing is applied twice.
+
+    Past the horizons, manifests and ingested IDs are deleted, and a repeat is shown instead of applied.
+    """
     shop, books = await stream.producer(), await stream.subscriber()
     async with shop.worker(), books.worker():
-        shop.append("a", 1, event_id=identifier(datetime.now(UTC) - timedelta(days=400)))
+        shop.append("a", 1, event_id=_id_in(days=-400))
         await books.applies(1)
     monkeypatch.setenv("SEAPOST_MAINTENANCE_ARCHIVE_TO", str(stream.folder / "archives"))
     monkeypatch.setattr("seapost.upkeep.maintenance.throw_away_server", lambda: _drill_database(stream.server))
     for service in (shop, books):
         assert (await service.run("retention partitions"))[0] == 0
-        service.connection.execute(
-            "create or replace function seapost.clock_now() returns timestamptz language sql volatile"
-            " as $$select clock_timestamp() + interval '200 days'$$"
-        )
-        code, report = await service.run("maintain")
-        assert code == 0, report
-        assert not service.rows("select from seapost.event")
+        await _maintain(service, days=200)
     async with shop.worker(), books.worker():
-        shop.append("a", 2, event_id=identifier(datetime.now(UTC) - timedelta(days=399)))
+        shop.append("a", 2, event_id=_id_in(days=-399))
         await books.applies(2)
         code, done = await shop.run(REPUBLISH)
         assert (code, done["events"]) == (0, 2)
@@ -237,6 +237,42 @@ async def test_purged_events_are_republished_from_archives_and_recognized(stream
         await books.reaches(state="ok", lag=0, awaited=0, held=0)
         assert sum(map(has_step(1), stream.broker.messages)) == 2
     assert books.applied() == [1, 2]
+
+    with shop.connection.transaction():
+        assert seapost.ingest(shop.connection, Noted(step=3), source="s", message_id=1, event_id=_id_in(days=201))
+    async with shop.worker():
+        await shop.publishes()
+    monkeypatch.setenv("SEAPOST_MAINTENANCE_HORIZON_DAYS", "100")
+    for service in (shop, books):
+        await _maintain(service, days=600)
+    assert not shop.rows("select from seapost.stream_manifest union all select from seapost.ingested_message")
+    assert (await shop.run(REPUBLISH))[0] == 8
+    await stream.broker.publish([*filter(has_step(1), stream.broker.messages)], timeout_seconds=1)
+    async with shop.worker(), books.worker():
+        shop.append("a", 4, event_id=_id_in(days=600))
+        await books.applies(3)
+        first = next(one for one in stream.broker.messages if b'"events"' in one.body)
+        await stream.broker.publish([first], timeout_seconds=1)
+        await books.reaches(state="rejected", lag=0, awaited=0, held=0)
+    assert books.applied() == [1, 2, 4]
+    assert books.rows("select reason from seapost.stream_rejections") == [("expired",)]
+    assert (
+        len(books.rows("select from seapost.stream_link where noticed_at < seapost.clock_now() - interval '1 d'")) == 1
+    )
+
+
+def _id_in(*, days):
+    return identifier(datetime.now(UTC) + timedelta(days=days))
+
+
+async def _maintain(service, *, days):
+    service.connection.execute(
+        "create or replace function seapost.clock_now() returns timestamptz language sql volatile"
+        f" as $$select clock_timestamp() + interval '{days} days'$$"
+    )
+    report = (await asyncio.to_thread(maintain, service.database.dsn))["database"]
+    assert report.is_done, report
+    assert not service.rows("select from seapost.event")
 
 
 @contextmanager

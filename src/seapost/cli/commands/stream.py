@@ -56,7 +56,7 @@ def status(
     async def read() -> tuple[list[SubscriptionStatus], dict[str, object], list[Table]]:
         async with looking(settings.database) as connection:
             found = [one for one in await store.subscriptions(connection) if stream in {None, one.stream}]
-            return found, *(await _details(connection, stream) if stream else ({}, []))
+            return (found, *await _details(connection, stream)) if stream else (found, {}, [])
 
     found, details, tables = asyncio.run(read())
     expected = {stream} if stream else settings.subscriptions.keys()
@@ -73,9 +73,10 @@ def status(
         "held",
         "rejected",
     )
+    headings = tuple(name.replace("_", " ") for name in names)
     Output(as_json=as_json).emit(
         {"subscriptions": [one.to_json() for one in found], **details},
-        Table([name.replace("_", " ") for name in names], [[getattr(one, name) for name in names] for one in found]),
+        Table(headings, [[getattr(one, name) for name in names] for one in found]),
         *tables,
         *(f"{one.stream}: {one.advice}" for one in found if one.advice),
     )

@@ -34,7 +34,8 @@ create table seapost.stream_subscription (
     created_at timestamptz not null,
     checked_at timestamptz not null,  -- the last read of the broker
     paused_at timestamptz,  -- the last time that backpressure prevented one
-    lag bigint
+    lag bigint,
+    definition_id int  -- the delivery set that was active at the last intake
 ) with (fillfactor = 10);
 
 create table seapost.stream_source (  -- a producer's chain

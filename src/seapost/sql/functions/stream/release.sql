@@ -25,14 +25,15 @@ begin
     select array_agg(c.event_id order by c.place) filter (where c.bytes <= 33554432), array_agg(distinct c.kind),
         count(*)
     into v_ids, v_kinds, v_count
-    from (select e.event_id, e.place, e.kind, sum(octet_length(e.envelope)) over (order by e.place) as bytes
+    from (select e.event_id, e.place, e.kind,
+              sum(octet_length(e.envelope)) over (order by e.place rows unbounded preceding) as bytes
           from seapost.stream_event as e
           where e.stream = p_stream and e.envelope is not null and e.place is not null and e.kind = any (p_routed)
             and (e.kind <> all (p_ordered) or not exists (
                 select from seapost.stream_event as b
                 where b.key_hash = e.key_hash and b.place < e.place and b.stream || '' = p_stream
                   and (b.kind <> all (p_routed) or b.envelope is null and b.kind = any (p_ordered)) offset 0))
-          order by e.place, e.event_id limit c_batch) as c;
+          order by e.place limit c_batch) as c;
     if v_ids is null then
         return 'idle';
     end if;

@@ -17,6 +17,7 @@ as $$
 declare
     v_subscription seapost.stream_subscription;
     v_first uuid;
+    v_active int;
     v_kinds record;
     v_manifest bytea;
     v_links int := 0;
@@ -62,7 +63,8 @@ begin
         and seapost.stream_link_next(p_stream, v_first, v_kinds.names, v_kinds.ignored, v_kinds.ordered) loop
         v_links := v_links + 1;
     end loop;
-    if cardinality(p_envelopes) = 0 and exists (select from seapost.stream_event as e where e.stream = p_stream) then
+    select v.definition_id into v_active from seapost.delivery_set_version as v where v.status = 'active';
+    if v_active is distinct from v_subscription.definition_id then
         delete from seapost.stream_event as e  -- its route has been removed
         where e.stream = p_stream and not seapost.stream_is_wanted(e.kind, v_kinds.names, v_kinds.ignored);
     end if;
@@ -74,7 +76,7 @@ begin
     end if;
     v_now := seapost.clock_now();
     update seapost.stream_subscription as s
-    set lag = p_lag, paused_at = case when v_result = 'full' then v_now end,
+    set lag = p_lag, definition_id = v_active, paused_at = case when v_result = 'full' then v_now end,
         checked_at = case when v_result <> 'full' and p_lag is not null then v_now else s.checked_at end
     where s.stream = p_stream;
     return v_result;
