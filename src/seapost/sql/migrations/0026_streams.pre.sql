@@ -35,7 +35,7 @@ create table seapost.stream_subscription (
     checked_at timestamptz not null,  -- the last read of the broker
     paused_at timestamptz,  -- the last time that backpressure prevented one
     lag bigint,
-    definition_id int  -- the delivery set that was active at the last intake
+    routes_digest bytea  -- of the routes at the last intake; another makes it examine the blocked events again
 ) with (fillfactor = 10);
 
 create table seapost.stream_source (  -- a producer's chain
@@ -69,14 +69,16 @@ create table seapost.stream_event (  -- an event that was listed or has arrived,
     place bigint,  -- the order of release; null while an ordered event waits for its manifest
     listed_at timestamptz,
     noticed_at timestamptz not null,
+    is_blocked boolean not null default false,  -- has no route, or follows a missing or blocked event of its key
     stream text collate "C" not null,
     kind text collate "C" not null,  -- event type, a space, schema version
     key_hash text collate "C",
     envelope bytea,  -- null until it arrives
     primary key (event_id, stream)
-) with (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 5000, autovacuum_analyze_threshold = 2147483647);
-create index stream_event_arrived on seapost.stream_event (stream, place) where envelope is not null;
-create index stream_event_key on seapost.stream_event (key_hash, place) where key_hash is not null;
+) with (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 5000,
+    autovacuum_analyze_threshold = 2147483647);
+create index stream_event_arrived on seapost.stream_event (stream, place) where envelope is not null and not is_blocked;
+create index stream_event_key on seapost.stream_event (key_hash, place) where envelope is null or is_blocked;
 create sequence seapost.stream_place as bigint;
 
 create table seapost.stream_rejection (

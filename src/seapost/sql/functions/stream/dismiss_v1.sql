@@ -39,6 +39,7 @@ begin
             where l.stream = p_stream and l.state = 'missing' and l.noticed_at <= v_late returning 1)
         select (select count(*) from events) + (select count(*) from manifests) + count(*) into v_count
         from seapost.stream_event as e where e.stream = p_stream and e.place is null and e.noticed_at <= v_late;
+        update seapost.stream_subscription as s set routes_digest = null where s.stream = p_stream;
         -- Below every place of the sequence. Events that have only just arrived wait for their manifests.
         update seapost.stream_event as e
         set place = (convert_from(e.envelope, 'UTF8')::jsonb #>> '{aggregate,revision}')::bigint - 9007199254740992

@@ -17,25 +17,31 @@ as $$
 declare
     c_batch constant int := 1000;
     v_ids uuid[];
+    v_blocked uuid[];
+    v_is_more boolean;
     v_kinds text[];
     v_count int;
     v_room int;
     v_envelopes bytea[];
 begin
-    select array_agg(c.event_id order by c.place) filter (where c.bytes <= 33554432), array_agg(distinct c.kind),
-        count(*)
-    into v_ids, v_kinds, v_count
+    select array_agg(c.event_id order by c.place) filter (where not c.is_blocked and c.bytes <= 33554432),
+        array_agg(c.event_id) filter (where c.is_blocked), array_agg(distinct c.kind),
+        count(*) filter (where not c.is_blocked), count(*) = c_batch
+    into v_ids, v_blocked, v_kinds, v_count, v_is_more
     from (select e.event_id, e.place, e.kind,
-              sum(octet_length(e.envelope)) over (order by e.place rows unbounded preceding) as bytes
+              sum(octet_length(e.envelope)) over (order by e.place rows unbounded preceding) as bytes,
+              e.kind = any (p_ordered) and exists (
+                  select from seapost.stream_event as b
+                  where b.key_hash = e.key_hash and b.place < e.place and (b.envelope is null or b.is_blocked)
+                    and b.stream || '' = p_stream  -- not indexable, so that the index of keys is used
+                    and (b.is_blocked or b.kind = any (p_ordered) or b.kind <> all (p_routed)) offset 0) as is_blocked
           from seapost.stream_event as e
-          where e.stream = p_stream and e.envelope is not null and e.place is not null and e.kind = any (p_routed)
-            and (e.kind <> all (p_ordered) or not exists (
-                select from seapost.stream_event as b
-                where b.key_hash = e.key_hash and b.place < e.place and b.stream || '' = p_stream
-                  and (b.kind <> all (p_routed) or b.envelope is null and b.kind = any (p_ordered)) offset 0))
+          where e.stream = p_stream and e.envelope is not null and not e.is_blocked and e.place is not null
           order by e.place limit c_batch) as c;
+    update seapost.stream_event as e set is_blocked = true  -- so that a long gap does not slow every later call
+    where e.event_id = any (v_blocked) and e.stream || '' = p_stream;
     if v_ids is null then
-        return 'idle';
+        return case when v_is_more or v_count > 0 then 'more' else 'idle' end;
     end if;
     select greatest(0, min(d.most - seapost.destination_backlog(d.destination, d.most))) into v_room
     from (select distinct n.destination, least(p_backlog_max, b.watermark)::int as most
@@ -67,7 +73,7 @@ begin
     end;
     delete from seapost.stream_event as e where e.event_id = any (v_ids) and e.stream || '' = p_stream;
     return case when v_room < v_count then 'full'
-        when v_count = c_batch or cardinality(v_ids) < v_count then 'more' else 'idle' end;
+        when v_is_more or cardinality(v_ids) < v_count then 'more' else 'idle' end;
 exception when sqlstate 'SP024' then
     return 'full';
 end $$;

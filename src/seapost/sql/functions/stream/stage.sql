@@ -1,9 +1,10 @@
 -- Purpose: stores the wanted events of a batch that are new. One whose ID is already known with other bytes, in the
--- outbox, its archives, stream_event or the batch itself, becomes a rejection.
+-- outbox, its archives, stream_event or the batch itself, becomes a rejection. An event that was missing unblocks its
+-- key up to the next missing one.
 -- Locks: the caller holds the subscription's row.
 -- Errors: none.
 create or replace function seapost.stream_stage(
-    p_stream text, p_first uuid, p_names text[], p_ignored text[], p_ordered text[],
+    p_stream text, p_first uuid, p_names text[], p_ignored text[], p_routed text[], p_ordered text[],
     p_event_ids uuid[], p_kinds text[], p_envelopes bytea[]
 )
 returns void
@@ -15,6 +16,9 @@ set plan_cache_mode = force_generic_plan
 as $$
 declare
     v_now constant timestamptz := seapost.clock_now();
+    v_keys constant text[] := array(
+        select distinct s.key_hash from seapost.stream_event as s
+        where s.event_id = any (p_event_ids) and s.stream || '' = p_stream and s.envelope is null offset 0);
 begin
     with given as materialized (
         select u.*, sha256(u.envelope) as digest, coalesce(
@@ -33,12 +37,27 @@ begin
         on conflict do nothing),
     accounted as (  -- listed here, but appended by another stream, or its route has been removed
         delete from seapost.stream_event as s
-        where s.stream = p_stream and s.envelope is null and s.event_id = any (array(
+        where s.stream || '' = p_stream and s.envelope is null and s.event_id = any (array(
             select unnest(p_event_ids) except select g.event_id from given as g where g.stored is null)))
-    insert into seapost.stream_event as s (event_id, place, noticed_at, stream, kind, envelope)
-    select g.event_id, case when g.kind <> all (p_ordered) and (p_ordered = '{}' or g.kind in (
-            select k.kind from seapost.stream_kinds as k)) then nextval('seapost.stream_place') end,
-        v_now, p_stream, g.kind, g.envelope
+    insert into seapost.stream_event as s (event_id, place, noticed_at, is_blocked, stream, kind, envelope)
+    select g.event_id,
+        case when g.kind <> all (p_ordered) and (p_ordered = '{}' or g.kind = any (p_routed))
+            then nextval('seapost.stream_place') end,
+        v_now, g.kind <> all (p_routed), p_stream, g.kind, g.envelope
     from given as g where g.stored is null and g.ordinal = g.first
-    on conflict (event_id, stream) do update set envelope = excluded.envelope, kind = excluded.kind;
+    on conflict (event_id, stream) do update
+    set envelope = excluded.envelope, kind = excluded.kind, is_blocked = excluded.is_blocked;
+
+    update seapost.stream_event as s set is_blocked = false
+    where s.ctid = any (array(
+        select b.ctid from unnest(v_keys) as k (key_hash)
+        left join lateral (
+            select m.place from seapost.stream_event as m
+            where m.key_hash = k.key_hash and (m.envelope is null or m.is_blocked) and m.stream || '' = p_stream
+              and (m.kind <> all (p_routed) or m.envelope is null and m.kind = any (p_ordered))
+            order by m.place limit 1) as n on true
+        cross join lateral (
+            select b.ctid from seapost.stream_event as b
+            where b.key_hash = k.key_hash and b.place < coalesce(n.place, 9223372036854775807) and b.is_blocked
+              and b.stream || '' = p_stream offset 0) as b));
 end $$;

@@ -17,7 +17,7 @@ as $$
 declare
     v_subscription seapost.stream_subscription;
     v_first uuid;
-    v_active int;
+    v_routes bytea;
     v_kinds record;
     v_manifest bytea;
     v_links int := 0;
@@ -39,10 +39,17 @@ begin
         array_agg(k.kind) filter (where k.is_routed) as routed,
         coalesce(array_agg(k.kind) filter (where not k.is_routed), '{}') as ignored,
         coalesce(array_agg(k.kind) filter (where k.is_ordered), '{}') as ordered
-    into v_kinds from seapost.stream_kinds as k;
+    into v_kinds from (select * from seapost.stream_kinds order by kind) as k;
+    v_routes := sha256(convert_to(v_kinds::text, 'UTF8'));
     if v_kinds.routed is null then  -- every event would be skipped
         raise exception using errcode = 'SP001',
             message = 'a subscriber needs an active delivery set with a route; run `seapost routes apply`';
+    end if;
+    if v_routes is distinct from v_subscription.routes_digest then
+        delete from seapost.stream_event as e  -- its route has been removed
+        where e.stream = p_stream and not seapost.stream_is_wanted(e.kind, v_kinds.names, v_kinds.ignored);
+        update seapost.stream_event as e set is_blocked = not e.is_blocked
+        where e.stream = p_stream and e.envelope is not null and e.is_blocked = (e.kind = any (v_kinds.routed));
     end if;
     v_first := seapost.archive_border(greatest(v_subscription.start_at, 'epoch'));
     if exists (select from seapost.stream_rejection as r where r.stream = p_stream) then
@@ -54,7 +61,7 @@ begin
     select seapost.clock_now(), p_stream, u.reason, u.headers, u.body
     from unnest(p_rejected, p_reasons, p_headers) as u (body, reason, headers)
     on conflict do nothing;
-    perform seapost.stream_stage(p_stream, v_first, v_kinds.names, v_kinds.ignored, v_kinds.ordered,
+    perform seapost.stream_stage(p_stream, v_first, v_kinds.names, v_kinds.ignored, v_kinds.routed, v_kinds.ordered,
         p_event_ids, p_kinds, p_envelopes);
     foreach v_manifest in array p_manifests loop
         perform seapost.stream_note(v_subscription, convert_from(v_manifest, 'UTF8')::jsonb);
@@ -63,11 +70,6 @@ begin
         and seapost.stream_link_next(p_stream, v_first, v_kinds.names, v_kinds.ignored, v_kinds.ordered) loop
         v_links := v_links + 1;
     end loop;
-    select v.definition_id into v_active from seapost.delivery_set_version as v where v.status = 'active';
-    if v_active is distinct from v_subscription.definition_id then
-        delete from seapost.stream_event as e  -- its route has been removed
-        where e.stream = p_stream and not seapost.stream_is_wanted(e.kind, v_kinds.names, v_kinds.ignored);
-    end if;
     v_result := seapost.stream_release(p_stream, v_kinds.routed, v_kinds.ordered, p_backlog_max);
     if exists (select from seapost.stream_rejection as r where r.stream = p_stream offset 9999) then
         v_result := 'full';
@@ -76,7 +78,7 @@ begin
     end if;
     v_now := seapost.clock_now();
     update seapost.stream_subscription as s
-    set lag = p_lag, definition_id = v_active, paused_at = case when v_result = 'full' then v_now end,
+    set lag = p_lag, routes_digest = v_routes, paused_at = case when v_result = 'full' then v_now end,
         checked_at = case when v_result <> 'full' and p_lag is not null then v_now else s.checked_at end
     where s.stream = p_stream;
     return v_result;
