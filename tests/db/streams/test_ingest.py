@@ -31,6 +31,7 @@ def connection(database):
         yield opened
 
 
+@pytest.mark.req("STR-06")
 def test_every_driver_ingests_a_message_once(database, connection, monkeypatch):
     """A rollback forgets the message, a repeat takes no revision, and other content is an error."""
     monkeypatch.setattr(psycopg_drivers, "append", seapost.ingest)
@@ -54,6 +55,7 @@ def test_every_driver_ingests_a_message_once(database, connection, monkeypatch):
     assert connection.execute(EVENTS).fetchall() == stored
 
 
+@pytest.mark.req("STR-06")
 def test_any_message_id_works_and_a_concurrent_repeat_waits(database, connection):
     """IDs are compared exactly, however long or odd they are."""
     ids = ["a", "A", "a ", "\x00", "\ud800", "é", "e\u0301", "x" * 100_000, b"\xff", -17, uuid4()]
