@@ -122,3 +122,18 @@ def test_the_price_file_is_previewed_published_and_then_unchanged(api, client, t
     assert [prices(command, "odd")[0] for command in ("show", "list")] == [6, 6]
     for option in ("--markup=1,5", "--markup=-100", "--effective=01/02/2020", "--effective=2020-01-01T00:00"):
         assert prices("import", str(path), option)[0] == 2
+
+
+def test_an_export_is_billed_by_each_rows_date_and_tier(api, client, tenant, tmp_path, monkeypatch):
+    """Another book's thresholds do not apply to the rows."""
+    monkeypatch.setenv("OCEANWAY_API_URL", api.url)
+    monkeypatch.setenv("OCEANWAY_API_KEY", api.key(tenant))
+    client.publish_prices("other", {IN: 9, f"{IN}__above_10": 9})
+    for year, factor in ((2020, 1), (2021, 10)):
+        prices = {IN: 2 * factor, f"{IN}__flex": factor, f"{IN}__above_1k": 4 * factor}
+        client.publish_prices("m/1", prices, per=10**6, version=str(year), effective_at=date(year, 1, 1))
+    path = tmp_path / "usage.csv"
+    rows = ("2020-05-01 10:00,100,flex", "2020-05-01 10:00,2000,", "2021-05-01 10:00,30,default")
+    path.write_text("\n".join([f"time,{IN},service_tier", *rows]))
+    assert run(["import", str(path), "--account=acme", "--price-book=m/1", "--wait=0"]) == 0
+    assert client.statement("acme").total == Decimal(100 + 2000 * 4 + 30 * 20) / 10**6
