@@ -121,7 +121,9 @@ def priced(quantities: Quantities, units: Collection[str]) -> Quantities:
     result: Quantities = {}
     for name, quantity in quantities.items():
         unit = priced_unit(name, units)
-        if unit in units:
+        if unit in units and unit not in result and 0 <= quantity < money.LIMIT:
+            result[unit] = quantity  # parsed already
+        elif unit in units:
             result[unit] = money.parse_quantity(money.total([result.get(unit, Decimal(0)), quantity]), f"usage.{unit}")
         elif quantity:
             raise InvalidValue(f"usage.{name}", f"has no price; the price book has {', '.join(sorted(units))}")
