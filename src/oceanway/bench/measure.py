@@ -23,7 +23,7 @@ from oceanway.bench import store_bench as store
 from oceanway.bench.single import Calls
 from oceanway.bench.waiting import wait_for
 from oceanway.demo import store_platform, supervise
-from oceanway.demo.plan import PlannedRun, plan
+from oceanway.demo.plan import RUNS_PER_ACCOUNT, PlannedRun, plan
 from oceanway.installation.layout import Database
 from seapost.errors import InvalidSetting
 from seapost.harness import DemoFailed, Supervisor, inherited_environment, percentile
@@ -155,7 +155,8 @@ class _Bench:
 
     def play(self, runs: int, *, seconds: float, batch: int = 40) -> tuple[PlannedRun, ...]:
         """Run the next workload to completion, and return its runs."""
-        first, self._played = self._played, self._played + runs
+        first = self._played
+        self._played += runs + -runs % RUNS_PER_ACCOUNT  # the next workload must start with a new account
         given = {
             "--config": self._platform.config,
             "--ledger": self._platform.folder / f"ledger-{first}.jsonl",
