@@ -22,7 +22,8 @@ begin
     v_next := least(v_account.charged, v_account.deposited - v_account.credit);
     for v_credit in select * from api.credit as c where c.account = p_account order by c.ends_at, c.credit_ref loop
         v_left := api.credit_left(v_credit, v_account.charged);
-        v_expired := case when v_credit.ends_at <= v_now then greatest(least(v_left, v_account.available), 0) else 0 end;
+        v_expired := case when v_credit.ends_at <= v_now
+            then greatest(least(v_left, v_account.available), 0) else 0 end;
         if v_expired > 0 then
             -- No caller's reference starts with `|`.
             perform billing.account_post('|expiry|' || gen_random_uuid(), p_account, 'expiry', -v_expired,

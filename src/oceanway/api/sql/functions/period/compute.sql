@@ -27,9 +27,11 @@ begin
     )
     select jsonb_build_object('runs', coalesce(o.runs, 0), 'pending_runs', coalesce(o.pending_runs, 0),
             'lines', coalesce(o.lines, '[]')),
-        jsonb_build_object('funds', v_funds, 'cost', (select coalesce(sum(c.cost), 0)::text from charge as c), 'lines', (
-            select coalesce(jsonb_agg(l || jsonb_build_object('period', (v_months || p_period.month)[c.part - 1])), '[]')
-            from charge as c cross join jsonb_array_elements(c.lines) as l)),
+        jsonb_build_object('funds', v_funds, 'cost', (select coalesce(sum(c.cost), 0)::text from charge as c),
+            'lines', (
+                select coalesce(
+                    jsonb_agg(l || jsonb_build_object('period', (v_months || p_period.month)[c.part - 1])), '[]')
+                from charge as c cross join jsonb_array_elements(c.lines) as l)),
         (select coalesce(sum(c.cost), 0) from charge as c where c.part < v_own)
     into document, stated, v_cost_before
     from (values (v_own)) as w (part) left join charge as o using (part);

@@ -25,8 +25,8 @@ begin
     where p.tenant = p_tenant and p.month <= p_month and p.closed_at >= v_opened_at
       and not exists (select from api.statement as s where s.account = p_account and s.month = p.month);
     if v_missing is not null then
-        raise exception using errcode = 'OW001',
-            message = format('period: the close of %s has not reached this account; wait, or close it again', v_missing);
+        raise exception using errcode = 'OW001', message = format(
+            'period: the close of %s has not reached this account; wait, or close it again', v_missing);
     elsif v_period.closed_at < v_opened_at then
         raise exception using errcode = 'OW004', message = 'period: closed before the account was opened';
     elsif v_period.closed_at is not null then
