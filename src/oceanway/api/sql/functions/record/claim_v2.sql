@@ -10,20 +10,21 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
 declare
-    v_given api.record[];
+    v_given record;
     v_taken text[];
     v_late text[];
     v_horizon timestamptz;
     v_runs jsonb;
 begin
     perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
-    v_given := array(select r from json_populate_recordset(null::api.record, p_records) as r order by r.record_id);
+    select array_agg(r order by r.record_id) as records into v_given
+    from json_populate_recordset(null::api.record, p_records) as r;
     with inserted as (
         insert into api.record as r (record_id, fingerprint, run_id, amount, occurred_at, import, likeness)
         select g.record_id, g.fingerprint, g.run_id, g.amount, g.occurred_at, p_import, g.likeness
-        from unnest(v_given) as g
+        from unnest(v_given.records) as g
         on conflict do nothing returning r.record_id)
-    select array(select g.record_id from unnest(v_given) as g except select i.record_id from inserted as i)
+    select array(select g.record_id from unnest(v_given.records) as g except select i.record_id from inserted as i)
     into v_taken;
     if v_taken <> '{}' then
         with reused as (
@@ -31,7 +32,7 @@ begin
             set fingerprint = g.fingerprint, amount = g.amount, occurred_at = g.occurred_at, import = p_import,
                 likeness = g.likeness,
                 run_id = case g.run_id when r.record_id then api.record_new_run(g.run_id, 'again') else g.run_id end
-            from unnest(v_given) as g
+            from unnest(v_given.records) as g
             where r.record_id = any (v_taken) and r.record_id = g.record_id and r.fingerprint = ''
             returning r.record_id, r.run_id)
         select array(select unnest(v_taken) except select u.record_id from reused as u),
@@ -41,7 +42,8 @@ begin
     -- Read after the insert: the horizon is raised before any ID is deleted.
     select h.occurred_at into strict v_horizon from api.record_horizon as h;
     v_late := array(
-        select g.record_id from unnest(v_given) as g where g.occurred_at < v_horizon except select unnest(v_taken));
+        select g.record_id from unnest(v_given.records) as g where g.occurred_at < v_horizon
+        except select unnest(v_taken));
     if v_late <> '{}' then
         perform api.record_release_v1(v_late);
     end if;
