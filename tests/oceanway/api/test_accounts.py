@@ -67,6 +67,7 @@ def expire(api, tenant, *references, sweep=False):
         call(billing, "credit_expire_v1", 100, sweep)
 
 
+@pytest.mark.req("REF-60")
 def test_a_closed_statement_never_changes_and_later_changes_are_adjustments(api, client, tenant):
     """Three months in Kolkata with late usage, corrections, debt, an open call, a late top-up and a purge."""
     client.top_up("shop", 100, reference="pay", occurred_at=day("2024-12-01"))
@@ -115,6 +116,7 @@ def test_a_closed_statement_never_changes_and_later_changes_are_adjustments(api,
         client.statement("new", period="2025-02")
 
 
+@pytest.mark.req("REF-60")
 def test_months_close_in_order_and_an_interrupted_close_is_finished(api, client, tenant):
     """Bad input closes nothing. A change of time zone leaves no gap, and CET keeps its summer time."""
     for period, zone, message in (("2999-01", None, "be over"), ("2025-13", None, "period"), ("2025-06", "X3", "IANA")):
@@ -141,6 +143,7 @@ def test_months_close_in_order_and_an_interrupted_close_is_finished(api, client,
         assert (other.accounts(), other.periods()) == ([], [])
 
 
+@pytest.mark.req("REF-61")
 def test_refunds_and_voids_take_only_free_cash_and_only_once(client):
     """A top-up limits its refunds, and its void takes the rest."""
     client.top_up("shop", 10, reference="a")
@@ -172,6 +175,7 @@ def test_refunds_and_voids_take_only_free_cash_and_only_once(client):
     assert (figures(statement), statement.refunds, statement.voids) == ((0, 30, 12, 0, 8), 4, 6)
 
 
+@pytest.mark.req("REF-61")
 def test_concurrent_refunds_and_admissions_never_overdraw(client):
     """Exactly as many succeed as the balance covers."""
     client.top_up("shop", 12, reference="pay")
@@ -187,6 +191,7 @@ def test_concurrent_refunds_and_admissions_never_overdraw(client):
     assert client.account("shop").available == 0
 
 
+@pytest.mark.req("REF-61")
 def test_credit_is_spent_first_and_never_becomes_cash(api, client, tenant):
     """The earliest expiry is spent first. What a correction returns after the expiry expires again."""
     client.top_up("shop", 10, reference="pay")
@@ -211,6 +216,7 @@ def test_credit_is_spent_first_and_never_becomes_cash(api, client, tenant):
     assert (client.statement("shop").expired_credit, client.statement("shop").closing_balance) == (3, 6)
 
 
+@pytest.mark.req("REF-61")
 def test_expiry_spares_open_calls_and_credit_pays_an_overdraft(api, client, tenant):
     """Neither leaves a remainder that a later top-up would lose."""
     client.grant_credit("shop", 10, reference="trial", expires_at=NEXT_YEAR)
@@ -229,6 +235,7 @@ def test_expiry_spares_open_calls_and_credit_pays_an_overdraft(api, client, tena
     assert funds(client) == (7, 0, 7)
 
 
+@pytest.mark.req("REF-62")
 def test_an_alert_fires_once_per_crossing(api, client):
     """A reservation is no crossing, and a top-up re-arms only if it reaches the threshold. Debt counts."""
 

@@ -135,6 +135,7 @@ def test_a_total_of_one_kind_of_token_is_not_ignored(tmp_path):
         Export(file, Options(account="acme", price_book="mini"), ["input_tokens", "output_tokens"])
 
 
+@pytest.mark.req("REF-63")
 def test_an_unknown_column_that_matters_stops_the_import(read):
     """It is judged by its heading and its values, in either format, and `--ignore` lets it pass."""
     stopping = {
@@ -181,7 +182,7 @@ def assert_proven(api):
     assert check.is_complete, check
 
 
-@pytest.mark.req("REF-59")
+@pytest.mark.req("REF-63", "REF-59")
 @pytest.mark.parametrize(
     "mode", [[], ["--run-per-row"], ["--run-per-row", "--own-run"]], ids=["combined", "row", "own"]
 )
@@ -253,6 +254,7 @@ def test_an_unfinished_undo_stops_imports_and_keeps_purged_rows(api, client, htt
     assert_proven(api)
 
 
+@pytest.mark.req("REF-63")
 def test_a_dry_run_predicts_the_import_and_changes_nothing(client, cli, monkeypatch):
     """Repeated IDs and a lack of funds show across batches."""
     monkeypatch.setattr(importer, "BATCH_MAX", 1)
@@ -294,6 +296,7 @@ def test_a_log_tells_billed_calls_from_others(api, client, cli):
     assert (cli(rows)[1]["metered"], client.statement("acme").total) == (found["metered"], Decimal("0.09"))
 
 
+@pytest.mark.req("REF-63")
 def test_a_changed_copy_stops_and_new_usage_does_not(client, cli):
     """Nothing is billed before the stop."""
     client.top_up("acme", 10**4, reference="more")

@@ -18,7 +18,7 @@ def record(name, usage, at=None, book="m/1", **fields):
     return UsageRecord(id=name, account="acme", price_book=book, usage=usage, occurred_at=at, **fields)
 
 
-@pytest.mark.req("REF-37")
+@pytest.mark.req("REF-64", "REF-37")
 async def test_usage_is_priced_by_when_it_happened(api, client, tenant):
     """Versions can be published in any order. SQL, which prices admissions, chooses as Python does."""
     for version, price, month in (("1", 3, 3), ("2", 1, 1), ("3", 9, 2), ("4", 2, 2)):
@@ -68,7 +68,7 @@ def test_a_repeat_stays_a_duplicate_when_the_units_change(client):
     ]
 
 
-@pytest.mark.req("REF-37")
+@pytest.mark.req("REF-64", "REF-37")
 def test_each_request_has_its_own_tier_and_a_free_model_needs_no_funds(api, client):
     """Short requests stay short when they are summed, also through a correction."""
     client.publish_prices("m/1", {IN: 2, f"{IN}__above_1k": 4, f"{IN}__flex": 1}, per=10**6)
