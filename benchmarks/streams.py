@@ -1,15 +1,14 @@
 """`python -m benchmarks.streams`: what a stream costs its producer with one subscriber and with ten.
 
-Two pipelines run by turns. Each has its own producer server and stream; they share a three-node NATS cluster and a
-server for the subscribers. A round lasts from the first append until every subscriber has applied every event, and the
-other pipeline's processes are suspended meanwhile. Fails if the producer's cost with ten exceeds `RATIO_MAX`.
+Two pipelines run by turns. Each has its own stream, a server for its producer and one for its subscribers; they share
+a three-node NATS cluster. A round lasts from the first append until every subscriber has applied every event.
+Fails if the producer's cost with ten exceeds `RATIO_MAX`.
 """
 
 from __future__ import annotations
 
 import argparse
 import os
-import signal
 import sys
 import tempfile
 import time
@@ -38,6 +37,7 @@ _SEAPOST: Final = ("-c", "from seapost.cli.main import main; main()", "dispatch"
 _PUBLISH: Final = (
     '[workload]\nprivate_key_file = "private.pem"\n[destinations.out]\nurl = "{url}"\nstream = "{stream}"\n'
 )
+_PAUSE: Final = "select seapost.destination_set_paused_v1('out', %s, 'bench')"
 _SUBSCRIBE: Final = (
     '[subscriptions.{stream}]\nurl = "{url}"\nsubscriber = "{name}"\npublic_key_files = ["public.pem"]\n'
 )
@@ -54,11 +54,10 @@ async def insert(transaction: psycopg.AsyncConnection[Any], event: Measured) -> 
 class _Pipeline:
     """A producer, its dispatcher and its subscribers."""
 
-    def __init__(
-        self, stack: ExitStack, folder: Path, broker: NatsCluster, inbox_server: str, subscribers: int
-    ) -> None:
+    def __init__(self, stack: ExitStack, folder: Path, broker: NatsCluster, subscribers: int) -> None:
         self._folder, self._appended = folder, 0
         self._names = {"url": broker.url, "stream": f"bench{subscribers}"}
+        inbox_server = stack.enter_context(measured_server(None))
         databases = [stack.enter_context(fresh_database(inbox_server)) for _ in range(subscribers)]
         outbox = stack.enter_context(fresh_database(stack.enter_context(measured_server(None))))
         self._outbox = _install(stack, outbox, seapost.Destination("out", publish_only=True))
@@ -77,15 +76,16 @@ class _Pipeline:
         self._supervisor.start(name, *_SEAPOST, *options, environment=environment)
 
     def deliver(self, count: int) -> dict[str, Usage]:
-        """Append a backlog before the processes continue, so that batches are full, as under high load."""
+        """Append a backlog while the destination is paused, so that batches are full, as under high load."""
         before = self._usage()
+        _ = self._outbox.execute(_PAUSE, (True,))
         started = time.process_time()
         for first in range(self._appended, self._appended + count, BATCH):
             with self._outbox.transaction():
                 _ = seapost.append_many(self._outbox, prepare(Measured, first, BATCH))
         producing = time.process_time() - started
         self._appended += count
-        self._signal(signal.SIGCONT)
+        _ = self._outbox.execute(_PAUSE, (False,))
         deadline = Deadline(ROUND_SECONDS_MAX)
         for connection in self._inboxes:
             while meters.scalar(connection, "select count(*) from effect") < self._appended:
@@ -98,13 +98,8 @@ class _Pipeline:
                 meters.scalar(connection, "select exists (select from seapost.delivery_queue)") and not deadline.is_over
             ):
                 time.sleep(0.05)
-        self._signal(signal.SIGSTOP)
         costs = {name: usage.since(before[name], count) for name, usage in self._usage().items()}
         return {PRODUCER: Usage(producing / count)} | costs
-
-    def _signal(self, number: signal.Signals) -> None:
-        for member in self._supervisor.members.values():
-            member.send_signal(number)
 
     def _usage(self) -> dict[str, Usage]:
         """The consumer's figures are those of the first subscriber, but its server's CPU and WAL are of all."""
@@ -144,13 +139,10 @@ def main() -> int:
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         _ = ensure_pair(folder / "private.pem", folder / "public.pem")
-        broker, inbox_server = (
-            stack.enter_context(NatsCluster(folder / "nats")),
-            stack.enter_context(measured_server(None)),
-        )
+        broker = stack.enter_context(NatsCluster(folder / "nats"))
         pipelines: list[_Pipeline] = []
         for subscribers in (1, MANY):
-            pipelines.append(_Pipeline(stack, folder, broker, inbox_server, subscribers))
+            pipelines.append(_Pipeline(stack, folder, broker, subscribers))
             _ = pipelines[-1].deliver(5 * BATCH)
         rounds = [[pipeline.deliver(options.events) for pipeline in pipelines] for _ in range(options.rounds)]
     print(

@@ -46,7 +46,9 @@ STALE_RULES: Final[dict[str, LiteralString]] = {
         left join seapost.delivery_attempt_start as s on s.event_id = a.event_id and s.attempt_id = a.attempt_id
         where s.attempt_number is distinct from (
             select max(l.attempt_number) from seapost.delivery_attempt_start as l
-            where l.event_id = a.event_id and l.destination = a.destination)""",
+            where l.event_id = a.event_id and l.destination = a.destination
+              and (l.started_at <= a.acknowledged_at or not exists (  -- a republished event has later attempts
+                  select from seapost.delivery_generation as g where g.event_id = a.event_id)))""",
     "an attempt has more than one finish": """
         select count(*) from (
             select from seapost.delivery_attempt_finish group by event_id, attempt_id having count(*) > 1) as s""",
