@@ -1,6 +1,6 @@
 -- Purpose: checks that a snapshot belongs to a bound attempt, continues its chain with the same manifest, binding and
---   route (REF-22, APP-16, APP-17), and refers to the given evidence or conflict fact. A cost must be in the currency that
---   the route states for its dimension.
+--   route (REF-22, APP-16, APP-17), and refers to the given evidence or conflict fact. A cost must be in the currency
+--   that the route states for its dimension.
 -- Locks: none.
 -- Errors: OW002 the predecessor is not the chain's current snapshot; OW003 a mismatch; OW004 the attempt is not bound.
 create or replace function gateway.availability_check(p_snapshot jsonb, p_evidence bytea, p_conflict bytea)
