@@ -60,7 +60,8 @@ class _Undo:
             raise Unavailable(f"import: the ledger has yet to return the money of {found.id}; repeat the undo to wait")
         if found.refusal is not None:
             kept = f"{found.records - found.undone} of {found.records} records"
-            raise Conflict(f"import: {kept} cannot be undone and stay billed ({found.refusal})", status=409)
+            reason = found.refusal or "their IDs have expired"
+            raise Conflict(f"import: {kept} cannot be undone and stay billed ({reason})", status=409)
         return None
 
 

@@ -69,7 +69,9 @@ class Export:
             raise UnreadableFile("--timezone: must be an IANA name, such as Europe/Berlin.") from None
         self._options = options
         self._book_units = cast("Mapping[str, Collection[str]]", units if isinstance(units, Mapping) else {})
-        self._units = {unit for book in self._book_units.values() for unit in book} or set[str](units)
+        self._units = {unit for book in self._book_units.values() for unit in book} or set(
+            cast("Collection[str]", units)
+        )
         self.columns = Columns(options, self._units)
         self._text = files.read_text(path, options.encoding)
         self._order = options.date_order

@@ -117,6 +117,23 @@ def test_a_closed_statement_never_changes_and_later_changes_are_adjustments(api,
 
 
 @pytest.mark.req("REF-60")
+def test_a_month_west_of_utc_closes_after_a_purge(api, client):
+    """The first minutes and the evening of the 1st are in different months in New York."""
+    client.top_up("shop", 10, reference="paid", occurred_at=day("2025-01-01T12:00"))
+    use(client, "january", 1, day("2025-02-01T00:05"))
+    use(client, "february", 2, day("2025-02-01T20:00"))
+    api.settle()
+    with api.pipeline.connect(Database.BILLING) as billing:
+        while window := store_retention.export_window(billing, 0):
+            store_retention.purge_window(billing, window[0], sha256(window[1]).digest())
+    with pytest.raises(Conflict, match="purged"):
+        client.run("january")
+    for month, total in {"2025-01": 1, "2025-02": 2}.items():
+        client.close_period(month, time_zone="America/New_York")
+        assert client.statement("shop", period=month).total == total
+
+
+@pytest.mark.req("REF-60")
 def test_months_close_in_order_and_an_interrupted_close_is_finished(api, client, tenant):
     """Bad input closes nothing. A change of time zone leaves no gap, and CET keeps its summer time."""
     for period, zone, message in (("2999-01", None, "be over"), ("2025-13", None, "period"), ("2025-06", "X3", "IANA")):

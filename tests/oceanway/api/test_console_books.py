@@ -68,7 +68,7 @@ async def test_the_pages_show_what_the_api_does(api, client, tenant, console, mo
     february = await read(browser, "/account/statement", id=account, month="2025-02")
     assert "Adjustments -0.000198 Closing balance -0.00003" in february
     assert [row[2] for row in await all_rows(browser, "/account/payments", id=account)] == ["1.00", "-0.25", "5.00"]
-    assert "credit 4.999" in await read(browser, "/account", id=account)
+    assert "Credit left 4.999" in await read(browser, "/account", id=account)
     assert "output_tokens 0.0000006 USD" in await read(browser, "/prices", tenant=tenant)
     assert "billed 1 0 0.000228 USD" in await read(browser, "/imports", tenant=tenant)
     assert "No imports" in await read(browser, "/imports")
@@ -92,7 +92,7 @@ def test_a_window_that_cannot_be_posted_is_stuck(api, client, tenant):
     client.close_run(client.admit("acme", "mini", reserve="0.01", run_id="call").id, USAGE)
     assert stuck() == []
     api.sql("select api.post_claim_v1(100, interval '1 hour', interval '0')")
-    assert stuck() == [(True, "0.00021", "not_posted")]
+    assert stuck() == [(True, "0.000228", "not_posted")]
     api.sql("update api.spending_window set due_at = now() where state = 'closed'")
     api.settle()
     assert stuck() == []

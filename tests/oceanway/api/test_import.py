@@ -220,6 +220,9 @@ def test_an_undo_returns_exactly_what_the_import_billed(api, client, cli, monkey
     assert client.statement("acme").total == Decimal("0.07")
     if mode == ["--run-per-row"]:
         assert client.run("a").total == Decimal("0.02")
+    elif mode:
+        with pytest.raises(Conflict, match="is undone"):
+            client.correct("a", {"images": 5})
     assert_proven(api)
 
 

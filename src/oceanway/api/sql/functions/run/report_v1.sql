@@ -32,6 +32,9 @@ begin
     elsif p_usage = v_reports -> (case when p_is_correction then -1 else 0 end) then
         perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
         return;
+    elsif p_is_correction and exists (
+        select from api.record as r where r.record_id = p_run and (r.fingerprint = '' or r.run_id <> p_run)) then
+        raise exception using errcode = 'OW001', message = 'usage: the run is undone; correct the one that replaced it';
     elsif v_outcome in ('failed', 'expired') then
         raise exception using errcode = 'OW001',
             message = format('usage: the run has %s; record the usage under a new ID', v_outcome);
