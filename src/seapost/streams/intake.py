@@ -25,6 +25,8 @@ from seapost.transport.brokers.interface import Broker, BrokerUnavailable, Messa
 
 WAIT_SECONDS: Final = 0.5
 PAUSE_SECONDS: Final = 0.1
+GATHER_SECONDS: Final = 0.025
+"""After a partial batch, so that a steady trickle does not cost a transaction per message."""
 LAG_SECONDS: Final = 2.0
 CLOCK_SKEW: Final = timedelta(minutes=1)
 """The broker is read from this much before the start, which SQL then applies to the times in the event IDs."""
@@ -60,7 +62,7 @@ class Intake:
     async def running(self) -> AsyncGenerator[None]:
         """Take messages in the background, and close the broker afterwards. It need not be reachable at the start."""
         try:
-            _ = await self._start(is_joined=False)
+            _ = await self._start(is_joined=self._broker.keeps_history)
             task = asyncio.create_task(self._run(), name=f"seapost-intake-{self._options.stream}")
             try:
                 yield
@@ -101,6 +103,8 @@ class Intake:
             await subscription.acknowledge(received)
         for reason, count in Counter(reason for _, reason, _ in batch.rejected).items():
             _LOG.warning(LogEvent.EVENT_REFUSED, stream=self._options.stream, reason=reason, count=count)
+        if progress == "idle" and 0 < len(received) < self._options.batch_size // 2:
+            await asyncio.sleep(GATHER_SECONDS)
         return progress
 
     async def _joined(self) -> Subscription:

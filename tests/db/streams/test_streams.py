@@ -172,7 +172,44 @@ async def test_a_restored_producer_cannot_close_a_gap_and_an_operator_can_give_i
             assert books.applied() == [1, 3, 4, 5, 6]
         await books.reaches(state="silent")
         await books.run("stream dismiss orders silent --case OPS-3 --yes")
-        assert books.status()["producers"] == 0
+        await books.reaches(state="ok", producers=0)
+        assert (await books.run("stream dismiss orders stopped --case OPS-4 --yes"))[0] != 0
+    await books.reaches(state="stopped")
+    assert (await books.run("stream dismiss orders stopped --case OPS-4 --yes"))[0] == 0
+    assert books.status() == {}
+
+
+@pytest.mark.req("STR-03")
+async def test_a_dismissal_keeps_a_late_arrival_before_its_held_successor(stream):
+    """Revision 1 arrives without its manifest just before the gap is given up."""
+    shop, books = await stream.producer(), await stream.subscriber(gap_seconds=1.5)
+    async with shop.worker():
+        shop.append("a", 1)
+        await shop.publishes()
+        [first] = [one for one in stream.broker.messages if has_step(1)(one)]
+        stream.broker.wipe()
+        shop.append("a", 2)
+        async with books.worker():
+            await books.reaches(state="gap", held=1, unlisted=1)
+            await stream.broker.publish([first], timeout_seconds=5)
+            await books.reaches(held=2)
+    books.rows("select seapost.stream_dismiss_v1('orders', 'gaps', 'OPS-5', 'tester')")
+    async with books.worker():
+        await books.applies(2)
+    assert books.applied() == [1, 2]
+
+
+@pytest.mark.req("STR-04")
+async def test_now_is_the_first_start_even_if_the_broker_is_down(stream):
+    """The subscription is visible meanwhile, and nothing published since is skipped."""
+    shop, books = await stream.producer(), await stream.subscriber(start="now")
+    stream.broker.is_down = True
+    async with books.worker():
+        await books.reaches(state="stopped")
+    shop.append("a", 1)
+    stream.broker.is_down = False
+    async with shop.worker(), books.worker():
+        await books.applies(1)
 
 
 @pytest.mark.req("STR-02")

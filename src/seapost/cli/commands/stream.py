@@ -39,6 +39,7 @@ class Problem(StrEnum):
     GAPS = "gaps"
     REJECTED = "rejected"
     SILENT = "silent"
+    STOPPED = "stopped"
 
 
 @app.command()
@@ -152,7 +153,7 @@ def republish(
 @app.command()
 def dismiss(
     stream: Annotated[str, typer.Argument(metavar="STREAM", help="The stream's name.")],
-    what: Annotated[Problem, typer.Argument(metavar="WHAT", help="gaps, rejected or silent.")],
+    what: Annotated[Problem, typer.Argument(metavar="WHAT", help="gaps, rejected, silent or stopped.")],
     case: Annotated[str, typer.Option("--case", metavar="ID", help="The incident or ticket.")],
     yes: YesOption = False,
     actor: ActorOption = None,
@@ -163,7 +164,7 @@ def dismiss(
     """At a subscriber, clear a problem that cannot be repaired. Recorded in the audit log.
 
     gaps gives up the missing events, and lets their keys continue without them. rejected deletes the rejected messages.
-    silent stops expecting heartbeats from producers that are gone.
+    silent stops expecting heartbeats from producers that are gone. stopped removes a subscription that has ended.
     """
     settings, output = load_settings(file=config, flags={("database", "dsn"): dsn}), Output(as_json=as_json)
 

@@ -8,7 +8,8 @@ select s.stream, s.subscriber,
             when e.unrouted > 0 then 'version_not_routed'
             when greatest(s.checked_at, s.paused_at) < n.overdue then 'stopped'
             when s.paused_at is not null then 'paused'
-            when p.silent > 0 or p.producers = 0 and s.created_at < n.overdue then 'silent'
+            when p.silent > 0 or s.created_at < n.overdue
+                and not exists (select from seapost.stream_source as c where c.stream = s.stream) then 'silent'
             when p.is_unordered then 'unordered' else 'ok' end as state,
        nullif(s.start_at, '-infinity') as start_at, s.checked_at, s.lag, p.producers, p.silent as silent_producers,
        e.missing as missing_events, m.missing as missing_manifests, e.awaited + m.awaited as awaited, e.held,

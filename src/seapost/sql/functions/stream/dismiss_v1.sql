@@ -1,6 +1,7 @@
 -- Purpose: clears one kind of a subscription's problems for an operator, and returns how many there were. `gaps` gives
 -- up the overdue events and manifests, and lets held events go on in revision order. `rejected` deletes the rejected
--- messages. `silent` stops expecting heartbeats from the producers that are silent now.
+-- messages. `silent` stops expecting heartbeats from the producers that are silent now. `stopped` removes a
+-- subscription that no process reads.
 -- Locks: the stream_subscription row.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.stream_dismiss_v1(p_stream text, p_what text, p_case_id text, p_actor text)
@@ -18,14 +19,25 @@ begin
     select s.* into v_subscription from seapost.stream_subscription as s where s.stream = p_stream for update;
     if not found then
         raise exception using errcode = 'SP013', message = format('this database has no subscription to %s', p_stream);
-    elsif (length(p_case_id) between 1 and 200 and p_what in ('gaps', 'rejected', 'silent')) is not true then
+    elsif (length(p_case_id) between 1 and 200 and p_what in ('gaps', 'rejected', 'silent', 'stopped')) is not true then
         raise exception using errcode = 'SP013',
-            message = 'the case must have 1 to 200 characters, and p_what must be gaps, rejected or silent';
+            message = 'the case must have 1 to 200 characters, and p_what must be gaps, rejected, silent or stopped';
     end if;
     v_late := v_subscription.checked_at - v_subscription.grace;
     if p_what = 'rejected' then
         delete from seapost.stream_rejection as r where r.stream = p_stream;
         get diagnostics v_count = row_count;
+    elsif p_what = 'stopped' then
+        if not exists (select from seapost.stream_subscriptions as s
+                       where s.stream = p_stream and s.state = 'stopped' and s.held = 0) then
+            raise exception using errcode = 'SP013',
+                message = 'only a subscription in the state stopped that holds no events can be removed';
+        end if;
+        delete from seapost.stream_event as e where e.stream = p_stream;
+        delete from seapost.stream_link as l where l.stream = p_stream;
+        delete from seapost.stream_source as c where c.stream = p_stream;
+        delete from seapost.stream_subscription as s where s.stream = p_stream;
+        v_count := 1;
     elsif p_what = 'silent' then
         update seapost.stream_source as c set heard_at = null
         where c.stream = p_stream and c.heard_at < seapost.clock_now() - 2 * v_subscription.grace;
@@ -40,10 +52,18 @@ begin
         select (select count(*) from events) + (select count(*) from manifests) + count(*) into v_count
         from seapost.stream_event as e where e.stream = p_stream and e.place is null and e.noticed_at <= v_late;
         update seapost.stream_subscription as s set routes_digest = null where s.stream = p_stream;
-        -- Below every place of the sequence. Events that have only just arrived wait for their manifests.
-        update seapost.stream_event as e
-        set place = (convert_from(e.envelope, 'UTF8')::jsonb #>> '{aggregate,revision}')::bigint - 9007199254740992
-        where v_count > 0 and e.stream = p_stream and e.envelope is not null and e.noticed_at <= v_late;
+        -- Below every place of the sequence. Events that have only just arrived wait for their manifests, unless a later
+        -- revision of their key goes on now.
+        with arrived as (
+            select e.event_id, e.noticed_at, a.value - 'revision' as key, (a.value ->> 'revision')::bigint as revision
+            from seapost.stream_event as e
+            cross join lateral (select convert_from(e.envelope, 'UTF8')::jsonb -> 'aggregate') as a (value)
+            where v_count > 0 and e.stream = p_stream and e.envelope is not null),
+        bounded as (
+            select a.*, max(a.revision) filter (where a.noticed_at <= v_late) over (partition by a.key) as last
+            from arrived as a)
+        update seapost.stream_event as e set place = b.revision - 9007199254740992
+        from bounded as b where e.event_id = b.event_id and e.stream = p_stream and b.revision <= b.last;
     end if;
     perform seapost.audit_append(p_actor, 'stream.dismiss',
         format('%s: %s %s, case %s', p_stream, v_count, p_what, p_case_id), null);
