@@ -1,14 +1,17 @@
 """`python -m benchmarks.streams`: what a stream costs its producer with one subscriber and with ten.
 
 Two pipelines run by turns. Each has its own stream, a server for its producer and one for its subscribers; they share
-a three-node NATS cluster. A round lasts from the first append until every subscriber has applied every event.
-Fails if the producer's cost with ten exceeds `RATIO_MAX`.
+a three-node NATS cluster. A round ends when every subscriber has applied every event, and the producer's cost counts
+until it has published the last one. Subscribers are suspended until then, as if they had machines of their own; with
+`--together` they compete for the cores, which slows the producer and raises its CPU time. Fails if the producer's cost
+with ten exceeds `RATIO_MAX`.
 """
 
 from __future__ import annotations
 
 import argparse
 import os
+import signal
 import sys
 import tempfile
 import time
@@ -22,7 +25,7 @@ import psycopg
 import seapost
 from benchmarks import capacity, meters
 from benchmarks.components import BROKER, CONSUMER, DISPATCHER, INBOX, OUTBOX, PRODUCER, Usage, database_usage
-from benchmarks.events import Measured, prepare
+from benchmarks.events import Measured
 from benchmarks.server import fresh_database, measured_server
 from seapost.database import migrate
 from seapost.harness import Deadline, DemoFailed, NatsCluster, Supervisor
@@ -38,6 +41,8 @@ _PUBLISH: Final = (
     '[workload]\nprivate_key_file = "private.pem"\n[destinations.out]\nurl = "{url}"\nstream = "{stream}"\n'
 )
 _PAUSE: Final = "select seapost.destination_set_paused_v1('out', %s, 'bench')"
+_PUBLISHED: Final = "select not exists (select from seapost.delivery_queue union all select from seapost.stream_unsent)"
+_APPLIED: Final = "select count(*) = %s and not exists (select from seapost.delivery_queue) from effect"
 _SUBSCRIBE: Final = (
     '[subscriptions.{stream}]\nurl = "{url}"\nsubscriber = "{name}"\npublic_key_files = ["public.pem"]\n'
 )
@@ -45,10 +50,10 @@ _SUBSCRIBE: Final = (
 inbox: Final = seapost.Inbox("effects")
 
 
-@inbox.consumer(Measured)
-async def insert(transaction: psycopg.AsyncConnection[Any], event: Measured) -> None:
+@inbox.batch(Measured)
+async def insert(transaction: psycopg.AsyncConnection[Any], events: list[Measured]) -> None:
     """One row per event; the primary key refuses a second."""
-    _ = await transaction.execute("insert into effect values (%s)", (event.number,))
+    _ = await transaction.execute("insert into effect select unnest(%s::int[])", ([one.number for one in events],))
 
 
 class _Pipeline:
@@ -75,31 +80,36 @@ class _Pipeline:
         environment = {"SEAPOST_CONFIG": str(file), "SEAPOST_DATABASE_DSN": dsn}
         self._supervisor.start(name, *_SEAPOST, *options, environment=environment)
 
-    def deliver(self, count: int) -> dict[str, Usage]:
+    def deliver(self, count: int, *, is_together: bool = True) -> dict[str, Usage]:
         """Append a backlog while the destination is paused, so that batches are full, as under high load."""
+        _, *subscribers = self._supervisor.members.values()
+        for one in () if is_together else subscribers:
+            one.send_signal(signal.SIGSTOP)
         before = self._usage()
         _ = self._outbox.execute(_PAUSE, (True,))
         started = time.process_time()
         for first in range(self._appended, self._appended + count, BATCH):
             with self._outbox.transaction():
-                _ = seapost.append_many(self._outbox, prepare(Measured, first, BATCH))
+                _ = seapost.append_many(self._outbox, [_event(number) for number in range(first, first + BATCH)])
         producing = time.process_time() - started
         self._appended += count
         _ = self._outbox.execute(_PAUSE, (False,))
-        deadline = Deadline(ROUND_SECONDS_MAX)
+        self._wait(self._outbox, _PUBLISHED)
+        published = self._usage()
+        for one in subscribers:
+            one.send_signal(signal.SIGCONT)
         for connection in self._inboxes:
-            while meters.scalar(connection, "select count(*) from effect") < self._appended:
-                self._supervisor.tend()
-                if deadline.is_over:
-                    raise DemoFailed(f"the round did not finish\n{self._supervisor.warnings()}")
-                time.sleep(0.2)
-        for connection in (self._outbox, *self._inboxes):
-            while (
-                meters.scalar(connection, "select exists (select from seapost.delivery_queue)") and not deadline.is_over
-            ):
-                time.sleep(0.05)
-        costs = {name: usage.since(before[name], count) for name, usage in self._usage().items()}
-        return {PRODUCER: Usage(producing / count)} | costs
+            self._wait(connection, _APPLIED, self._appended)
+        after = self._usage() | {name: published[name] for name in (OUTBOX, DISPATCHER)}
+        return {PRODUCER: Usage(producing / count)} | {name: after[name].since(before[name], count) for name in after}
+
+    def _wait(self, connection: meters.Connection, query: str, *arguments: object) -> None:
+        deadline = Deadline(ROUND_SECONDS_MAX)
+        while not meters.scalar(connection, query, *arguments):
+            self._supervisor.tend()
+            if deadline.is_over:
+                raise DemoFailed(f"the round did not finish\n{self._supervisor.warnings()}")
+            time.sleep(0.2)
 
     def _usage(self) -> dict[str, Usage]:
         """The consumer's figures are those of the first subscriber, but its server's CPU and WAL are of all."""
@@ -118,6 +128,11 @@ class _Pipeline:
         }
 
 
+def _event(number: int) -> seapost.PreparedEvent:
+    """Each has its own key, because the events of one key are published one at a time."""
+    return seapost.prepare(Measured(number=number, filler="x" * 480), key=f"bench-{number}", revision=1)
+
+
 def _install(stack: ExitStack, dsn: str, destination: seapost.Destination) -> meters.Connection:
     _ = migrate(dsn)
     application = seapost.Application("bench")
@@ -129,8 +144,9 @@ def _install(stack: ExitStack, dsn: str, destination: seapost.Destination) -> me
 def main() -> int:
     """Print the ratios, and the figures of the scaling page for one subscriber."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.streams")
-    _ = parser.add_argument("--events", type=int, default=4_000, help=f"events per round, a multiple of {BATCH}")
+    _ = parser.add_argument("--events", type=int, default=2_000, help=f"events per round, a multiple of {BATCH}")
     _ = parser.add_argument("--rounds", type=int, default=5)
+    _ = parser.add_argument("--together", action="store_true", help="subscribers read while the producer publishes")
     options = parser.parse_args()
     if options.events < BATCH or options.events % BATCH or options.rounds < 1:
         parser.error(f"--events must be a positive multiple of {BATCH}, and --rounds at least 1")
@@ -144,7 +160,10 @@ def main() -> int:
         for subscribers in (1, MANY):
             pipelines.append(_Pipeline(stack, folder, broker, subscribers))
             _ = pipelines[-1].deliver(5 * BATCH)
-        rounds = [[pipeline.deliver(options.events) for pipeline in pipelines] for _ in range(options.rounds)]
+        rounds = [
+            [pipeline.deliver(options.events, is_together=options.together) for pipeline in pipelines]
+            for _ in range(options.rounds)
+        ]
     print(
         capacity.figures({"Stream, one subscriber": {name: [one[name] for one, _ in rounds] for name in rounds[0][0]}})
     )

@@ -91,6 +91,7 @@ def test_no_command_skips_forces_or_edits() -> None:
         "quarantine redeliver",
         "quarantine show",
         "quarantine acknowledge",
+        "delivery list",
         "delivery show",
         "event show",
     }

@@ -18,7 +18,6 @@ from seapost.runtime.cli.output import Output
 from seapost.runtime.databases import examining
 from seapost.runtime.operator.audit import audit_findings
 from seapost.runtime.settings import Settings, load_settings
-from seapost.runtime.transports import check_brokers
 
 
 def doctor(
@@ -62,6 +61,8 @@ def doctor(
             info = connection.info
             name = f"{info.dbname} at {info.host or 'a local socket'}:{info.port}"
             return name, examination, defects
+
+    from seapost.runtime.transports import check_brokers  # noqa: PLC0415 - `--help` must not load the transports
 
     name, examination, defects = asyncio.run(run_checks())
     with output.progress("checking the brokers") if brokers else output.quiet():
