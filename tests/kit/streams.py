@@ -145,7 +145,8 @@ class Service:
 class Stream:
     """The stream `orders`, and the services around it."""
 
-    def __init__(self, server: DatabaseServer, folder: Path) -> None:
+    def __init__(self, server: DatabaseServer, folder: Path, url: str = "nats://unused") -> None:
+        self.url = url
         self.server, self.folder, self.broker = server, folder, MemoryBroker()
         self.private, self.public = folder / "private.pem", folder / "public.pem"
         self.services: list[Service] = []
@@ -153,7 +154,7 @@ class Stream:
 
     async def producer(self, *, ordered: bool = True) -> Service:
         """A database that publishes all three event classes."""
-        destination = FAST | {"url": "nats://unused", "stream": "orders", "stream_heartbeat_seconds": 0.05}
+        destination = FAST | {"url": self.url, "stream": "orders", "stream_heartbeat_seconds": 0.05}
         values = {"workload": {"private_key_file": self.private}, "destinations": {"out": destination}}
         service, application = self._service(values, GuardLevel.LEAN), seapost.Application("shop")
         for event in (Changed, ChangedAgain, Noted):
@@ -163,7 +164,7 @@ class Stream:
 
     async def subscriber(self, *, ordered: bool = True, guard: GuardLevel = GuardLevel.LEAN, **settings) -> Service:
         """A database whose inbox writes each `Changed` to `public.applied`."""
-        subscription = {"url": "nats://unused", "subscriber": f"s{len(self.services)}", "gap_seconds": 0.3}
+        subscription = {"url": self.url, "subscriber": f"s{len(self.services)}", "gap_seconds": 0.3}
         subscription |= {"public_key_files": [self.public], "role": "seapost_producer"} | settings
         service = self._service({"subscriptions": {"orders": subscription}, "destinations": {"books": FAST}}, guard)
         service.connection.execute(APPLIED)

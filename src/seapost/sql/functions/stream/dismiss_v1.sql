@@ -52,8 +52,8 @@ begin
         select (select count(*) from events) + (select count(*) from manifests) + count(*) into v_count
         from seapost.stream_event as e where e.stream = p_stream and e.place is null and e.noticed_at <= v_late;
         update seapost.stream_subscription as s set routes_digest = null where s.stream = p_stream;
-        -- Below every place of the sequence. Events that have only just arrived wait for their manifests, unless a later
-        -- revision of their key goes on now.
+        -- Below every place of the sequence. Events that have only just arrived wait for their manifests, unless a
+        -- later revision of their key goes on now.
         with arrived as (
             select e.event_id, e.noticed_at, a.value - 'revision' as key, (a.value ->> 'revision')::bigint as revision
             from seapost.stream_event as e
