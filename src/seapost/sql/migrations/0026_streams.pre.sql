@@ -79,14 +79,14 @@ create table seapost.stream_event (  -- an event that was listed or has arrived,
     autovacuum_analyze_threshold = 2147483647);
 create index stream_event_arrived on seapost.stream_event (stream, place) where envelope is not null and not is_blocked;
 create index stream_event_key on seapost.stream_event (key_hash, place) where envelope is null or is_blocked;
-create sequence seapost.stream_place as bigint;
+create sequence seapost.place_seq as bigint;  -- named after its column, so that `doctor` checks it
 
 create table seapost.stream_rejection (
     received_at timestamptz not null,
     event_id uuid,
     stream text collate "C" not null,
     reason text collate "C" not null check (reason in ('signature', 'unreadable', 'conflict', 'expired', 'refused')),
-    digest bytea not null generated always as (sha256(body)) stored,
+    digest bytea not null check (digest = sha256(body)),  -- a generated column cannot be a replica identity
     headers text not null default '{}',  -- JSON, but not jsonb, which cannot hold every string
     body bytea not null,
     primary key (stream, digest)

@@ -5,10 +5,11 @@ create or replace function seapost.destination_retry_now_v1(
     p_destination text, p_event_id uuid, p_limit int, p_actor text
 )
 returns int
-language sql
+language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
 as $$
-    select seapost.destination_retry_now_v2(
-        p_destination, case when p_event_id is not null then array[p_event_id] end, p_limit, p_actor)
-$$;
+begin
+    return seapost.destination_retry_now_v2(
+        p_destination, case when p_event_id is not null then array[p_event_id] end, p_limit, p_actor);
+end $$;

@@ -23,7 +23,7 @@ begin
     end if;
     with listed as (
         insert into seapost.stream_event as e (event_id, place, listed_at, noticed_at, stream, kind, key_hash)
-        select n.event_id, nextval('seapost.stream_place'), v_link.recorded_at, v_link.noticed_at, p_stream, n.kind,
+        select n.event_id, nextval('seapost.place_seq'), v_link.recorded_at, v_link.noticed_at, p_stream, n.kind,
             n.key_hash
         from (select distinct on (1) (u.entry ->> 0)::uuid, concat(u.entry ->> 1, ' ', u.entry ->> 2), u.entry ->> 3
               from jsonb_array_elements(v_link.document -> 'events') as u (entry)

@@ -61,12 +61,12 @@ begin
             begin
                 perform seapost.outbox_append_prepared_v1(v_envelopes[v_index:v_index]);
             exception when sqlstate 'SP002' or sqlstate 'SP006' then
-                insert into seapost.stream_rejection (received_at, event_id, stream, reason, body)
+                insert into seapost.stream_rejection (received_at, event_id, stream, reason, body, digest)
                 values (seapost.clock_now(), v_ids[v_index], p_stream, case
                     when seapost.outbox_is_known(v_ids[v_index]) then 'conflict'
                     when v_ids[v_index] <= (select h.event_id from seapost.outbox_horizon as h)
                       or exists (select from seapost.consumer_horizon as h where v_ids[v_index] <= h.event_id)
-                    then 'expired' else 'refused' end, v_envelopes[v_index])
+                    then 'expired' else 'refused' end, v_envelopes[v_index], sha256(v_envelopes[v_index]))
                 on conflict do nothing;
             end;
         end loop;

@@ -31,8 +31,8 @@ begin
         where u.event_id >= p_first and seapost.stream_is_wanted(u.kind, p_names, p_ignored)
         window one as (partition by u.event_id order by u.ordinal)),
     rejected as (
-        insert into seapost.stream_rejection (received_at, event_id, stream, reason, body)
-        select v_now, g.event_id, p_stream, 'conflict', g.envelope from given as g
+        insert into seapost.stream_rejection (received_at, event_id, stream, reason, body, digest)
+        select v_now, g.event_id, p_stream, 'conflict', g.envelope, sha256(g.envelope) from given as g
         where g.digest <> coalesce(g.stored, g.first_digest)
         on conflict do nothing),
     accounted as (  -- listed here, but appended by another stream, or its route has been removed
@@ -42,7 +42,7 @@ begin
     insert into seapost.stream_event as s (event_id, place, noticed_at, is_blocked, stream, kind, envelope)
     select g.event_id,
         case when g.kind <> all (p_ordered) and (p_ordered = '{}' or g.kind = any (p_routed))
-            then nextval('seapost.stream_place') end,
+            then nextval('seapost.place_seq') end,
         v_now, g.kind <> all (p_routed), p_stream, g.kind, g.envelope
     from given as g where g.stored is null and g.ordinal = g.first
     on conflict (event_id, stream) do update

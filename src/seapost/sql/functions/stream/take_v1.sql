@@ -57,8 +57,8 @@ begin
         where r.stream = p_stream and r.reason = 'signature' and r.digest = any (array(
             select sha256(u.body) from unnest(p_envelopes || p_manifests) as u (body)));
     end if;
-    insert into seapost.stream_rejection (received_at, stream, reason, headers, body)
-    select seapost.clock_now(), p_stream, u.reason, u.headers, u.body
+    insert into seapost.stream_rejection (received_at, stream, reason, headers, body, digest)
+    select seapost.clock_now(), p_stream, u.reason, u.headers, u.body, sha256(u.body)
     from unnest(p_rejected, p_reasons, p_headers) as u (body, reason, headers)
     on conflict do nothing;
     perform seapost.stream_stage(p_stream, v_first, v_kinds.names, v_kinds.ignored, v_kinds.routed, v_kinds.ordered,
