@@ -39,6 +39,7 @@ class Traffic:
     def __init__(self, database: TestDatabase) -> None:
         self.database = database
         self.stop = threading.Event()
+        self.held = threading.Event()
         self.appended: list[bytes] = []
         self.reads = 0
         self.backward: list[tuple[int, int]] = []
@@ -68,6 +69,8 @@ class Traffic:
     def _append(self, kernel: Kernel) -> None:
         number = 0
         while not self.stop.wait(0.01):
+            if self.held.is_set():
+                continue
             number += 1
             text = kit.moved(f"account-{number}", 1)
             kernel.append(text)
@@ -119,7 +122,7 @@ def test_readers_never_see_an_empty_or_older_view_while_versions_change_places(d
         )
         for number in range(SWITCHES):
             version = "2" if number % 2 == 0 else "1"
-            _follow(database, version)
+            _follow(database, version, traffic)
             candidate = kit.definition(str(100 + number), projection_version=version)
             admin.register(candidate)
             Cutover(
@@ -138,8 +141,8 @@ def test_readers_never_see_an_empty_or_older_view_while_versions_change_places(d
     assert traffic.reads > SWITCHES
 
 
-def _follow(database: TestDatabase, version: str) -> None:
-    """Feed a version what it lacks, as its follower does."""
+def _follow(database: TestDatabase, version: str, traffic: Traffic) -> None:
+    """Feed a version what it lacks, as its follower does. On a slow machine it must not fall further behind."""
     if version == "2" and _state(database, version) == "building":
         assert kit.rebuild(database, kit.accounts(version)).state == "shadow"
     projection = kit.accounts(version)
@@ -149,7 +152,8 @@ def _follow(database: TestDatabase, version: str) -> None:
             token = projection_feed.claim(connection, target=projection.target, actor="feeder")
         feed = Feed(projection, pool, token)
         while feed.once() > NEAR:
-            pass
+            traffic.held.set()
+        traffic.held.clear()
 
 
 def _state(database: TestDatabase, version: str) -> str:

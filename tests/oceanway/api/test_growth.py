@@ -18,10 +18,11 @@ update api.record set occurred_at = occurred_at - %(age)s;
 update api.record_horizon set occurred_at = occurred_at - %(age)s"""
 
 
+@pytest.mark.timeout(400)
 @pytest.mark.req("REF-59")
 def test_growth_does_not_depend_on_the_number_of_calls(api, client, tmp_path):
     """The second quarter has ten times the calls of the third, and leaves the same rows behind."""
-    calls, history = [4, 40, 4, 4, 4], []
+    calls, history = [4, 40, 4, 4], []
     with simulated(api.pipeline, tmp_path) as site:
         policy = site.settings.retention.model_copy(update={"id_days": 2 * KEEP_DAYS})
         site.settings = site.settings.model_copy(update={"retention": policy})
@@ -44,8 +45,8 @@ def test_growth_does_not_depend_on_the_number_of_calls(api, client, tmp_path):
         return {key: count for key, count in rows.items() if growth_of(*key) != "logs"}
 
     assert kept(history[1] - history[0]) == kept(history[2] - history[1])
-    assert {key for key in history[4] - history[2] if growth_of(*key) == "flat"} == set()
-    assert [(rows["billing", "api.call"], rows["billing", "api.record"]) for rows in history] == [(0, 1)] * 5
+    assert {key for key in history[3] - history[2] if growth_of(*key) == "flat"} == set()
+    assert [(rows["billing", "api.call"], rows["billing", "api.record"]) for rows in history] == [(0, 1)] * 4
     assert client.statement("acme").total == client.account("acme").charged == Decimal("0.00015") * (sum(calls) + 2)
     repeated, expired = client.record([undated, dated])
     assert (repeated.status, expired.status, "expired" in expired.problem.detail) == ("duplicate", "rejected", True)

@@ -1,0 +1,46 @@
+"""From an append to a handler, through RabbitMQ and Kafka. The demo does the same on NATS."""
+
+from contextlib import contextmanager
+
+import pytest
+
+from tests.brokers import servers
+from tests.kit.eventually import eventually_async
+from tests.kit.streams import Stream
+
+
+@contextmanager
+def rabbitmq(folder):
+    """A private node."""
+    pytest.importorskip("aio_pika", reason="the rabbitmq extra is not installed")
+    with servers.rabbitmq(folder) as (port, _, _):
+        yield f"amqp://ada:hunter2@127.0.0.1:{port}"
+
+
+@contextmanager
+def kafka(_folder):
+    """The mock cluster."""
+    cluster = servers.MockKafka()
+    cluster.create("seapost.orders")
+    yield f"kafka://127.0.0.1:{cluster.port}"
+    cluster.stop()
+
+
+@pytest.mark.req("STR-01", "STR-02", "STR-03")
+@pytest.mark.parametrize("broker", [rabbitmq, kafka])
+async def test_a_subscriber_applies_each_key_in_order_once(database_server, tmp_path, broker):
+    """Signatures and manifests survive each broker's headers, and a republication changes nothing."""
+    with broker(tmp_path) as url:
+        stream = Stream(database_server, tmp_path, url)
+        shop, books = await stream.producer(), await stream.subscriber(gap_seconds=30)
+        async with shop.worker(), books.worker():
+            await eventually_async(lambda: books.status().get("producers"), deadline_seconds=60)
+            for key in ("Zürich", "b", "c"):
+                shop.append(key, 1, 2, 3, 4)
+            await books.applies(12)
+            assert (await shop.run("stream republish out --case OPS-1 --yes"))[0] == 0
+            await shop.publishes()
+            await books.reaches(state="ok", lag=0, awaited=0, held=0, rejected=0)
+        assert [books.applied(key) for key in ("Zürich", "b", "c")] == [[1, 2, 3, 4]] * 3
+        for service in stream.services:
+            service.close()
