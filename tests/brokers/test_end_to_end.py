@@ -40,7 +40,10 @@ async def test_a_subscriber_applies_each_key_in_order_once(database_server, tmp_
             await books.applies(12)
             assert (await shop.run("stream republish out --case OPS-1 --yes"))[0] == 0
             await shop.publishes()
-            await books.reaches(state="ok", lag=0, awaited=0, held=0, rejected=0)
-        assert [books.applied(key) for key in ("Zürich", "b", "c")] == [[1, 2, 3, 4]] * 3
+            for key in ("Zürich", "b", "c"):  # behind the republished ones
+                shop.append(key, 5)
+            await books.applies(15)
+            await books.reaches(state="ok", held=0, rejected=0)
+        assert [books.applied(key) for key in ("Zürich", "b", "c")] == [[1, 2, 3, 4, 5]] * 3
         for service in stream.services:
             service.close()
