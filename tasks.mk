@@ -143,14 +143,14 @@ orbit-stress: venv ##verify Stress one Orbit namespace, then check its invariant
 
 # Benchmarks ------------------------------------------------------------------------------------------
 
-bench-all: venv rivals ##bench Benchmark Seapost and other PostgreSQL queues; about 20 min (SECTIONS="writes large", BENCH_DSN=...)
+bench-all: venv rivals ##bench Benchmark Seapost and other PostgreSQL queues; about 20 min (SECTIONS="handlers large", BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks $(SECTIONS)
 
 bench-quick: venv rivals ##bench Run shorter, less precise benchmarks
 	@$(BIN)/python -m benchmarks --quick
 
 bench-handlers: venv rivals ##bench Benchmark realistic handlers against PgQueuer (WORKLOADS="insert no-op")
-	@$(BIN)/python -m $(if $(WORKLOADS),benchmarks.pair --scale 1 $(WORKLOADS),benchmarks writes transports waits)
+	@$(BIN)/python -m $(if $(WORKLOADS),benchmarks.pair $(WORKLOADS),benchmarks handlers)
 
 bench-ordering: venv ##bench Compare ordered with unordered delivery; fail below 0.7 times the rate (BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.ordering
@@ -167,7 +167,7 @@ bench-rebuild: venv rivals ##bench Benchmark projection rebuilds against the eve
 bench-retention: venv ##bench Measure append latency while a partition is purged; 5 min (EVENTS=n, BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.retention --rows $(EVENTS)
 
-bench-orbit: venv rivals ##bench Benchmark Orbit into build/bench/orbit.md; about 9 min (BENCH_DSN=...)
+bench-orbit: venv ##bench Benchmark Orbit into build/bench/orbit.md; about 9 min (BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.orbit
 
 bench-oceanway: venv ##bench Benchmark OceanWay (RUNS=n)

@@ -9,14 +9,19 @@ import traceback
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
+from typing import Final
 
 from benchmarks import headline, machine
 from benchmarks.entrants import interpreter_mismatch
+from benchmarks.goals import goals_table
 from benchmarks.publish import BUILT, write
 from benchmarks.results import Results
 from benchmarks.sections import SECTIONS, Section
 from benchmarks.settings import SMOKE, Settings
 from seapost.telemetry import logging
+
+HURRY_SECONDS: Final = 600
+"""Sections that start later than this take only their minimum of rounds, which bounds the length of a run."""
 
 
 def main(arguments: list[str] | None = None) -> int:
@@ -42,7 +47,7 @@ def main(arguments: list[str] | None = None) -> int:
         parser.error(str(error))
     logging.configure("error")
     measure({name: SECTIONS[name] for name in options.sections or SECTIONS}, settings, results, folder)
-    print(headline.summary(results))
+    print(f"{headline.summary(results)}\n\n{goals_table(results)}")
     for name, reason in results.problems():
         print(f"{name}: {reason}")
     print(f"the reports are in {folder}")
@@ -69,7 +74,7 @@ def measure(sections: Mapping[str, Section], settings: Settings, results: Result
         say(f"section {name}")
         _ = results.failures.pop(name, None)
         try:
-            section(settings, results, say)
+            section(settings.hurried() if time.monotonic() - started > HURRY_SECONDS else settings, results, say)
         except Exception as error:  # noqa: BLE001 - reported in the results
             traceback.print_exc()
             results.failures[name] = f"failed: {type(error).__name__}: {error}".splitlines()[0]

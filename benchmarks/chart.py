@@ -7,9 +7,10 @@ from dataclasses import dataclass
 from html import escape
 from typing import Final
 
-from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, LATENCY
-from benchmarks.handlers.measure import PGQUEUER, SEAPOST
-from benchmarks.results import Results, median
+from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, LATENCY, RAW, RIVALS
+from benchmarks.formatting import paired
+from benchmarks.results import Results
+from benchmarks.rounds import Rounds
 
 WIDTH: Final = 920
 LABEL_WIDTH: Final = 230
@@ -23,17 +24,13 @@ BASELINE: Final = 12
 LEGEND_PLACES: Final = (0, 350, 530)
 
 PANELS: Final = (
-    (APPEND_ONE, "Append, 1 per transaction: events per second", False),
-    (APPEND_MANY, "Append, 100 per transaction: events per second", False),
-    (DRAIN, "Drain, empty handler, one process: deliveries per second", False),
-    (LATENCY, "Append to handler at 50 per second: p50 in milliseconds (shorter is better)", True),
+    ("insert", "Drain, handler inserts a row: rate relative to PgQueuer", False),
+    (APPEND_ONE, "Append, 1 per transaction: rate relative to PgQueuer", False),
+    (APPEND_MANY, "Append, 100 per transaction: rate relative to PgQueuer", False),
+    (DRAIN, "Drain, empty handler, one process: rate relative to PgQueuer", False),
+    (LATENCY, "Append to handler at 50 per second: p50 relative to PgQueuer (shorter is better)", True),
 )
-WRITES: Final = (
-    ("seapost", "insert", SEAPOST),
-    ("seapost, batch handler", "batch", SEAPOST),
-    ("seapost, separate database", "insert-separate", SEAPOST),
-    ("pgqueuer", "insert", PGQUEUER),
-)
+NAMES: Final = {"insert": "seapost", "batch": "seapost, batch handler"}
 OURS: Final = "#3f51b5"
 RIVAL: Final = "#90a4ae"
 LIMIT: Final = "#cfd8dc"
@@ -45,14 +42,13 @@ class Bar:
 
     name: str
     value: float
+    text: str
     colour: str
 
 
 def chart(results: Results) -> str:
     """The SVG document."""
-    panels = [(title, found) for workload, title, slow in PANELS if (found := _bars(results, workload, slow=slow))]
-    if writes := _write_bars(results):
-        panels.insert(0, ("Drain, handler inserts a row: deliveries per second", writes))
+    panels = [(title, bars) for name, title, slow in PANELS if (bars := _bars(results.rounds(name), slow=slow))]
     body: list[str] = []
     top = MARGIN
     for title, bars in panels:
@@ -73,23 +69,16 @@ def chart(results: Results) -> str:
     )
 
 
-def _write_bars(results: Results) -> list[Bar]:
+def _bars(rounds: Rounds, *, slow: bool) -> list[Bar]:
+    """Paired ratios, not rates: the systems ran for different numbers of rounds."""
+    colours = {one.name: RIVAL for one in RIVALS} | {RAW.name: LIMIT}
     bars = [
-        Bar(name, rate, OURS if system == SEAPOST else RIVAL)
-        for one in results.handlers
-        for name, workload, system in WRITES
-        if one.workload.name == workload and (rate := one.rate(system))
+        Bar(NAMES.get(name, name), ratio.value, paired(ratio), colours.get(name, OURS))
+        for name in rounds.samples
+        if (ratio := rounds.ratio(name))
     ]
-    return sorted(bars, key=lambda bar: -bar.value)
-
-
-def _bars(results: Results, workload: str, *, slow: bool) -> list[Bar]:
-    bars: list[Bar] = []
-    for one in results.systems:
-        value = median(one, workload)
-        if value is not None:
-            is_ours = one.entrant.target.startswith("seapost")
-            bars.append(Bar(one.entrant.name, value, OURS if is_ours else RIVAL if one.entrant.is_rival else LIMIT))
+    if bars:
+        bars.append(Bar(rounds.reference, 1, "1 ×", RIVAL))
     return sorted(bars, key=lambda bar: bar.value, reverse=not slow)
 
 
@@ -101,11 +90,10 @@ def _panel(title: str, bars: Sequence[Bar], top: float) -> list[str]:
         y = top + TITLE_HEIGHT + place * ROW_HEIGHT
         length = max(1.0, room * bar.value / longest)
         left = MARGIN + LABEL_WIDTH
-        text = f"{bar.value:,.0f}" if bar.value >= 100 else f"{bar.value:.1f}"  # noqa: PLR2004 - width of a number
         lines += [
             f'<text x="{left - 8}" y="{y + BASELINE}" text-anchor="end" fill="#424242">{escape(bar.name)}</text>',
             f'<rect x="{left}" y="{y}" width="{length:.1f}" height="{BAR_HEIGHT}" rx="2" fill="{bar.colour}"/>',
-            f'<text x="{left + length + 6:.1f}" y="{y + BASELINE}" fill="#424242">{text}</text>',
+            f'<text x="{left + length + 6:.1f}" y="{y + BASELINE}" fill="#424242">{bar.text}</text>',
         ]
     return lines
 

@@ -11,11 +11,11 @@ from typing import Final
 import psycopg
 
 from benchmarks import entrants, meters
-from benchmarks.contest import Say
-from benchmarks.handlers.measure import DRAIN_SECONDS_MAX, SEAPOST, SUCCEEDED, WRITTEN, verify
+from benchmarks.handlers.measure import DRAIN_SECONDS_MAX, SEAPOST, SUCCEEDED, verify
 from benchmarks.handlers.workers import Workers, missing_broker
 from benchmarks.handlers.workloads import SCHEMA, WORKLOADS
 from benchmarks.hosting import Hosted, SystemFailed
+from benchmarks.rounds import Say
 from benchmarks.server import fresh_database, measured_server
 from benchmarks.settings import Settings
 from benchmarks.systems.seapost import LEFT
@@ -27,9 +27,10 @@ BROKER: Final = "broker"
 CONSUMER: Final = "consumer"
 INBOX: Final = "consumer PostgreSQL"
 BROKER_NODES: Final = 3
+REPETITIONS: Final = 3
 SCENARIOS: Final = {
-    "One event per transaction and handler call": ("insert", 1, 4_000),
-    "100 events per transaction, batch handler": ("batch", 100, 10_000),
+    "One event per transaction and handler call": ("insert", 1, 2_000),
+    "100 events per transaction, batch handler": ("batch", 100, 8_000),
 }
 """The handler workload, the events per append transaction and the events per repetition."""
 
@@ -64,7 +65,7 @@ Costs = dict[str, list[Usage]]
 
 def missing() -> str | None:
     """Why this machine cannot run the measurement; None when it can."""
-    return "not run: needs Linux process accounting" if meters.cpu_seconds(os.getpid()) is None else missing_broker()
+    return "needs Linux process accounting" if meters.cpu_seconds(os.getpid()) is None else missing_broker()
 
 
 def measure(settings: Settings, say: Say) -> dict[str, Costs]:
@@ -76,7 +77,7 @@ def measure(settings: Settings, say: Say) -> dict[str, Costs]:
             count = max(batch, round(events * settings.scale))
             with ExitStack() as stack:
                 pipeline = _Pipeline(stack, outbox, inbox, handler, warm_up=max(1, count // 5))
-                runs = [pipeline.deliver(count, batch) for _ in range(settings.repetitions)]
+                runs = [pipeline.deliver(count, batch) for _ in range(REPETITIONS)]
             found[name] = {component: [run[component] for run in runs] for component in runs[0]}
     return found
 
@@ -90,11 +91,12 @@ class _Pipeline:
             stack.enter_context(psycopg.connect(one, autocommit=True)) for one in (outbox, inbox)
         )
         _ = self._inbox.execute(SCHEMA.encode())
-        self._workload = replace(WORKLOADS[handler], transport="NATS", events=warm_up)
+        self._workload = replace(WORKLOADS[handler], transport="NATS")
         self._workers = Workers(stack, outbox, self._workload, inbox)
         self._dispatcher = self._workers.start_seapost(broker_nodes=BROKER_NODES)
         self._producer = stack.enter_context(Hosted(entrants.SEAPOST))
         self._producer.call("setup", dsn=outbox, install=False)
+        self._workers.append_seapost(self._outbox, warm_up)
         self._appended = warm_up
         self._wait()
 
@@ -108,11 +110,9 @@ class _Pipeline:
         self._appended += count
         self._wait()
         after = self._usage()
-        verify(self._inbox, self._workload)
-        done = meters.scalar(self._inbox, WRITTEN), meters.scalar(self._outbox, SUCCEEDED[SEAPOST])
-        if done != (count, self._appended):
-            message = f"rows and acknowledgements are {done}, not {(count, self._appended)}"
-            raise SystemFailed(message)
+        verify(self._inbox, self._workload, count)
+        if (done := meters.scalar(self._outbox, SUCCEEDED[SEAPOST])) != self._appended:
+            raise SystemFailed(f"{done} deliveries are acknowledged, not {self._appended}")
         return {name: usage.since(before[name], count) for name, usage in after.items()}
 
     def _wait(self) -> None:

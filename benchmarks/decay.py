@@ -1,16 +1,15 @@
-"""What time does to a queue: an old snapshot that keeps dead rows, many finished events, a long backlog.
+"""What time does to Seapost's queue: an old snapshot that keeps dead rows, many finished events, a long backlog.
 
-Each case has a database of its own beside one without it, and the two take turns.
+Each case has a database of its own and takes turns with a new one. Total times are compared, so that stalls count.
 """
 
 from __future__ import annotations
 
 import asyncio
-import statistics
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AsyncExitStack, ExitStack
-from dataclasses import dataclass
+from contextlib import ExitStack
+from dataclasses import replace
 from time import perf_counter
 from typing import Any, Final
 
@@ -18,141 +17,85 @@ import psycopg
 
 from benchmarks import fill
 from benchmarks.events import Measured, kernel_database, prepare
-from benchmarks.settling import Settling, Took
+from benchmarks.hosting import SystemFailed
+from benchmarks.meters import CpuMeter
+from benchmarks.rounds import Rounds, Say, Turns, alternate
+from benchmarks.settings import Settings
+from benchmarks.settling import Settling
 from seapost.outbox.append import append_many_async
 
+CONTROL: Final = "new database"
+HELD: Final = "old snapshot"
 BATCH: Final = 100
-SLICES: Final = 5
 SLICE: Final = 3_000
 FILL_BATCH: Final = 1_000
 
 
-@dataclass(frozen=True, slots=True)
-class Decay:
-    """One case beside its plain twin, as ratios: 1 is no change.
-
-    Attributes:
-        rate: deliveries per second, with an inbox, batch 100. Over all slices, so that periodic stalls count.
-        claim, settle: median time of one call.
-        rates, control_rates: deliveries per second in each slice, of the case and of its twin.
-    """
-
-    rate: float
-    claim: float
-    settle: float
-    rates: tuple[float, ...] = ()
-    control_rates: tuple[float, ...] = ()
+def old_snapshot(settings: Settings, dsn: str, say: Say) -> Rounds:
+    """A snapshot held since before `settings.churn` deliveries were made and finished."""
+    with kernel_database(dsn) as plain, kernel_database(dsn) as pinned, psycopg.connect(pinned) as holder:
+        holder.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
+        _ = holder.execute("select count(*) from seapost.delivery_ready")
+        size = settings.scaled(SLICE, BATCH)
+        turns = {HELD: _turns(pinned, size, churn=settings.churn), CONTROL: _turns(plain, size)}
+        return alternate(Rounds(CONTROL, is_pooled=True), turns, {HELD: settings.goal}, say)
 
 
-def old_snapshot(dsn: str, churn: int) -> Decay:
-    """A snapshot held since before `churn` deliveries were made and finished."""
-    with kernel_database(dsn) as plain, kernel_database(dsn) as pinned:
-        return asyncio.run(_old_snapshot(plain, pinned, churn))
-
-
-def big_tables(dsn: str, rows: int) -> tuple[Decay, Decay]:
-    """Against a nearly empty database: one with `rows` finished events, and one with `rows` that wait."""
+def large_tables(settings: Settings, dsn: str, say: Say) -> Rounds:
+    """One database with `settings.rows` finished events, and one with as many that wait."""
     with ExitStack() as stack:
         empty, finished, waiting = (stack.enter_context(kernel_database(dsn)) for _ in range(3))
 
         def load(database: str, write: Callable[[psycopg.Connection[Any], str, int], None]) -> None:
             with psycopg.connect(database, autocommit=True) as connection:
-                write(connection, "one", rows)
+                write(connection, "one", settings.rows)
                 _ = connection.execute("vacuum analyze")
                 _ = connection.execute("checkpoint")
 
         with ThreadPoolExecutor() as pool:
             _ = list(pool.map(load, (finished, waiting), (fill.finished, fill.waiting)))
-        return asyncio.run(_big_tables(empty, finished, waiting, rows))
+        size = settings.scaled(SLICE, BATCH)
+        cases = {f"{settings.rows:,} finished events": finished, f"{settings.rows:,} pending events": waiting}
+        turns = {name: _turns(database, size) for name, database in (cases | {CONTROL: empty}).items()}
+        return alternate(Rounds(CONTROL, is_pooled=True), turns, dict.fromkeys(cases, settings.survey), say)
 
 
-class _Case:
-    """One database under measurement, worked on in slices."""
-
-    def __init__(self, connection: psycopg.AsyncConnection[Any]) -> None:
-        self._connection = connection
-        self._settling = Settling(connection, "one")
-        self._rates: list[float] = []
-
-    @property
-    def took(self) -> Took:
-        """What the calls took in all slices."""
-        return self._settling.took
-
-    async def append(self, count: int) -> None:
-        """Make work."""
-        events = prepare(Measured, 0, count)
-        for start in range(0, count, FILL_BATCH):
-            async with self._connection.transaction():
-                _ = await append_many_async(self._connection, events[start : start + FILL_BATCH])
-
-    async def slice(self, deliveries: int) -> None:
-        """Claim, receive and settle so many."""
-        started, done = perf_counter(), 0
-        while done < deliveries and (claims := await self._settling.claim(BATCH)):
-            await self._settling.receive(claims)
-            await self._settling.acknowledge(claims)
-            done += len(claims)
-        self._rates.append(done / (perf_counter() - started))
-
-    async def churn(self, deliveries: int, size: int) -> None:
-        """Deliver so many unmeasured, then vacuum: only dead rows that a snapshot protects remain."""
-        for _ in range(0, deliveries, size):
-            await self.append(size)
-            await self.slice(size)
-        _ = await self._connection.execute("vacuum seapost.delivery_ready, seapost.delivery_lease")
-        self.forget()
-
-    def forget(self) -> None:
-        """What came so far was not the measurement."""
-        self._rates.clear()
-        self.took.claim.clear()
-        self.took.settle.clear()
-
-    def against(self, plain: _Case) -> Decay:
-        """This case as ratios to its plain twin."""
-        return Decay(
-            rate=statistics.harmonic_mean(self._rates) / statistics.harmonic_mean(plain._rates),
-            claim=statistics.median(self.took.claim) / statistics.median(plain.took.claim),
-            settle=statistics.median(self.took.settle) / statistics.median(plain.took.settle),
-            rates=tuple(self._rates),
-            control_rates=tuple(plain._rates),
-        )
+def _turns(dsn: str, size: int, *, churn: int = 0) -> Turns:
+    """Append `size` events untimed, then claim, receive and acknowledge as many. The churn comes first."""
+    size -= size % BATCH
+    meter = CpuMeter(dsn, [])
+    with asyncio.Runner() as loop:
+        connection = loop.run(psycopg.AsyncConnection.connect(dsn, autocommit=True))
+        try:
+            settling = Settling(connection, "one")
+            for _ in range(0, churn, size):
+                loop.run(_append(connection, size))
+                loop.run(_deliver(settling, size))
+            if churn:  # only the dead rows that the snapshot protects remain
+                _ = loop.run(connection.execute("vacuum seapost.delivery_ready, seapost.delivery_lease"))
+            while True:
+                loop.run(_append(connection, size))
+                settling.took.claim.clear()
+                meter.start()
+                started = perf_counter()
+                loop.run(_deliver(settling, size))
+                yield replace(meter.sample(size, perf_counter() - started), times_ms=tuple(settling.took.claim))
+        finally:
+            loop.run(connection.close())
 
 
-async def _old_snapshot(plain_dsn: str, pinned_dsn: str, churn: int) -> Decay:
-    async with AsyncExitStack() as stack:
-        plain = _Case(await stack.enter_async_context(await _connect(plain_dsn)))
-        pinned = _Case(await stack.enter_async_context(await _connect(pinned_dsn)))
-        holder = await stack.enter_async_context(await psycopg.AsyncConnection.connect(pinned_dsn))
-        await holder.set_isolation_level(psycopg.IsolationLevel.REPEATABLE_READ)
-        _ = await holder.execute("select count(*) from seapost.delivery_ready")
-        size = min(SLICE, churn)
-        _ = await asyncio.gather(plain.churn(churn, size), pinned.churn(churn, size))
-        for _ in range(SLICES):
-            for case in (plain, pinned):
-                await case.append(size)
-                await case.slice(size)
-        return pinned.against(plain)
+async def _append(connection: psycopg.AsyncConnection[Any], count: int) -> None:
+    events = prepare(Measured, 0, count)
+    for start in range(0, count, FILL_BATCH):
+        async with connection.transaction():
+            _ = await append_many_async(connection, events[start : start + FILL_BATCH])
 
 
-async def _big_tables(empty_dsn: str, finished_dsn: str, waiting_dsn: str, rows: int) -> tuple[Decay, Decay]:
-    async with AsyncExitStack() as stack:
-        empty, finished, waiting = [
-            _Case(await stack.enter_async_context(await _connect(dsn)))
-            for dsn in (empty_dsn, finished_dsn, waiting_dsn)
-        ]
-        size = min(SLICE, rows // (2 * SLICES + 2))
-        await empty.append(size * (SLICES + 1))
-        await finished.append(size * (SLICES + 1))
-        for case in (empty, finished, waiting):
-            await case.slice(size)
-            case.forget()
-        for _ in range(SLICES):
-            for case in (empty, finished, waiting):
-                await case.slice(size)
-        return finished.against(empty), waiting.against(empty)
-
-
-async def _connect(dsn: str) -> psycopg.AsyncConnection[Any]:
-    return await psycopg.AsyncConnection.connect(dsn, autocommit=True)
+async def _deliver(settling: Settling, count: int) -> None:
+    done = 0
+    while done < count:
+        if not (claims := await settling.claim(min(BATCH, count - done))):
+            raise SystemFailed(f"claimed {done} of {count} deliveries")
+        await settling.receive(claims)
+        await settling.acknowledge(claims)
+        done += len(claims)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import platform
 import shutil
 import subprocess
 import sys
@@ -12,7 +13,9 @@ from pathlib import Path
 from typing import Final
 
 ROOT: Final = Path(__file__).resolve().parents[1]
-RIVAL_PYTHON: Final = ROOT / "build" / "bench-venv" / "bin" / "python"
+_OWN_RIVALS: Final = Path(sys.prefix, "rivals")
+"""Where `benchmarks/run` installs them for a newer Python."""
+RIVAL_PYTHON: Final = (_OWN_RIVALS if _OWN_RIVALS.is_dir() else ROOT / "build" / "bench-venv") / "bin" / "python"
 RIVAL_NODE: Final = ROOT / "build" / "bench-node"
 SYSTEMS: Final = "benchmarks.systems"
 PROBE_SECONDS_MAX: Final = 60
@@ -20,7 +23,6 @@ PROBE_SECONDS_MAX: Final = 60
 APPEND_ONE: Final = "append 1/tx"
 APPEND_MANY: Final = "append 100/tx"
 DRAIN: Final = "drain"
-DRAIN_TWO: Final = "drain, 2 processes"
 LATENCY: Final = "latency"
 APPENDS: Final = (APPEND_ONE, APPEND_MANY)
 
@@ -44,7 +46,8 @@ class Entrant:
         package: what must be installed for a rival.
         python: lowest Python version of a rival, `(major, minor)`.
         workloads: what is measured.
-        trial: jobs of its first drain, and the minimum of later ones. High if it records completions with a delay.
+        drain_jobs_min: the smallest backlog of a drain. High if it records completions with a delay.
+        source: a folder of packages to import instead of the installed ones.
     """
 
     name: str
@@ -53,8 +56,9 @@ class Entrant:
     arguments: tuple[str, ...] = ()
     package: str = ""
     python: tuple[int, int] = (3, 11)
-    workloads: tuple[str, ...] = (*APPENDS, DRAIN, DRAIN_TWO, LATENCY)
-    trial: int = 3_000
+    workloads: tuple[str, ...] = (*APPENDS, DRAIN, LATENCY)
+    drain_jobs_min: int = 3_000
+    source: Path | None = None
 
     @property
     def is_rival(self) -> bool:
@@ -73,7 +77,8 @@ class Entrant:
     def environment(self) -> dict[str, str]:
         """This process's environment without Seapost settings, and with the location of the Node packages."""
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("SEAPOST_")}
-        return inherited | {"BENCH_NODE_MODULES": str(RIVAL_NODE)}
+        source = {"PYTHONPATH": str(self.source)} if self.source else {}
+        return inherited | source | {"BENCH_NODE_MODULES": str(RIVAL_NODE)}
 
     def missing(self) -> str | None:
         """Why it cannot run here; None when it can."""
@@ -87,20 +92,20 @@ class Entrant:
 
     def _missing_on_node(self) -> str | None:
         if shutil.which("node") is None:
-            return "not run: Node is not installed"
+            return "Node is not installed"
         if not (RIVAL_NODE / "node_modules" / self.package).is_dir():
-            return f"not run: the package {self.package} is not installed"
+            return f"the package {self.package} is not installed"
         return None
 
     def _missing_on_python(self) -> str | None:
         if not RIVAL_PYTHON.exists():
-            return "not run: the rivals' environment does not exist"
+            return "the rivals' environment does not exist"
         if mismatch := interpreter_mismatch():
-            return f"not run: {mismatch}"
+            return mismatch
         if sys.version_info < self.python:
-            return f"not run: needs Python ≥ {self.python[0]}.{self.python[1]}"
+            return f"needs Python ≥ {self.python[0]}.{self.python[1]}, and this run used {platform.python_version()}"
         found = _ask_rivals(f"import importlib.util as u; print(bool(u.find_spec({self.package.replace('-', '_')!r})))")
-        return None if found == "True" else f"not run: the package {self.package} is not installed"
+        return None if found == "True" else f"the package {self.package} is not installed"
 
 
 def interpreter_mismatch() -> str | None:
@@ -140,10 +145,12 @@ RIVALS: Final = (
         kind=Kind.PYTHON,
         target="rival_procrastinate:Procrastinate",
         package="procrastinate",
-        trial=200,
+        drain_jobs_min=200,
     ),
-    Entrant(name="oban", kind=Kind.PYTHON, target="rival_oban:Oban", package="oban", python=(3, 12), trial=1_000),
-    Entrant(name="chancy", kind=Kind.PYTHON, target="rival_chancy:Chancy", package="chancy", trial=6_000),
+    Entrant(
+        name="oban", kind=Kind.PYTHON, target="rival_oban:Oban", package="oban", python=(3, 12), drain_jobs_min=1_000
+    ),
+    Entrant(name="chancy", kind=Kind.PYTHON, target="rival_chancy:Chancy", package="chancy", drain_jobs_min=5_000),
     Entrant(name="graphile-worker", kind=Kind.NODE, target="graphile-worker.mjs", package="graphile-worker"),
     Entrant(name="pg-boss", kind=Kind.NODE, target="pg-boss.mjs", package="pg-boss"),
 )

@@ -7,7 +7,10 @@ from collections.abc import Iterable, Sequence
 from decimal import Decimal
 from typing import Final
 
+from benchmarks.rounds import Ratio
+
 DIGITS: Final = 3
+UNCONVERGED: Final = "†"
 
 
 def quantity(value: float | None, unit: str = "") -> str:
@@ -18,19 +21,20 @@ def quantity(value: float | None, unit: str = "") -> str:
     return number + unit if unit.startswith("/") else f"{number} {unit}".strip()
 
 
-def ratio(value: float | None, reference: float | None = 1) -> str:
-    """A quotient to two significant digits, because repetitions vary by more than a third digit would show."""
-    return quantity(float(f"{value / reference:.2g}") if value and reference else None, "×")
+def rough(value: float | None, unit: str = "") -> str:
+    """Two significant digits, because rates and times vary by more than a third digit would show."""
+    return quantity(value and float(f"{value:.2g}"), unit)
+
+
+def paired(ratio: Ratio | None) -> str:
+    """A ratio of paired rounds, marked if it did not converge."""
+    return "–" if ratio is None else rough(ratio.value, "×") + ("" if ratio.is_converged else f" {UNCONVERGED}")
 
 
 def spread(values: Sequence[float], unit: str = "") -> str:
     """The median and, of several values, the range: `1,200/s (1,100–1,250)`."""
-    return quantity(statistics.median(values) if values else None, unit) + extremes(values)
-
-
-def extremes(values: Sequence[float]) -> str:
-    """The range of several values, to follow a figure; nothing for a single value."""
-    return f" ({quantity(min(values))}–{quantity(max(values))})" if len(values) > 1 else ""
+    extremes = f" ({quantity(min(values))}–{quantity(max(values))})" if len(values) > 1 else ""
+    return quantity(statistics.median(values) if values else None, unit) + extremes
 
 
 def table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

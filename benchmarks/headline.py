@@ -4,36 +4,36 @@ from __future__ import annotations
 
 from typing import Final
 
-from benchmarks.entrants import APPEND_ONE, LATENCY, PGQUEUER, SEAPOST
-from benchmarks.formatting import quantity, ratio, table
-from benchmarks.handlers import measure
+from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, LATENCY, SEAPOST
+from benchmarks.formatting import UNCONVERGED, paired, rough, table
 from benchmarks.results import Results
+from benchmarks.rounds import Rounds
 
-DRAINS: Final = {
-    "insert": "Drain, handler inserts a row",
-    "batch": "Drain, batch handler inserts the rows",
-    "http": "Drain over HTTP, empty handler",
-    "wait-200ms": "Drain, handler waits 200 ms in its transaction",
-    "prepare-200ms": "Drain, the same wait in `prepare=`",
-}
-PRODUCERS: Final = {
-    APPEND_ONE: ("Append, 1 per transaction, psycopg", "/s"),
-    LATENCY: ("Latency from append to handler, p50 (lower is better)", "ms"),
-}
+ROWS: Final = (
+    ("Drain, handler inserts a row", "insert", "insert"),
+    ("Drain, batch handler inserts the rows", "insert", "batch"),
+    ("Drain, empty handler", DRAIN, SEAPOST.name),
+    ("Drain, handler waits 200 ms in its transaction", "effect-200ms", "wait-200ms"),
+    ("Drain, the same wait in `prepare=`", "effect-200ms", "prepare-200ms"),
+    ("Append, 1 per transaction, psycopg", APPEND_ONE, SEAPOST.name),
+    ("Append, 100 per transaction, psycopg", APPEND_MANY, SEAPOST.name),
+    ("Latency from append to handler, p50 (lower is better)", LATENCY, SEAPOST.name),
+)
+"""The text, the workload and the contestant."""
 
 
 def summary(results: Results) -> str:
-    """Medians only; the reports have the ranges."""
-    found = {one.workload.name: one for one in results.handlers}
-    rows = [
-        _row(text, "/s", found[name].rate(measure.SEAPOST), found[name].rate(measure.PGQUEUER))
-        for name, text in DRAINS.items()
-        if name in found
-    ]
-    for workload, (text, unit) in PRODUCERS.items():
-        rows.append(_row(text, unit, results.median(SEAPOST, workload), results.median(PGQUEUER, workload)))
-    return f"{results.provenance}\n\n{table(('Workload', 'Seapost', 'PgQueuer', 'Ratio'), rows)}"
+    """Medians only; the results page has the rest."""
+    rows: list[tuple[str, ...]] = []
+    for text, workload, name in ROWS:
+        rounds, unit = results.rounds(workload), "ms" if workload == LATENCY else "/s"
+        sides = (name, rounds.reference)
+        cpu = " / ".join(rough(_cpu_us(rounds, one), "µs") for one in sides) if _cpu_us(rounds, name) else "–"
+        rows.append((text, *(rough(rounds.median(one), unit) for one in sides), paired(rounds.ratio(name)), cpu))
+    note = f"; {UNCONVERGED} did not converge" if any(UNCONVERGED in row[3] for row in rows) else ""
+    heads = ("Workload", "Seapost", "PgQueuer", "Ratio", "CPU per event, Seapost / PgQueuer")
+    return f"{results.provenance} Ratios are medians of paired rounds{note}.\n\n{table(heads, rows)}"
 
 
-def _row(text: str, unit: str, ours: float | None, theirs: float | None) -> tuple[str, ...]:
-    return text, quantity(ours, unit), quantity(theirs, unit), ratio(ours, theirs)
+def _cpu_us(rounds: Rounds, name: str) -> float | None:
+    return rounds.median(name, lambda one: one.server_us and one.client_us and one.server_us + one.client_us)

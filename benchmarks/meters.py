@@ -6,10 +6,14 @@ Counters are the same on every machine; CPU time is nearly so. Neither is a wall
 from __future__ import annotations
 
 import os
+import time
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final
 
 import psycopg
+
+from benchmarks.rounds import Sample
 
 CLOCK_TICKS: Final = os.sysconf("SC_CLK_TCK")
 
@@ -90,8 +94,52 @@ def children(process_id: int) -> set[int]:
 
 def tree_cpu_seconds(process_id: int) -> float:
     """CPU time of a process and its children, running or ended. Needs /proc."""
-    found = filter(None, map(_accounting, (process_id, *children(process_id))))
-    return sum(int(ticks) for fields in found for ticks in fields[11:15]) / CLOCK_TICKS
+    while True:
+        ended = _ended_ticks(process_id)
+        running = sum(map(_running_seconds, (process_id, *children(process_id))))
+        if ended == _ended_ticks(process_id):  # or else a child that just ended is in neither sum
+            return running + ended / CLOCK_TICKS
+
+
+def _ended_ticks(process_id: int) -> int:
+    return sum(map(int, (_accounting(process_id) or [])[13:15]))
+
+
+def _running_seconds(process_id: int) -> float:
+    """From Linux's CPU clock of the process; the ticks of /proc are too coarse for a short turn."""
+    try:
+        return time.clock_gettime(~process_id << 3 | 2)
+    except OSError:
+        return 0.0
+
+
+class CpuMeter:
+    """The CPU time of a turn: of the whole server, if it runs on this machine, and of the client processes."""
+
+    def __init__(self, dsn: str, client_ids: Sequence[int]) -> None:
+        with psycopg.connect(dsn) as connection:
+            is_local = connection.info.host.startswith(("/", "127.", "localhost", "::1"))
+            backend = connection.info.backend_pid
+            fields = _accounting(backend) if is_local else None
+            is_visible = fields and Path(f"/proc/{backend}/comm").read_bytes() == b"postgres\n"
+        server_ids = [int(fields[1])] if fields and is_visible else []
+        self._groups: tuple[Sequence[int], ...] = (server_ids, client_ids if _accounting(os.getpid()) else ())
+        self._before: list[float] = []
+
+    def start(self) -> None:
+        """A turn begins."""
+        self._before = self._read()
+
+    def sample(self, events: int, seconds: float) -> Sample:
+        """The turn has ended."""
+        server, client = (
+            (after - before) * 1e6 / events if group else None
+            for group, before, after in zip(self._groups, self._before, self._read(), strict=True)
+        )
+        return Sample(events / seconds, server, client)
+
+    def _read(self) -> list[float]:
+        return [sum(map(tree_cpu_seconds, group)) for group in self._groups]
 
 
 def server_cpu_seconds(connection: Connection) -> float:

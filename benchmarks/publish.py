@@ -10,6 +10,7 @@ from typing import Final
 from benchmarks import capacity, headline, report
 from benchmarks.chart import chart
 from benchmarks.entrants import ROOT
+from benchmarks.goals import goals_table
 from benchmarks.report import CHART
 from benchmarks.results import Results
 
@@ -61,7 +62,7 @@ def _pages(results: Results) -> dict[str, str]:
         scaling = f"{results.provenance}\n\n{capacity.figures(results.components)}"
     return {
         "results.md": report.page(results),
-        "goals.md": report.goals_page(results),
+        "goals.md": f"# Goals\n\n{results.provenance}\n\n{goals_table(results)}\n",
         "scaling.md": scaling,
         CHART: chart(results),
     }

@@ -85,7 +85,7 @@ def measure_rival(dsn: str, rival: Entrant, events: int) -> float:
     with fresh_database(dsn) as database, Hosted(rival) as host:
         _ = host.call("setup", dsn=database, install=True)
         _ = host.call("append", count=events, batch=100)
-        drained = host.call("drain", count=events, shared=False)
+        drained = host.call("drain", count=events)
         return events / (drained["last"] - drained["first"])
 
 
@@ -108,7 +108,7 @@ def main(arguments: list[str] | None = None) -> int:
             print(f"{events:>10,}{found.per_second:>10,.0f}{found.worker:>20.0f}{server:>10}", flush=True)
         for rival in RIVALS if options.rival_events else ():
             if (why := rival.missing()) is not None:
-                print(f"{rival.name}: {why}")
+                print(f"{rival.name}: not run: {why}")
                 continue
             theirs = measure_rival(dsn, rival, options.rival_events)
             print(f"{rival.name}: {theirs:,.0f} a second; seapost does {best / theirs:.1f} times as many", flush=True)

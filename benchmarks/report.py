@@ -1,183 +1,148 @@
-"""The pages of a run: its results for the manual, and its goals for developers."""
+"""The results page of the manual."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Mapping
+from statistics import median
+from typing import Final
 
-from benchmarks.contest import LESS_IS_BETTER, WORKER_CPU, Measured
-from benchmarks.entrants import APPENDS, ASYNCPG, DRAIN, DRAIN_TWO, LATENCY, SEAPOST
-from benchmarks.formatting import quantity, ratio, spread, table
-from benchmarks.goals import goals
-from benchmarks.handlers import report as handler_report
-from benchmarks.orbit.chapter import chapter
-from benchmarks.results import Results, median
+from benchmarks.counters import COUNTERS
+from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, LATENCY, PGQUEUER
+from benchmarks.formatting import UNCONVERGED, paired, quantity, rough, table
+from benchmarks.handlers.workloads import COMPARED, MEMORY, STORAGE
+from benchmarks.orbit.compared import COMMIT
+from benchmarks.results import Results
+from benchmarks.rounds import Rounds
 from seapost.harness.percentiles import percentile
 
-CHART = "bench.svg"
-OPENING = (
-    "Ranges are in parentheses. Absolute rates can vary twofold between runs, so compare within one table, and treat "
-    "figures with overlapping ranges as equal. Seapost's figures include inbox receipts and per-destination delivery "
-    "records, which the other systems do not keep."
+CHART: Final = "bench.svg"
+TITLES: Final = {
+    APPEND_ONE: "Append, 1 per transaction",
+    APPEND_MANY: "Append, 100 per transaction",
+    DRAIN: "Drain, empty handler",
+    LATENCY: "Append to handler at 50 per second",
+}
+OPENING: Final = (
+    "Each ratio is the median of paired rounds, so it need not equal the quotient of the median rates beside it. "
+    "Absolute rates can vary twofold between runs; compare the ratios. The halves are the ratios of the first and the "
+    f"second half of the rounds, and {UNCONVERGED} marks a ratio whose halves did not agree within 10 %. CPU is per "
+    "event: *server* is PostgreSQL, and *client* is every other process of the system."
 )
-LEGEND = (
-    "Handlers are empty and run in an embedded worker; Seapost's consumer shares the outbox database. A second "
-    "destination adds rows to each append, so where its median is higher, the difference is variation between runs."
+SYSTEMS: Final = (
+    "Handlers are empty and run in an embedded worker. Seapost's consumer shares the outbox database, and its figures "
+    "include inbox receipts and per-destination delivery records, which the other systems do not keep."
 )
-DECAY_LEGEND = (
-    "One session claims, receives and acknowledges batches of 100, in slices that alternate with a control database. "
-    "Rates are medians of the slices."
+HANDLERS: Final = (
+    "One `seapost dispatch` process at default settings drains each backlog, and so does one PgQueuer process with "
+    "the same handler. PgQueuer always runs its handler in the worker, one job per call, in the queue's database, so "
+    "one PgQueuer row serves the rows above it. It uses asyncpg's default pool and batches of 100 (500 for an empty "
+    "handler), holds no connection while it waits, and by default does not retry a failed job; Seapost does."
 )
-COLUMNS = (*APPENDS, DRAIN, DRAIN_TWO, WORKER_CPU, LATENCY)
-HEADS = {LATENCY: "latency, p50", WORKER_CPU: "worker CPU per delivery"}
-UNITS = {LATENCY: "ms", WORKER_CPU: "µs"}
+DECAY: Final = (
+    "Each case takes turns with a new database. These ratios compare total times, so that stalls count. Seapost's "
+    "snapshot was held for {churn:,} deliveries before the first round, and Orbit's for {half:,} by the last."
+)
+ORBIT: Final = (
+    f"The reference is release 0.2.0 (commit {COMMIT}), measured in the same rounds. The SDK runs in one process and "
+    "`orbit serve` in another; client CPU covers both. The other queues connect to PostgreSQL directly."
+)
+HEADS: Final = ("ratio", "halves", "rounds", "server CPU", "client CPU")
 
 
 def page(results: Results) -> str:
     """The results in Markdown, without goals."""
+    systems, churn = results.systems, results.settings.churn
     parts = [
         f"{results.provenance} {OPENING}",
         f"![Appends, drains and latency of every system]({CHART})",
-        "## Handlers",
-        handler_report.section(results.handlers),
         "## Other systems",
-        LEGEND,
-        systems_table(results.systems),
-        _losses(results),
+        SYSTEMS,
+        tables({title: systems.workloads[name] for name, title in TITLES.items() if name in systems.workloads}),
+        "## Handlers",
+        HANDLERS,
+        handlers_table(results.handlers),
+        "## Storage and memory",
+        sizes_table(results.sizes),
         "## Large tables and old snapshots",
-        DECAY_LEGEND,
-        _decay(results),
-        _snapshot(results),
-        "## Concurrent producers",
-        _producers(results),
+        DECAY.format(churn=churn, half=churn // 2),
+        tables(results.decay),
         "## Counters",
-        _counters(results),
-        _cost(results),
+        table(("counter", "value"), [(one.unit, quantity(results.counters.get(one.name))) for one in COUNTERS]),
         "## Orbit",
-        "Not measured." if results.orbit is None else chapter(results.orbit),
+        ORBIT,
+        tables(results.orbit),
+        _orbit_latency(results),
         "## Versions and settings",
-        _entrants(results.systems),
+        table(("system", "versions", "settings"), [(name, *about) for name, about in systems.described.items()]),
         table(("machine and server", "value"), [*results.machine.items(), *results.server.items()]),
-        _failures(results),
     ]
+    if results.problems():
+        parts += ["## Not measured", table(("what", "reason"), results.problems())]
     return "\n\n".join(part for part in parts if part)
 
 
-def goals_page(results: Results) -> str:
-    """Every goal with its measurement, in Markdown."""
-    others = table(("goal", "target", "measured", "result"), [(one.text, *one.cells) for one in goals(results)])
-    return f"# Goals\n\n{results.provenance}\n\n{handler_report.results_table(results.handlers)}\n\n{others}\n"
-
-
-def systems_table(systems: Sequence[Measured]) -> str:
-    """One row for each system; one that did not run has the reason."""
-    rows: list[tuple[str, ...]] = []
-    for one in systems:
-        cells = [spread(one.figures.get(name, []), UNITS.get(name, "/s")) for name in COLUMNS]
-        if one.absent is not None and not one.figures:
-            cells[0] = one.absent.splitlines()[0]
-        rows.append(
-            (one.entrant.name, *cells, quantity(percentile(one.latencies, 99) if one.latencies else None, "ms"))
-        )
-    return table(("system", *(HEADS.get(name, name) for name in COLUMNS), "latency, p99"), rows)
-
-
-def losses(results: Results) -> list[tuple[str, str, float, str, float]]:
-    """Where a rival beats our best form: workload, rival, its figure, our form, our figure."""
-    found: list[tuple[str, str, float, str, float]] = []
-    for workload in COLUMNS:
-        slower = workload in LESS_IS_BETTER
-        ours = [
-            (value, one.entrant.name)
-            for one in results.systems
-            if one.entrant.name in {SEAPOST.name, ASYNCPG.name}
-            if (value := median(one, workload)) is not None
-        ]
-        if not ours:
-            continue
-        best, form = min(ours) if slower else max(ours)
-        for one in results.systems:
-            value = median(one, workload) if one.entrant.is_rival else None
-            if value is not None and (value < best if slower else value > best):
-                found.append((workload, one.entrant.name, value, form, best))
-    return found
-
-
-def _losses(results: Results) -> str:
-    rivals: dict[str, list[str]] = {}
-    for workload, rival, theirs, _, ours in losses(results):
-        rivals.setdefault(workload, []).append(f"{rival} {ratio(max(theirs, ours), min(theirs, ours))}")
-    if not rivals:
-        return "No other system beat Seapost in any workload of this run."
-    return "These systems have a better median than Seapost with either producer driver:\n\n" + table(
-        ("workload", "system and factor"), [(workload, ", ".join(found)) for workload, found in rivals.items()]
+def tables(workloads: Mapping[str, Rounds]) -> str:
+    """One table for each workload, best first; a contestant without figures has its reason instead."""
+    return "\n\n".join(
+        (_latency_table if title == TITLES[LATENCY] else _rate_table)(title, rounds)
+        for title, rounds in workloads.items()
     )
 
 
-def _decay(results: Results) -> str:
-    cases = {
-        f"{results.settings.rows:,} finished events": results.finished,
-        f"{results.settings.rows:,} pending events": results.waiting,
-        f"snapshot held for {results.settings.churn:,} deliveries": results.old_snapshot,
-    }
+def _rate_table(title: str, rounds: Rounds) -> str:
+    names = [*reversed(_ascending(rounds)), *rounds.failures]
+    if not any(map(rounds.times_ms, names)):
+        return table((title, "rate", *HEADS), [(name, *_cells(rounds, name)) for name in names])
+    claims = {name: rough(median(times) if (times := rounds.times_ms(name)) else None, "ms") for name in names}
+    return table((title, "rate", *HEADS, "claim, p50"), [(name, *_cells(rounds, name), claims[name]) for name in names])
+
+
+def _latency_table(title: str, rounds: Rounds) -> str:
     rows = [
-        (name, spread(one.rates, "/s"), spread(one.control_rates, "/s"), ratio(one.claim))
-        for name, one in cases.items()
-        if one
+        (name, *_cells(rounds, name, "ms")[:-2], rough(percentile(times, 99) if times else None, "ms"))
+        for name in (*_ascending(rounds), *rounds.failures)
+        for times in [rounds.times_ms(name)]
     ]
-    return table(("case", "median rate", "control's median rate", "median claim time, against control"), rows)
+    return table((title, "p50", *HEADS[:-2], "p99"), rows)
 
 
-def _snapshot(results: Results) -> str:
-    found = results.old_snapshot
-    if found is None:
+def _ascending(rounds: Rounds) -> list[str]:
+    return sorted(rounds.samples, key=lambda name: ratio.value if (ratio := rounds.ratio(name)) else 1)
+
+
+def _cells(rounds: Rounds, name: str, unit: str = "/s") -> tuple[str, ...]:
+    ratio = rounds.ratio(name)
+    return (
+        rounds.failures.get(name) or rough(rounds.median(name), unit),
+        "reference" if name == rounds.reference else paired(ratio),
+        ", ".join(map(rough, ratio.halves)) if ratio else "–",
+        str(len(rounds.samples.get(name, ()))),
+        rough(rounds.median(name, lambda one: one.server_us), "µs"),
+        rough(rounds.median(name, lambda one: one.client_us), "µs"),
+    )
+
+
+def handlers_table(handlers: Mapping[str, Rounds]) -> str:
+    """The workloads of each baseline, then their PgQueuer worker."""
+    rows: list[tuple[str, ...]] = []
+    for baseline, rounds in handlers.items():
+        ran = [one for one in COMPARED if one.name in rounds.samples or one.name in rounds.failures]
+        rows += [(f"`{one.name}`", one.description, *_cells(rounds, one.name)) for one in ran]
+        rows.append(("PgQueuer", f"as `{baseline}`", *_cells(rounds, PGQUEUER.name)))
+    return table(("workload", "handler", "rate", *HEADS), rows)
+
+
+def sizes_table(sizes: Mapping[str, float | None]) -> str:
+    """Storage per event and peak memory."""
+    units = {STORAGE: "B"} | dict.fromkeys(MEMORY, "MiB")
+    rows = [(one.description, quantity(sizes[one.name], unit)) for one, unit in units.items() if one.name in sizes]
+    return table(("measurement", "value"), rows)
+
+
+def _orbit_latency(results: Results) -> str:
+    if (found := results.orbit_latency) is None:
         return ""
     return (
-        f"With the snapshot held, the overall rate was {ratio(found.rate)} the control's; unlike the median, it "
-        f"includes slices that stalled. The median settle time was {ratio(found.settle)} the control's."
+        f"At {found.made:.0f} results per second, the time from commit to handler was {rough(found.took.p50, 'ms')} "
+        f"at p50 and {rough(found.took.p99, 'ms')} at p99."
     )
-
-
-def _cost(results: Results) -> str:
-    if results.cost is None:
-        return ""
-    return f"Claim and settle take {ratio(results.cost.claim_settle, results.cost.raw)} the server CPU of raw SQL."
-
-
-def _producers(results: Results) -> str:
-    found = results.producers
-    if found is None:
-        return "Not measured."
-    rows = [
-        ("NOTIFY disabled", f"{found.never:,.0f}", ratio(1)),
-        ("default, dispatcher busy", f"{found.shipped:,.0f}", ratio(found.shipped, found.never)),
-        ("default, dispatcher always idle", f"{found.asleep:,.0f}", ratio(found.asleep, found.never)),
-    ]
-    return table(("32 clients, 1 event per transaction", "events/s", "ratio"), rows)
-
-
-def _counters(results: Results) -> str:
-    from benchmarks.counters import COUNTERS  # noqa: PLC0415 - the report of a run that has none needs no server
-
-    if results.counters is None:
-        return "Not measured."
-    return table(("counter", "value"), [(one.unit, quantity(results.counters[one.name])) for one in COUNTERS])
-
-
-def _entrants(systems: Iterable[Measured]) -> str:
-    return table(
-        ("system", "versions", "settings"),
-        [
-            (
-                one.entrant.name,
-                ", ".join(f"{name} {version}" for name, version in one.versions.items()),
-                one.settings if one.absent is None else one.absent.splitlines()[0],
-            )
-            for one in systems
-        ],
-    )
-
-
-def _failures(results: Results) -> str:
-    if not results.problems():
-        return ""
-    return "## Not measured\n\n" + table(("workload", "reason"), results.problems())

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import statistics
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
@@ -10,42 +9,42 @@ from typing import Final
 from pydantic import TypeAdapter, ValidationError
 
 from benchmarks.components import Costs
-from benchmarks.contest import Measured
-from benchmarks.cost import Cost
-from benchmarks.decay import Decay
-from benchmarks.entrants import Entrant
-from benchmarks.handlers.measure import Comparison
-from benchmarks.producers import Producers
+from benchmarks.contest import Contest
+from benchmarks.rounds import Rounds
 from benchmarks.settings import Settings
-from orbit.bench.tables import OrbitFigures
+from orbit.bench.deliveries import LatencyFigures
 
 FILE: Final = "results.json"
+SEAPOST_SNAPSHOT: Final = "Seapost under an old snapshot"
+ORBIT_SNAPSHOT: Final = "Orbit under an old snapshot"
+LARGE_TABLES: Final = "Seapost on large tables"
 
 
 @dataclass(slots=True)
 class Results:
-    """One run; a part that could not be measured is None, and `failures` says why.
+    """One run; `problems` says why a part is missing.
 
     Attributes:
-        components: by scenario, what a delivery costs each component.
         pending: the sections that have not run yet.
+        handlers: by baseline workload.
+        sizes: by workload, bytes stored per event or peak memory in MiB.
+        components: by scenario, what a delivery costs each component.
         counters: as the gate measures them.
+        failures: by section.
     """
 
     machine: dict[str, str]
     settings: Settings
     server: dict[str, str] = field(default_factory=dict[str, str])
     pending: list[str] = field(default_factory=list[str])
-    systems: list[Measured] = field(default_factory=list[Measured])
-    cost: Cost | None = None
+    systems: Contest = field(default_factory=Contest)
+    handlers: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
+    decay: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
+    orbit: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
+    orbit_latency: LatencyFigures | None = None
+    sizes: dict[str, float | None] = field(default_factory=dict[str, float | None])
     components: dict[str, Costs] = field(default_factory=dict[str, Costs])
-    producers: Producers | None = None
-    old_snapshot: Decay | None = None
-    finished: Decay | None = None
-    waiting: Decay | None = None
-    counters: dict[str, float] | None = None
-    handlers: list[Comparison] = field(default_factory=list[Comparison])
-    orbit: OrbitFigures | None = None
+    counters: dict[str, float] = field(default_factory=dict[str, float])
     failures: dict[str, str] = field(default_factory=dict[str, str])
 
     @property
@@ -54,27 +53,25 @@ class Results:
         command = "make bench" if self.settings.name == "full" else f"python -m benchmarks --{self.settings.name}"
         return (
             f"Measured by `{command}` on {self.machine['cores']} cores shared by all processes, with Python "
-            f"{self.machine['python']} and PostgreSQL {self.server.get('postgresql', '(embedded)')}; "
-            + (f"medians of {self.settings.repetitions} repetitions." if self.settings.repetitions > 1 else "one run.")
+            f"{self.machine['python']} and PostgreSQL {self.server.get('postgresql', '(embedded)')}."
         )
 
-    def figures(self, entrant: Entrant, workload: str) -> list[float]:
-        """Each repetition of one workload of one system."""
-        found = (one for one in self.systems if one.entrant.name == entrant.name)
-        return [figure for one in found for figure in one.figures.get(workload, ())]
+    @property
+    def compared(self) -> dict[str, Rounds]:
+        """Every workload that was measured in rounds."""
+        return self.systems.workloads | self.handlers | self.decay | self.orbit
 
-    def median(self, entrant: Entrant, workload: str) -> float | None:
-        """The median of one workload of one system."""
-        found = self.figures(entrant, workload)
-        return statistics.median(found) if found else None
+    def rounds(self, workload: str) -> Rounds:
+        """Empty if the workload was not measured."""
+        return self.compared.get(workload, Rounds(""))
 
     def problems(self) -> list[tuple[str, str]]:
         """Everything that failed or did not run, with the reason."""
+        contestants = (failure for rounds in self.compared.values() for failure in rounds.failures.items())
         return [
             *((f"section {name}", "not run") for name in self.pending),
             *((f"section {name}", reason) for name, reason in self.failures.items()),
-            *((f"{one.workload.name}, {name}", why) for one in self.handlers for name, why in one.failures.items()),
-            *((one.entrant.name, one.absent.splitlines()[0]) for one in self.systems if one.absent),
+            *dict.fromkeys(contestants),
         ]
 
     def save(self, folder: Path) -> None:
@@ -93,9 +90,3 @@ class Results:
             return None
         except ValidationError as error:
             raise ValueError(f"{folder / FILE} is damaged or of another version; run all sections") from error
-
-
-def median(measured: Measured, workload: str) -> float | None:
-    """The median of a workload; None when it was not measured."""
-    found = measured.figures.get(workload)
-    return statistics.median(found) if found else None

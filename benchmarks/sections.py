@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
-from dataclasses import replace
-from functools import partial
 from typing import Final
 
-from benchmarks import components, contest, cost, counters, decay, machine, producers
-from benchmarks.contest import Say
+from benchmarks import components, contest, counters, decay, machine
 from benchmarks.entrants import ENTRANTS
-from benchmarks.handlers.measure import compare
-from benchmarks.handlers.workloads import WORKLOADS
-from benchmarks.orbit import plan
-from benchmarks.results import Results
+from benchmarks.handlers import measure
+from benchmarks.handlers.workloads import COMPARED, MEMORY, STORAGE
+from benchmarks.orbit import compared, plan
+from benchmarks.results import LARGE_TABLES, ORBIT_SNAPSHOT, SEAPOST_SNAPSHOT, Results
+from benchmarks.rounds import Rounds, Say
 from benchmarks.server import measured_server
 from benchmarks.settings import Settings
+from orbit.bench.hosting import bench_database, bench_server
 
 Section = Callable[[Settings, Results, Say], None]
 
@@ -28,63 +28,64 @@ def _server(settings: Settings, results: Results) -> Generator[str]:
         yield dsn
 
 
-def _handlers(section: str, settings: Settings, results: Results, say: Say) -> None:
-    results.handlers = [one for one in results.handlers if one.workload.section != section]
-    chosen = [one for one in WORKLOADS.values() if one.section == section]
-    with _server(settings, results) as dsn:
-        results.handlers += compare(dsn, chosen, say, scale=settings.scale, repetitions=settings.repetitions)
-    results.handlers.sort(key=lambda one: list(WORKLOADS).index(one.workload.name))
-
-
 def _systems(settings: Settings, results: Results, say: Say) -> None:
-    results.systems = []
+    results.systems = contest.Contest()
     with _server(settings, results) as dsn:
         results.systems = contest.run(settings, dsn, ENTRANTS, say)
+
+
+def _handlers(settings: Settings, results: Results, say: Say) -> None:
+    results.handlers = {}
+    with _server(settings, results) as dsn:
+        results.handlers = measure.compare(settings, dsn, COMPARED, say)
+
+
+def _orbit(settings: Settings, results: Results, say: Say) -> None:
+    results.orbit, results.orbit_latency = {}, None
+    with bench_server(settings.dsn) as dsn:
+        results.orbit = compared.deliveries(settings, dsn, say) | compared.submits(settings, dsn, say)
+        with bench_database(dsn) as database:
+            results.orbit_latency = asyncio.run(plan.latency(database, plan.FULL.seconds * settings.scale))
+
+
+def _decay(name: str, compare: Callable[[Settings, str, Say], Rounds]) -> Section:
+    def section(settings: Settings, results: Results, say: Say) -> None:
+        _ = results.decay.pop(name, None)
+        with _server(settings, results) as dsn:
+            results.decay[name] = compare(settings, dsn, say)
+
+    return section
+
+
+def _sizes(settings: Settings, results: Results, _: Say) -> None:
+    results.sizes = {}
+    with _server(settings, results) as dsn:
+        results.sizes[STORAGE.name] = measure.stored_bytes(dsn, STORAGE, settings.scaled(STORAGE.events))
+        for workload in MEMORY:
+            results.sizes[workload.name] = measure.peak_mib(dsn, workload, settings.scaled(workload.events, 4))
 
 
 def _scaling(settings: Settings, results: Results, say: Say) -> None:
     results.components = {}
     if reason := components.missing():
-        results.failures["scaling"] = reason
+        results.failures["scaling"] = f"not run: {reason}"
     else:
         results.components = components.measure(settings, say)
 
 
-def _large(settings: Settings, results: Results, _: Say) -> None:
-    results.finished = results.waiting = None
-    with _server(settings, results) as dsn:
-        results.finished, results.waiting = decay.big_tables(dsn, settings.rows)
-
-
-def _snapshot(settings: Settings, results: Results, _: Say) -> None:
-    results.old_snapshot = None
-    with _server(settings, results) as dsn:
-        results.old_snapshot = decay.old_snapshot(dsn, settings.churn)
-
-
-def _orbit(settings: Settings, results: Results, say: Say) -> None:
-    results.orbit = None
-    sizes = {"full": plan.SECTION, "quick": plan.QUICK, "smoke": plan.SMOKE}[settings.name]
-    results.orbit = plan.measure(replace(sizes, writers=()), settings.dsn, say)
-
-
-def _costs(settings: Settings, results: Results, _: Say) -> None:
-    results.producers = results.cost = results.counters = None
-    with _server(settings, results) as dsn:
-        results.producers = producers.measure(dsn, settings.seconds, settings.repetitions)
-        if settings.dsn is None:  # another server's processes may be on another machine
-            results.cost = cost.measure(dsn, settings.jobs_max // 4, settings.repetitions)
+def _counters(_settings: Settings, results: Results, _: Say) -> None:
+    results.counters = {}
     results.counters = counters.measure()
 
 
 SECTIONS: Final[dict[str, Section]] = {
-    "writes": partial(_handlers, "writes"),
-    "transports": partial(_handlers, "transports"),
     "systems": _systems,
-    "scaling": _scaling,
-    "waits": partial(_handlers, "waits"),
-    "snapshot": _snapshot,
     "orbit": _orbit,
-    "costs": _costs,
-    "large": _large,  # last, because the disk stays busy afterwards
+    "handlers": _handlers,
+    "snapshot": _decay(SEAPOST_SNAPSHOT, decay.old_snapshot),
+    "orbit-snapshot": _decay(ORBIT_SNAPSHOT, compared.old_snapshot),
+    "sizes": _sizes,
+    "scaling": _scaling,
+    "counters": _counters,
+    "large": _decay(LARGE_TABLES, decay.large_tables),  # last, because the disk stays busy afterwards
 }

@@ -1,10 +1,14 @@
-"""What a run measures: sizes and repetitions of the full and of the quick run, some of them from the environment."""
+"""The sizes of the full, the quick and the smoke run, some of them from the environment."""
 
 from __future__ import annotations
 
 import os
 from dataclasses import dataclass, replace
 from typing import Final, Self
+
+from benchmarks.rounds import Budget
+
+ROWS: Final = range(1_000, 20_000_001)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -13,59 +17,44 @@ class Settings:
 
     Attributes:
         name: `full`, `quick` or `smoke`.
-        repetitions: interleaved repetitions; the report shows medians.
-        seconds: how long one append measurement should take; the number of jobs follows from it.
-        jobs_max: most jobs of one measurement, however fast a system is.
-        scale: multiplies the backlogs of the handler and scaling workloads.
-        latency_events: events appended at 50 per second, one by one.
-        churn: deliveries made and finished behind an old snapshot.
-        rows: events finished, and events waiting, for the workloads on big tables (`BENCH_ROWS`).
+        goal: the budget of a figure that has a goal.
+        survey: the budget of any other figure.
+        scale: multiplies the length of every turn.
+        churn: deliveries that Seapost finishes behind an old snapshot; Orbit finishes half as many.
+        rows: events finished, and events waiting, in the large tables (`BENCH_ROWS`).
         dsn: a server to measure on (`BENCH_DSN`); absent, an embedded one with fsync on.
     """
 
     name: str
-    repetitions: int
-    seconds: float
-    jobs_max: int
+    goal: Budget
+    survey: Budget
     scale: float
-    latency_events: int
     churn: int
     rows: int
     dsn: str | None = None
 
     @classmethod
-    def from_environment(cls, *, quick: bool) -> Self:
+    def from_environment(cls, *, quick: bool) -> Settings:
         """The sizes of a run; raise ValueError for a number beyond its limits."""
         chosen = QUICK if quick else FULL
-        return replace(  # pyright: ignore[reportReturnType] - the constants are of this class
-            chosen,
-            repetitions=_bounded("BENCH_REPETITIONS", chosen.repetitions, 1, 21),
-            rows=_bounded("BENCH_ROWS", chosen.rows, 1_000, 20_000_000),
-            dsn=os.environ.get("BENCH_DSN"),
-        )
+        if (rows := int(os.environ.get("BENCH_ROWS", chosen.rows))) not in ROWS:
+            raise ValueError(f"BENCH_ROWS must be from {ROWS[0]} to {ROWS[-1]}, not {rows}")
+        return replace(chosen, rows=rows, dsn=os.environ.get("BENCH_DSN"))
+
+    def hurried(self) -> Self:
+        """The same, but no figure gets more than its minimum of rounds."""
+        return replace(self, goal=replace(self.goal, seconds_max=0), survey=replace(self.survey, seconds_max=0))
+
+    def scaled(self, events: int, events_min: int = 20) -> int:
+        """The events of one turn."""
+        return max(events_min, round(events * self.scale))
 
 
-def _bounded(name: str, default: int, low: int, high: int) -> int:
-    value = int(os.environ.get(name, default))
-    if not low <= value <= high:
-        message = f"{name} must be from {low} to {high}, not {value}"
-        raise ValueError(message)
-    return value
-
-
+_TWO_ROUNDS: Final = Budget(2, 0, 2, 0)
 FULL: Final = Settings(
-    name="full",
-    repetitions=3,
-    seconds=1.0,
-    jobs_max=30_000,
-    scale=1.0,
-    latency_events=300,
-    churn=200_000,
-    rows=2_000_000,
+    name="full", goal=Budget(6, 6, 48, 24), survey=Budget(4, 0, 12, 6), scale=1.0, churn=200_000, rows=500_000
 )
 QUICK: Final = Settings(
-    name="quick", repetitions=1, seconds=0.4, jobs_max=12_000, scale=0.3, latency_events=60, churn=30_000, rows=50_000
+    name="quick", goal=Budget(4, 2, 24, 6), survey=_TWO_ROUNDS, scale=0.5, churn=30_000, rows=50_000
 )
-SMOKE: Final = Settings(
-    name="smoke", repetitions=1, seconds=0.05, jobs_max=200, scale=0.01, latency_events=3, churn=200, rows=2_400
-)
+SMOKE: Final = Settings(name="smoke", goal=_TWO_ROUNDS, survey=_TWO_ROUNDS, scale=0.01, churn=200, rows=2_400)

@@ -1,4 +1,4 @@
-"""Drains each backlog with each system in turn, on a fresh database of one server.
+"""Drains backlogs with workers that keep running. A backlog is committed at once, so the worker meets all of it.
 
 The clock starts at the first handler call. It stops when the queue is empty or, if some events always fail, when
 the last row is committed.
@@ -6,154 +6,147 @@ the last row is committed.
 
 from __future__ import annotations
 
-import statistics
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass, field, replace
 from typing import Final
 
 import psycopg
-from typing_extensions import override
 
 from benchmarks import entrants, meters
 from benchmarks.handlers.workers import Workers, missing_broker
-from benchmarks.handlers.workloads import INCREMENT, SCHEMA, WORKLOADS, Workload
+from benchmarks.handlers.workloads import INCREMENT, RESET, SCHEMA, WORKLOADS, Workload
 from benchmarks.hosting import SystemFailed
+from benchmarks.rounds import NotRun, Rounds, Sample, Say, Turns, alternate
 from benchmarks.server import fresh_database
+from benchmarks.settings import Settings
 from benchmarks.systems.seapost import LEFT
 
-SEAPOST: Final = "Seapost"
-PGQUEUER: Final = "PgQueuer"
+SEAPOST: Final = entrants.SEAPOST.name
+PGQUEUER: Final = entrants.PGQUEUER.name
 DRAIN_SECONDS_MAX: Final = 40.0
-EVENTS_MIN: Final = 20
+WARM_UP_SHARE: Final = 0.1
 
 QUEUED: Final = {SEAPOST: LEFT, PGQUEUER: "select count(*) from pgqueuer"}
 SUCCEEDED: Final = {
-    SEAPOST: "select count(*) from seapost.outbox_deliveries where status = 'acknowledged'",
+    SEAPOST: "select count(*) from seapost.delivery_acknowledgement",
     PGQUEUER: "select count(*) from pgqueuer_log where status = 'successful'",
 }
 WRITTEN: Final = "select count(*) from effect"
 LOST_UPDATES: Final = "select (select count(*) from effect) - sum(total) from counter"
+STORED: Final = (
+    "select sum(pg_total_relation_size(oid))::bigint from pg_class"
+    " where relnamespace = 'seapost'::regnamespace and relkind = 'r'"
+)
 
 
-@dataclass(frozen=True, slots=True)
-class Drain:
-    """One system on one backlog.
-
-    Attributes:
-        expected: events whose handler does not raise.
-        done: those of them that the database shows as done.
-        returns: handler calls that returned; more than `done` means that work was repeated.
-        peak_mib: the worker's peak resident memory; None where the operating system does not tell.
-    """
-
-    expected: int
-    done: int
-    seconds: float
-    returns: int
-    peak_mib: float | None
-
-    @override
-    def __str__(self) -> str:
-        return f"{self.done:,} of {self.expected:,} in {self.seconds:.2f} s"
-
-
-@dataclass(slots=True)
-class Comparison:
-    """One workload: by system, its repetitions or the reason why it has none."""
-
-    workload: Workload
-    drains: dict[str, list[Drain]] = field(default_factory=dict[str, list[Drain]])
-    failures: dict[str, str] = field(default_factory=dict[str, str])
-
-    def note(self, system: str, result: Drain | str) -> None:
-        """Add a repetition, or the reason why the system has no rate."""
-        if isinstance(result, str):
-            self.failures[system] = result.splitlines()[0]
-            _ = self.drains.pop(system, None)
-        else:
-            self.drains.setdefault(system, []).append(result)
-
-    def rate(self, system: str) -> float | None:
-        """The median of the rates."""
-        return statistics.median(rates) if (rates := self.rates(system)) else None
-
-    def rates(self, system: str) -> list[float]:
-        """Events per second of each repetition."""
-        return [one.done / one.seconds for one in self.drains.get(system, [])]
-
-
-def compare(
-    dsn: str, workloads: Sequence[Workload], say: Callable[[str], None], *, scale: float, repetitions: int
-) -> list[Comparison]:
-    """Measure the workloads with their backlogs multiplied by `scale`; a failure stops nothing else."""
-
-    def scaled(workload: Workload) -> Workload:
-        return replace(workload, events=max(EVENTS_MIN, round(workload.events * scale)))
-
-    found = [Comparison(scaled(one)) for one in workloads]
-    turns: dict[tuple[str, Workload], list[Comparison]] = {}
-    for one in found:
-        turns[SEAPOST, one.workload] = [one]
-        if not one.workload.is_memory:
-            baseline = scaled(WORKLOADS[one.workload.baseline or one.workload.name])
-            turns.setdefault((PGQUEUER, baseline), []).append(one)
-    for repetition in range(repetitions):
-        for (system, workload), rows in reversed(turns.items()) if repetition % 2 else turns.items():
-            if system in rows[0].failures or (workload.is_memory and repetition):
-                continue
-            try:
-                result = missing(workload, system) or drain(dsn, workload, system)
-            except Exception as error:  # noqa: BLE001 - reported in the workload's row
-                result = f"failed: {error}"
-            say(f"{workload.name}, {system}: {result}")
-            for row in rows:
-                row.note(system, result)
+def compare(settings: Settings, dsn: str, workloads: Sequence[Workload], say: Say) -> dict[str, Rounds]:
+    """By baseline, the rounds of its PgQueuer worker and of the workloads that share it."""
+    found: dict[str, Rounds] = {}
+    budgets = {one.name: settings.goal if one.has_goal else settings.survey for one in workloads}
+    for baseline in dict.fromkeys(one.baseline for one in workloads):
+        say(baseline)
+        turns = {one.name: _turns(settings, dsn, one, SEAPOST) for one in workloads if one.baseline == baseline}
+        turns[PGQUEUER] = _turns(settings, dsn, WORKLOADS[baseline], PGQUEUER)
+        found[baseline] = alternate(Rounds(PGQUEUER), turns, budgets, say)
     return found
 
 
-def missing(workload: Workload, system: str) -> str | None:
-    """Why this machine cannot run the measurement; None when it can."""
-    if system == PGQUEUER:
-        return entrants.PGQUEUER.missing()
-    return missing_broker() if workload.transport == "NATS" else None
-
-
-def drain(dsn: str, workload: Workload, system: str) -> Drain:
-    """One measurement. Raises SystemFailed when the worker fails or its results are wrong."""
-    expected = sum(not workload.fails(number) for number in range(workload.events))
+def _turns(settings: Settings, dsn: str, workload: Workload, system: str) -> Turns:
+    if system == PGQUEUER and (reason := entrants.PGQUEUER.missing()):
+        raise NotRun(reason)
+    if workload.transport == "NATS" and (reason := missing_broker()):
+        raise NotRun(reason)
     with ExitStack() as stack:
+        worker = Drainer(stack, dsn, workload, system)
+        yield worker.drain(settings.scaled(round(workload.events * WARM_UP_SHARE)))
+        while True:
+            yield worker.drain(settings.scaled(workload.events))
+
+
+def peak_mib(dsn: str, workload: Workload, events: int) -> float | None:
+    """The dispatcher's peak resident memory for one backlog; None where the operating system does not tell."""
+    with ExitStack() as stack:
+        worker = Drainer(stack, dsn, workload, SEAPOST)
+        _ = worker.drain(events)
+        return meters.peak_mib(worker.process_id)
+
+
+def stored_bytes(dsn: str, workload: Workload, events: int) -> float:
+    """What each further delivered event adds to Seapost's tables and indexes, including its receipt."""
+    with ExitStack() as stack:
+        worker = Drainer(stack, dsn, workload, SEAPOST)
+        sizes: list[int] = []
+        for count in (round(events * WARM_UP_SHARE), events):
+            _ = worker.drain(count)
+            for table in ("delivery_ready", "delivery_lease"):  # empty again; later events reuse their pages
+                _ = worker.queue.execute(f"vacuum full seapost.{table}".encode())
+            sizes.append(meters.scalar(worker.queue, STORED))
+        return (sizes[1] - sizes[0]) / events
+
+
+class Drainer:
+    """One system's running worker, on a new database."""
+
+    def __init__(self, stack: ExitStack, dsn: str, workload: Workload, system: str) -> None:
+        self._workload, self._system, self._succeeded = workload, system, 0
         database = stack.enter_context(fresh_database(dsn))
         consumer = stack.enter_context(fresh_database(dsn)) if workload.is_separate else database
-        queue, effects = (stack.enter_context(psycopg.connect(one, autocommit=True)) for one in (database, consumer))
-        _ = effects.execute(SCHEMA.encode())
-        workers = Workers(stack, database, workload, consumer)
-        process_id = workers.start_seapost() if system == SEAPOST else workers.start_pgqueuer()
-        progress = workers.progress
+        self.queue, self._effects = (
+            stack.enter_context(psycopg.connect(one, autocommit=True)) for one in (database, consumer)
+        )
+        _ = self._effects.execute(SCHEMA.encode())
+        self._workers = workers = Workers(stack, database, workload, consumer)
+        self.process_id = workers.start_seapost() if system == SEAPOST else workers.start_pgqueuer()
+        self._append = workers.append_seapost if system == SEAPOST else workers.append_pgqueuer
+        self._meter = meters.CpuMeter(dsn, workers.process_ids)
+
+    def drain(self, events: int) -> Sample:
+        """One backlog. Raises SystemFailed when the worker fails, is too slow or leaves wrong results."""
+        workload, workers, progress = self._workload, self._workers, self._workers.progress
+        expected = sum(not workload.fails(number) for number in range(events))
+        _ = self._effects.execute(RESET.encode())
+        progress.reset()
+        with self.queue.transaction():
+            self._append(self.queue, events)
+            self._meter.start()
 
         def is_done() -> bool:
             if progress.returns < expected:
                 return False
             if workload.fails_every:
-                return meters.scalar(effects, WRITTEN) >= expected
-            return meters.scalar(queue, QUEUED[system]) == 0
+                return meters.scalar(self._effects, WRITTEN) >= expected
+            return meters.scalar(self.queue, QUEUED[self._system]) == 0
 
         workers.wait_for_start(lambda: progress.started_at)
-        _ = workers.wait(is_done, DRAIN_SECONDS_MAX)
-        seconds = time.monotonic() - progress.started_at
-        done = expected if workload.fails_every else meters.scalar(queue, SUCCEEDED[system])
-        if workload.statement:
-            done = min(done, meters.scalar(effects, WRITTEN))
-        verify(effects, workload)
-        return Drain(expected, done, seconds, progress.returns, meters.peak_mib(process_id))
+        if not workers.wait(is_done, DRAIN_SECONDS_MAX):
+            raise workers.failure(f"did not finish {expected:,} events within {DRAIN_SECONDS_MAX:g} s")
+        sample = self._meter.sample(expected, time.monotonic() - progress.started_at)
+        self._succeeded += expected
+        if workload.fails_every:
+            self._drop_retries()
+        elif (succeeded := meters.scalar(self.queue, SUCCEEDED[self._system])) != self._succeeded:
+            raise SystemFailed(f"{succeeded} events are recorded as done, not {self._succeeded}")
+        verify(self._effects, workload, expected)
+        return sample
+
+    def _drop_retries(self) -> None:
+        """They would run during the other system's turn."""
+
+        def is_empty() -> bool:
+            if self._system == SEAPOST:
+                _ = self.queue.execute("delete from seapost.delivery_ready where attempt_count > 0")
+            return meters.scalar(self.queue, QUEUED[self._system]) == 0
+
+        if not self._workers.wait(is_empty, DRAIN_SECONDS_MAX):
+            raise self._workers.failure("did not release its failed events")
 
 
-def verify(connection: meters.Connection, workload: Workload) -> None:
+def verify(connection: meters.Connection, workload: Workload, expected: int) -> None:
     """Raise SystemFailed for wrong results, which must not be reported as a rate."""
     if duplicates := meters.scalar(connection, "select count(*) - count(distinct number) from effect"):
-        message = f"duplicate rows: {duplicates}"
-        raise SystemFailed(message)
+        raise SystemFailed(f"duplicate rows: {duplicates}")
+    if workload.statement and (written := meters.scalar(connection, WRITTEN)) != expected:
+        raise SystemFailed(f"{written} rows were written, not {expected}")
     if workload.statement == INCREMENT and meters.scalar(connection, LOST_UPDATES):
-        message = "the counters do not add up to the rows inserted"
-        raise SystemFailed(message)
+        raise SystemFailed("the counters do not add up to the rows inserted")

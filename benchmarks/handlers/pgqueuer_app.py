@@ -1,4 +1,4 @@
-"""PgQueuer's worker: enqueues as many jobs as its argument says, then works until it is killed."""
+"""PgQueuer's worker: installs its schema, then works until it is killed."""
 
 # pyright: reportMissingImports=false, reportUnknownMemberType=false, reportUnknownVariableType=false
 # pyright: reportUnknownArgumentType=false, reportUntypedFunctionDecorator=false
@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import os
-import sys
 from typing import Any
 
 import asyncpg
@@ -16,18 +15,16 @@ import uvloop
 from pgqueuer import PgQueuer, Queries
 from pgqueuer.db import AsyncpgDriver
 
-from benchmarks.handlers.workloads import Work
-from benchmarks.systems.rival_pgqueuer import ENTRYPOINT
+from benchmarks.handlers.workloads import ENTRYPOINT, INSTALLED, Work
 
 
-async def serve(dsn: str, events: int) -> None:
+async def serve(dsn: str) -> None:
     """Handlers write through asyncpg's default pool, and hold no connection while they wait."""
     work = Work()
-    statement, filler = work.workload.statement.replace("%s", "$1"), "x" * work.workload.filler_bytes
+    statement = work.workload.statement.replace("%s", "$1")
     driver = AsyncpgDriver(await asyncpg.connect(dsn))
-    payloads = [json.dumps({"number": number, "filler": filler}).encode() for number in range(events)]
     await Queries(driver).install()
-    _ = await Queries(driver).enqueue([ENTRYPOINT] * events, payloads, [0] * events)
+    print(INSTALLED, flush=True)
     pool: Any = await asyncpg.create_pool(dsn)
     queue = PgQueuer(driver)
 
@@ -40,4 +37,4 @@ async def serve(dsn: str, events: int) -> None:
 
 
 if __name__ == "__main__":
-    uvloop.run(serve(os.environ["BENCH_DSN"], int(sys.argv[1])))
+    uvloop.run(serve(os.environ["BENCH_DSN"]))

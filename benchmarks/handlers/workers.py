@@ -14,17 +14,16 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
 
-import psycopg
-
 import seapost
 from benchmarks import meters
 from benchmarks.drain import DESTINATION
 from benchmarks.entrants import RIVAL_PYTHON, ROOT, SEAPOST
 from benchmarks.events import Measured, install
-from benchmarks.handlers.workloads import Progress, Workload
+from benchmarks.handlers.workloads import ENTRYPOINT, INSTALLED, Progress, Workload
 from benchmarks.hosting import LOG_BYTES_MAX, SystemFailed
 from seapost.harness.nats_cluster import NatsCluster, find_nats_server
 from seapost.harness.scratch import free_port
+from seapost.outbox.append import EVENTS_PER_CALL_MAX
 from seapost.runtime.keys import ensure_pair
 from seapost.telemetry.catalog import LogEvent
 
@@ -33,13 +32,17 @@ PROGRAM: Final = Path(sys.executable).with_name("seapost")
 APPEND_BYTES: Final = 250_000
 START_SECONDS_MAX: Final = 60.0
 POLL_SECONDS: Final = 0.01
+ENQUEUE: Final = """
+    insert into pgqueuer (priority, status, entrypoint, payload)
+    select 0, 'queued', %s, convert_to(json_build_object('number', n, 'filler', %s::text)::text, 'UTF8')
+    from generate_series(0, %s - 1) as n"""
 
 
 def missing_broker() -> str | None:
     """Why NATS cannot be measured here; None when it can."""
     if find_nats_server() is None:
-        return "not run: nats-server is not installed"
-    return None if find_spec("nats") else "not run: the nats extra is not installed"
+        return "nats-server is not installed"
+    return None if find_spec("nats") else "the nats extra is not installed"
 
 
 class Workers:
@@ -67,17 +70,8 @@ class Workers:
             self._environment["SEAPOST_CONSUMER_DSN"] = consumer_dsn
 
     def start_seapost(self, *, broker_nodes: int = 1) -> int:
-        """Append the backlog and start the dispatcher; returns its process id."""
+        """Migrate and start the dispatcher; returns its process id."""
         install(self._dsn)
-        numbers, filler = range(self._workload.events), "x" * self._workload.filler_bytes
-        batch = max(1, APPEND_BYTES // len(filler))
-        with psycopg.connect(self._dsn) as connection:
-            for first in numbers[::batch]:
-                events = [
-                    seapost.prepare(Measured(number=number, filler=filler), key=f"bench-{number}", revision=1)
-                    for number in numbers[first : first + batch]
-                ]
-                _ = seapost.append_many(connection, events)
         if self._workload.transport == "in process":
             return self._start(PROGRAM, "dispatch", "--app", APP)
         if self._workload.transport == "NATS":
@@ -87,8 +81,34 @@ class Workers:
         return self._start(PROGRAM, "dispatch")
 
     def start_pgqueuer(self) -> int:
-        """Start the worker, which first installs its schema and enqueues its backlog; returns its process id."""
-        return self._start(RIVAL_PYTHON, "-m", "benchmarks.handlers.pgqueuer_app", str(self._workload.events))
+        """Start the worker and wait until it has installed its schema; returns its process id."""
+        process_id = self._start(RIVAL_PYTHON, "-m", "benchmarks.handlers.pgqueuer_app")
+        self.wait_for_start(lambda: INSTALLED.encode() in (self._folder / "log").read_bytes())
+        return process_id
+
+    def append_seapost(self, connection: meters.Connection, count: int) -> None:
+        """Append a backlog in one transaction, with statistics that know of it."""
+        numbers, filler = range(count), "x" * self._workload.filler_bytes
+        batch = max(1, min(EVENTS_PER_CALL_MAX, APPEND_BYTES // len(filler)))
+        with connection.transaction():
+            for first in numbers[::batch]:
+                events = [
+                    seapost.prepare(Measured(number=number, filler=filler), key=f"bench-{number}", revision=1)
+                    for number in numbers[first : first + batch]
+                ]
+                _ = seapost.append_many(connection, events)
+            _ = connection.execute("analyze seapost.delivery_ready")
+
+    def append_pgqueuer(self, connection: meters.Connection, count: int) -> None:
+        """The same for PgQueuer."""
+        with connection.transaction():
+            _ = connection.execute(ENQUEUE, (ENTRYPOINT, "x" * self._workload.filler_bytes, count))
+            _ = connection.execute("analyze pgqueuer")
+
+    @property
+    def process_ids(self) -> list[int]:
+        """Everything that was started, including the broker."""
+        return [*(process.pid for process in self._processes), *self.broker_ids]
 
     def wait(self, condition: Callable[[], object], seconds_max: float) -> bool:
         """Whether the condition came true in time. Raises SystemFailed when a process exits."""

@@ -13,12 +13,15 @@ from typing import Final, Literal
 
 from benchmarks.systems.system import FILLER
 
+ENTRYPOINT: Final = "bench"
+INSTALLED: Final = "the schema is installed"
 COUNTERS: Final = 200
 SCHEMA: Final = f"""
 create table effect (number int not null);
 create table counter (id int primary key, total int not null default 0);
 insert into counter (id) select generate_series(0, {COUNTERS - 1});
 """
+RESET: Final = "truncate effect; update counter set total = 0 where total <> 0"
 INSERT: Final = "insert into effect (number) values (%s)"
 INCREMENT: Final = (
     f"with added as ({INSERT} returning mod(abs(hashint4(number)), {COUNTERS}) as id) "  # noqa: S608 - constants
@@ -31,15 +34,15 @@ class Workload:
     """A backlog and its handler.
 
     Attributes:
+        events: the backlog of one turn.
         statement: what the handler executes, with the event's number as its parameter.
         fails_every: the handler always raises for one event in so many; 0 is never.
         is_external: Seapost runs the handler as an external effect, outside any transaction.
         is_prepared: Seapost waits in a `prepare` function, before the handler's transaction.
-        is_memory: the goal is the dispatcher's peak memory, so PgQueuer does not run.
         is_batch: Seapost's handler takes a list of events.
         is_separate: the consumer has a database of its own, on the same server.
         baseline: the workload whose PgQueuer measurement applies, because PgQueuer would do the same in both.
-        ratio_min: the goal against PgQueuer, unless the handler waits inside its transaction.
+        has_goal: it gets the longer budget.
     """
 
     name: str
@@ -51,64 +54,51 @@ class Workload:
     filler_bytes: int = len(FILLER)
     is_external: bool = False
     is_prepared: bool = False
-    is_memory: bool = False
     is_batch: bool = False
     is_separate: bool = False
     transport: Literal["in process", "HTTP", "NATS"] = "in process"
     baseline: str = ""
-    ratio_min: float = 1.0
+    has_goal: bool = False
     pgqueuer_batch: int = 100
-
-    @property
-    def section(self) -> str:
-        """The section of `make bench` that measures it."""
-        return "waits" if self.wait_seconds else "writes" if self.statement else "transports"
-
-    @property
-    def database(self) -> str:
-        """Whether the consumer shares the outbox's database, for a table."""
-        return "separate" if self.is_separate else "shared"
 
     def fails(self, number: int) -> bool:
         """Whether the handler raises for this event."""
         return bool(self.fails_every) and number % self.fails_every == 0
 
 
-_INSERT: Final = Workload("insert", "inserts a row", 12_000, INSERT, baseline="insert", ratio_min=2.0)
-_EMPTY: Final = Workload("no-op", "does nothing", 30_000, baseline="no-op", ratio_min=1.5, pgqueuer_batch=500)
-_MEMORY: Final = Workload("memory", "does nothing; 900 kB events", 400, filler_bytes=900_000, is_memory=True)
-WORKLOADS: Final = {
-    one.name: one
-    for one in (
-        _INSERT,
-        replace(
-            _INSERT, name="batch", description="inserts a batch with COPY", events=24_000, is_batch=True, ratio_min=4.0
-        ),
-        replace(_INSERT, name="insert-separate", is_separate=True),
-        Workload("hot-counters", f"inserts, and updates one of {COUNTERS} counters", 6_000, INCREMENT),
-        Workload("failing-5%", "inserts; always raises for 5% of events", 6_000, INSERT, fails_every=20),
-        Workload("wait-20ms", "waits 20 ms, then inserts", 2_000, INSERT, 0.02, baseline="effect-20ms"),
-        Workload("effect-20ms", "`wait-20ms` as an external effect", 6_000, INSERT, 0.02, is_external=True),
-        Workload("wait-200ms", "waits 200 ms, then inserts", 400, INSERT, 0.2, baseline="effect-200ms"),
-        Workload("effect-200ms", "`wait-200ms` as an external effect", 6_000, INSERT, 0.2, is_external=True),
-        Workload(
-            "prepare-200ms",
-            "waits 200 ms in `prepare`, then inserts",
-            6_000,
-            INSERT,
-            0.2,
-            is_prepared=True,
-            baseline="effect-200ms",
-        ),
-        Workload("sleep-20ms", "external effect that only waits 20 ms", 10_000, "", 0.02, is_external=True),
-        Workload("sleep-200ms", "external effect that only waits 200 ms", 10_000, "", 0.2, is_external=True),
-        _EMPTY,
-        replace(_EMPTY, name="http", transport="HTTP", is_separate=True, ratio_min=1.0),
-        replace(_EMPTY, name="nats", transport="NATS", is_separate=True, ratio_min=0.8),
-        _MEMORY,
-        replace(_MEMORY, name="memory-http", transport="HTTP"),
-    )
-}
+_INSERT: Final = Workload("insert", "inserts a row", 5_000, INSERT, baseline="insert")
+_WAIT: Final = Workload("effect-200ms", "", 4_000, INSERT, 0.2, baseline="effect-200ms")
+_EMPTY: Final = Workload("no-op", "does nothing", 12_000, baseline="no-op", pgqueuer_batch=500)
+COMPARED: Final = (
+    replace(_INSERT, has_goal=True),
+    replace(
+        _INSERT, name="batch", description="inserts a batch with COPY", events=12_000, is_batch=True, has_goal=True
+    ),
+    Workload(
+        "hot-counters", f"inserts, and updates one of {COUNTERS} counters", 3_000, INCREMENT, baseline="hot-counters"
+    ),
+    Workload(
+        "failing-5%", "inserts; always raises for 5% of events", 3_000, INSERT, fails_every=20, baseline="failing-5%"
+    ),
+    replace(_WAIT, name="wait-200ms", description="waits 200 ms in its transaction, then inserts", events=96),
+    replace(_WAIT, name="prepare-200ms", description="waits 200 ms in `prepare`, then inserts", is_prepared=True),
+    replace(_WAIT, description="waits 200 ms and inserts, as an external effect", is_external=True),
+    _EMPTY,
+    replace(_EMPTY, name="http", description="does nothing, over HTTP", transport="HTTP", is_separate=True),
+    replace(_EMPTY, name="nats", description="does nothing, over NATS", transport="NATS", is_separate=True),
+)
+_PEAK: Final = "dispatcher's peak memory on 400 events of 900 kB"
+MEMORY: Final = (
+    Workload("memory", f"{_PEAK}, in process", 400, filler_bytes=900_000),
+    Workload("memory-http", f"{_PEAK}, over HTTP", 400, filler_bytes=900_000, transport="HTTP"),
+)
+STORAGE: Final = Workload(
+    "storage",
+    "stored per delivered event with a payload of 100 bytes, including its receipt and all indexes",
+    20_000,
+    filler_bytes=100 - len('{"filler":"","number":12345}'),
+)
+WORKLOADS: Final = {one.name: one for one in (*COMPARED, *MEMORY, STORAGE)}
 
 
 class Progress:
@@ -128,6 +118,10 @@ class Progress:
     def returns(self) -> int:
         """Events whose handler returned, including those rolled back afterwards."""
         return self._cells[1]
+
+    def reset(self) -> None:
+        """Before the next backlog, while no handler runs."""
+        self._cells[0] = self._cells[1] = 0
 
     def note_call(self) -> None:
         """A handler starts."""

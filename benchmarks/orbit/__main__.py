@@ -6,14 +6,12 @@ import argparse
 import json
 import os
 import sys
-from dataclasses import asdict
 from typing import Final
 
 from benchmarks import machine
 from benchmarks.entrants import ROOT
-from benchmarks.orbit.chapter import chapter, comparison
+from benchmarks.orbit.chapter import chapter
 from benchmarks.orbit.plan import FULL, QUICK, measure
-from benchmarks.orbit.throughput import compare
 from seapost.telemetry import logging
 
 OUTPUT: Final = ROOT / "build" / "bench"
@@ -29,13 +27,10 @@ def main(arguments: list[str] | None = None) -> int:
     figures = measure(
         QUICK if options.quick else FULL, os.environ.get("BENCH_DSN"), lambda text: print(text, file=sys.stderr)
     )
-    systems = compare(os.environ.get("BENCH_DSN"), 500 if options.quick else 5_000)
     OUTPUT.mkdir(parents=True, exist_ok=True)
     heading = "# Orbit\n\n" + ", ".join(f"{name}: {value}" for name, value in shape.items())
-    _ = (OUTPUT / "orbit.md").write_text(
-        f"{heading}\n\n{chapter(figures)}\n\n{comparison(systems)}\n", encoding="utf-8"
-    )
-    document = {"machine": shape, **figures.document(), "throughput": [asdict(one) for one in systems]}
+    _ = (OUTPUT / "orbit.md").write_text(f"{heading}\n\n{chapter(figures)}\n", encoding="utf-8")
+    document = {"machine": shape, **figures.document()}
     _ = (OUTPUT / "orbit.json").write_text(json.dumps(document, indent=1) + "\n", encoding="utf-8")
     print(f"the report is {(OUTPUT / 'orbit.md').relative_to(ROOT)}")
     return 0

@@ -1,11 +1,10 @@
-"""Orbit's part of the report's page."""
+"""The page of `python -m benchmarks.orbit`."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
 from benchmarks.formatting import table
-from benchmarks.orbit.throughput import Throughput
 from orbit.bench import tables
 from orbit.bench.result_stream import StreamFigures, StreamSettings
 from orbit.bench.tables import OrbitFigures
@@ -34,7 +33,7 @@ def chapter(figures: OrbitFigures) -> str:
     ]
     return "\n\n".join(
         [
-            *(streams if figures.streams else ()),
+            *streams,
             DELIVERY_TEXT,
             table(tables.DELIVERY_HEADS, tables.delivery_rows(figures.deliveries)),
             table(tables.LATENCY_HEADS, tables.latency_rows(figures.latencies)),
@@ -55,9 +54,3 @@ def batch_goal(streams: Sequence[StreamFigures]) -> str:
         return "Batches were not compared with single confirmations."
     verdict = "met" if batched >= BATCH_SPEEDUP_MIN * single else "**missed**"
     return f"Batches reach {batched / single:.1f} × the best single rate. Goal: {BATCH_SPEEDUP_MIN} ×, {verdict}."
-
-
-def comparison(systems: Sequence[Throughput]) -> str:
-    """The table of submit-to-result throughput."""
-    rows = [(one.system, one.settings, "–" if one.per_second is None else f"{one.per_second:,.0f}") for one in systems]
-    return table(("system", "worker", "tasks per second, submission to result"), rows)

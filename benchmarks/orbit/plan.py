@@ -31,7 +31,7 @@ class OrbitSizes:
 
     Attributes:
         seconds: of each measurement of the stream, and of latency.
-        writers: numbers of writers; none leaves out the result stream.
+        writers: numbers of writers.
         deliveries: of each subscription.
         churn: deliveries made and acknowledged behind an old snapshot.
     """
@@ -43,16 +43,11 @@ class OrbitSizes:
 
 
 FULL: Final = OrbitSizes(seconds=5.0, writers=(1, 2, 4, 8, 16, 32), deliveries=20_000, churn=100_000)
-SECTION: Final = replace(FULL, deliveries=6_000)
-"""The sizes within `make bench`."""
 QUICK: Final = OrbitSizes(seconds=0.5, writers=(1, 8), deliveries=1_000, churn=20_000)
-SMOKE: Final = OrbitSizes(seconds=0.2, writers=(1,), deliveries=200, churn=200)
 
 
 def streams(sizes: OrbitSizes) -> Iterator[StreamSettings]:
     """Every measurement of the result stream, in the order of the report."""
-    if not sizes.writers:
-        return
     plain = StreamSettings(seconds=sizes.seconds)
     for number in sizes.writers:
         yield replace(plain, writers=number)
@@ -95,10 +90,13 @@ def measure(sizes: OrbitSizes, dsn: str | None, say: Callable[[str], None]) -> O
                 found_deliveries += _drains(database, list(group), say)
         say("orbit: latency from commit to handler")
         with bench_database(server) as database:
-            latency = asyncio.run(
-                deliveries.measure_latency(database, per_second=LATENCY_PER_SECOND, seconds=max(2.0, sizes.seconds))
-            )
-    return OrbitFigures(found_streams, found_deliveries, [latency])
+            took = asyncio.run(latency(database, sizes.seconds))
+    return OrbitFigures(found_streams, found_deliveries, [took])
+
+
+async def latency(dsn: str, seconds: float) -> deliveries.LatencyFigures:
+    """From commit to handler, at a steady rate."""
+    return await deliveries.measure_latency(dsn, per_second=LATENCY_PER_SECOND, seconds=max(2.0, seconds))
 
 
 def _drains(

@@ -13,16 +13,14 @@ import json
 import logging
 import os
 import platform
-import resource
 import sys
-import time
 from dataclasses import asdict
 from importlib.metadata import version
 from typing import Any, TextIO
 
 import uvloop
 
-from benchmarks.systems.system import System
+from benchmarks.systems.system import Drained, System
 
 
 def main() -> None:
@@ -50,29 +48,11 @@ async def _serve(system: System, answers: TextIO) -> None:
 
 
 async def _answer(system: System, call: str, request: dict[str, Any]) -> object:
-    match call:
-        case "setup":
-            await system.setup(request["dsn"], install=request["install"])
-            versions = {"python": platform.python_version(), "uvloop": version("uvloop")} | system.versions()
-            return {"versions": versions, "settings": system.settings}
-        case "append":
-            return await system.append(request["count"], request["batch"])
-        case "drain":
-            before = _cpu_seconds()
-            drained = asdict(await system.drain(request["count"], shared=request["shared"]))
-            return drained | {"cpu": _cpu_seconds() - before}
-        case "latency":
-            return await system.latency(request["count"], request["per_second"])
-        case "clear":
-            return await system.clear()
-        case _:
-            message = f"unknown call {call!r} at {time.monotonic()}"
-            raise ValueError(message)
-
-
-def _cpu_seconds() -> float:
-    used = resource.getrusage(resource.RUSAGE_SELF)
-    return used.ru_utime + used.ru_stime
+    result = await getattr(system, call)(**request)
+    if call == "setup":
+        versions = {"python": platform.python_version(), "uvloop": version("uvloop")} | system.versions()
+        return {"versions": versions, "settings": system.settings}
+    return asdict(result) if isinstance(result, Drained) else result
 
 
 if __name__ == "__main__":

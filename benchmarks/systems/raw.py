@@ -39,11 +39,6 @@ class Raw(System):
         return {"psycopg": psycopg.__version__}
 
     @property
-    def process_id(self) -> int:
-        """The server's process behind this connection."""
-        return self._session.info.backend_pid
-
-    @property
     def _session(self) -> psycopg.AsyncConnection[Any]:
         assert self._connection is not None  # noqa: S101 - `setup` comes first
         return self._connection
@@ -65,14 +60,10 @@ class Raw(System):
             _ = await self._session.execute("insert into raw_job (body) select unnest(%b::bytea[])", (bodies,))
 
     @override
-    async def drain(self, count: int, *, shared: bool) -> Drained:
+    async def drain(self, count: int) -> Drained:
         self._handler.reset()
-        idle_until = time.monotonic() + 1.0
-        while shared or self._handler.handled < count:
-            if await self._round():
-                idle_until = time.monotonic() + 1.0
-            elif time.monotonic() > idle_until:
-                break
+        while self._handler.handled < count and await self._round():
+            pass
         return Drained(self._handler.handled, self._handler.first, self._handler.last)
 
     async def _round(self) -> int:
@@ -91,10 +82,6 @@ class Raw(System):
     async def latency(self, count: int, per_second: float) -> list[float]:
         message = "the raw limit has nobody to wake"
         raise NotImplementedError(message)
-
-    @override
-    async def clear(self) -> None:
-        _ = await self._session.execute("truncate raw_job")
 
     @override
     async def close(self) -> None:

@@ -66,22 +66,17 @@ class Chancy(System):
             _ = await self._app.push_many_ex(cursor, jobs)
 
     @override
-    async def drain(self, count: int, *, shared: bool) -> Drained:
+    async def drain(self, count: int) -> Drained:
         HANDLER.reset()
         async with self._working():
-            await HANDLER.until(count, shared=shared)
-            return await HANDLER.drained(self._left, shared=shared)
+            await HANDLER.until(count)
+            return await HANDLER.drained(self._left)
 
     @override
     async def latency(self, count: int, per_second: float) -> list[float]:
         HANDLER.reset()
         async with self._working():
             return await HANDLER.paced(count, per_second, self._commit)
-
-    @override
-    async def clear(self) -> None:
-        async with self._app.pool.connection() as connection:
-            _ = await connection.execute("truncate chancy_jobs")
 
     @override
     async def close(self) -> None:

@@ -122,7 +122,7 @@ class Eventsourcing(System):
         return time.monotonic() - started
 
     @override
-    async def drain(self, count: int, *, shared: bool) -> Drained:
+    async def drain(self, count: int) -> Drained:
         """Build the view from nothing."""
         return await asyncio.to_thread(self._build, count)
 
@@ -139,10 +139,6 @@ class Eventsourcing(System):
 
     @override
     async def latency(self, count: int, per_second: float) -> list[float]:
-        raise NotImplementedError("only its rebuild is measured")
-
-    @override
-    async def clear(self) -> None:
         raise NotImplementedError("only its rebuild is measured")
 
     @override

@@ -62,12 +62,12 @@ class FaststreamOutbox(System):
                 await self._publisher.publish_batch(*jobs, queue=QUEUE, session=self._producer)
 
     @override
-    async def drain(self, count: int, *, shared: bool) -> Drained:
+    async def drain(self, count: int) -> Drained:
         self._handler.reset()
         broker = self._broker()
         await broker.start()
-        await self._handler.until(count, shared=shared)
-        drained = await self._handler.drained(self._left, shared=shared)
+        await self._handler.until(count)
+        drained = await self._handler.drained(self._left)
         await broker.stop()
         return drained
 
@@ -79,11 +79,6 @@ class FaststreamOutbox(System):
         found = await self._handler.paced(count, per_second, self._commit)
         await broker.stop()
         return found
-
-    @override
-    async def clear(self) -> None:
-        async with self._engine.begin() as connection:
-            _ = await connection.execute(text("truncate outbox"))
 
     @override
     async def close(self) -> None:

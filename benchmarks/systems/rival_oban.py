@@ -68,22 +68,17 @@ class Oban(System):
             _ = await self._client.enqueue_many(jobs, conn=self._producer)
 
     @override
-    async def drain(self, count: int, *, shared: bool) -> Drained:
+    async def drain(self, count: int) -> Drained:
         HANDLER.reset()
         async with self._instance():
-            await HANDLER.until(count, shared=shared)
-            return await HANDLER.drained(self._left, shared=shared)
+            await HANDLER.until(count)
+            return await HANDLER.drained(self._left)
 
     @override
     async def latency(self, count: int, per_second: float) -> list[float]:
         HANDLER.reset()
         async with self._instance():
             return await HANDLER.paced(count, per_second, self._commit)
-
-    @override
-    async def clear(self) -> None:
-        async with self._pool.connection() as connection:
-            _ = await connection.execute("truncate oban_jobs")
 
     @override
     async def close(self) -> None:

@@ -18,9 +18,9 @@ from pgqueuer import Queries
 from pgqueuer.db import AsyncpgDriver
 from typing_extensions import override
 
+from benchmarks.handlers.workloads import ENTRYPOINT
 from benchmarks.systems.system import Drained, Handler, System, payload_text, timed
 
-ENTRYPOINT: Final = "bench"
 BATCH: Final = 500
 DEQUEUE_SECONDS: Final = 0.5
 
@@ -58,11 +58,11 @@ class PgQueuer(System):
             _ = await self._queries.enqueue([ENTRYPOINT] * len(jobs), jobs, [0] * len(jobs))
 
     @override
-    async def drain(self, count: int, *, shared: bool) -> Drained:
+    async def drain(self, count: int) -> Drained:
         self._handler.reset()
         queue, worker, connection = await self._start()
-        await self._handler.until(count, shared=shared)
-        drained = await self._handler.drained(self._left, shared=shared)
+        await self._handler.until(count)
+        drained = await self._handler.drained(self._left)
         queue.shutdown.set()
         await worker
         await connection.close()
@@ -77,10 +77,6 @@ class PgQueuer(System):
         await worker
         await connection.close()
         return found
-
-    @override
-    async def clear(self) -> None:
-        _ = await self._connection.execute("truncate pgqueuer, pgqueuer_log")
 
     @override
     async def close(self) -> None:

@@ -63,11 +63,11 @@ class Procrastinate(System):
             _ = await self._task.configure(connection=self._producer).batch_defer_async(*jobs)
 
     @override
-    async def drain(self, count: int, *, shared: bool) -> Drained:
+    async def drain(self, count: int) -> Drained:
         self._handler.reset()
         worker = self._start()
-        await self._handler.until(count, shared=shared)
-        drained = await self._handler.drained(self._left, shared=shared)
+        await self._handler.until(count)
+        drained = await self._handler.drained(self._left)
         await _ended(worker)
         return drained
 
@@ -78,10 +78,6 @@ class Procrastinate(System):
         found = await self._handler.paced(count, per_second, self._commit)
         await _ended(worker)
         return found
-
-    @override
-    async def clear(self) -> None:
-        await self._app.connector.execute_query_async("truncate procrastinate_jobs cascade")
 
     @override
     async def close(self) -> None:

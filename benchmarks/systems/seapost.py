@@ -56,19 +56,15 @@ class Seapost(System):
         return await timed(count, batch, self._commit)
 
     @override
-    async def drain(self, count: int, *, shared: bool) -> Drained:
+    async def drain(self, count: int) -> Drained:
         async with self._worker():
-            await self._handler.until(count, shared=shared)
-            return await self._handler.drained(lambda: self._watcher.fetchval(LEFT), shared=shared)
+            await self._handler.until(count)
+            return await self._handler.drained(lambda: self._watcher.fetchval(LEFT))
 
     @override
     async def latency(self, count: int, per_second: float) -> list[float]:
         async with self._worker():
             return await self._handler.paced(count, per_second, self._commit)
-
-    @override
-    async def clear(self) -> None:
-        await self._watcher.execute("truncate seapost.delivery_ready, seapost.delivery_lease")
 
     @override
     async def close(self) -> None:

@@ -14,9 +14,6 @@ from typing import Final, Protocol
 
 FILLER: Final = "x" * 500
 START_SECONDS: Final = 0.5
-IDLE_SECONDS: Final = 1.5
-QUIET_SECONDS: Final = 0.05
-SHARED_LOOK_SECONDS: Final = 0.02
 LOOK_SECONDS: Final = 0.002
 SETTLE_SECONDS_MAX: Final = 30.0
 
@@ -57,16 +54,12 @@ class System(Protocol):
         """Append so many jobs, `batch` per transaction; the seconds that it took."""
         ...
 
-    async def drain(self, count: int, *, shared: bool) -> Drained:
-        """Work until `count` jobs are done; `shared`: with other processes, until nothing came for a while."""
+    async def drain(self, count: int) -> Drained:
+        """Work until `count` jobs are done."""
         ...
 
     async def latency(self, count: int, per_second: float) -> list[float]:
         """Append one job at a time at this rate to a waiting worker; milliseconds from that call to the handler."""
-        ...
-
-    async def clear(self) -> None:
-        """Take away what waits; never measured."""
         ...
 
     async def close(self) -> None:
@@ -103,27 +96,25 @@ class Handler:
         if isinstance(number, int) and number < 0:
             self.arrived[number] = now
 
-    async def until(self, count: int, *, shared: bool) -> None:
-        """Return when `count` jobs were handled, or none came for a while when others work too."""
+    async def until(self, count: int) -> None:
+        """Return when `count` jobs were handled."""
         seen, since = -1, time.monotonic()
         while self.handled < count:
             if self.handled != seen:
                 seen, since = self.handled, time.monotonic()
-            elif shared and time.monotonic() - since > (QUIET_SECONDS if self.handled else IDLE_SECONDS):
-                return
             elif time.monotonic() - since > SETTLE_SECONDS_MAX:
                 message = f"stopped at {self.handled} of {count} jobs"
                 raise TimeoutError(message)
             await asyncio.sleep(LOOK_SECONDS)
 
-    async def drained(self, left: Callable[[], Awaitable[int]], *, shared: bool) -> Drained:
+    async def drained(self, left: Callable[[], Awaitable[int]]) -> Drained:
         """The drain of a worker that still runs; it ends when the database has nothing left to do."""
         deadline = time.monotonic() + SETTLE_SECONDS_MAX
         while await left():
             if time.monotonic() > deadline:
                 message = "handled jobs were not recorded as done"
                 raise TimeoutError(message)
-            await asyncio.sleep(SHARED_LOOK_SECONDS if shared else LOOK_SECONDS)
+            await asyncio.sleep(LOOK_SECONDS)
         return Drained(self.handled, self.first, time.monotonic())
 
     async def paced(self, count: int, per_second: float, commit: Commit) -> list[float]:
@@ -134,7 +125,7 @@ class Handler:
             await asyncio.sleep(max(0.0, start + place / per_second - time.monotonic()))
             called[-place] = time.monotonic()
             await commit([-place])
-        await self.until(count, shared=False)
+        await self.until(count)
         return [(self.arrived[number] - moment) * 1_000 for number, moment in called.items()]
 
 

@@ -1,27 +1,30 @@
 """The handler benchmark counts what the database holds, and refuses wrong results."""
 
-from dataclasses import replace
+from contextlib import ExitStack
 
 import psycopg
 import pytest
 
-from benchmarks.handlers.measure import SEAPOST, drain, verify
+from benchmarks.handlers.measure import SEAPOST, Drainer, verify
 from benchmarks.handlers.workloads import SCHEMA, WORKLOADS
 from benchmarks.hosting import SystemFailed
 
 
-@pytest.mark.parametrize(("name", "events", "done"), [("failing-5%", 40, 38), ("memory-http", 2, 2)])
-def test_a_small_backlog_is_drained_through_the_command_line(empty_database, name, events, done):
-    """Events whose handler raises are not counted."""
-    result = drain(empty_database.dsn, replace(WORKLOADS[name], events=events), SEAPOST)
-    assert (result.expected, result.done) == (done, done)
+@pytest.mark.parametrize(("name", "events"), [("failing-5%", 40), ("memory-http", 2)])
+def test_one_worker_drains_backlog_after_backlog(empty_database, name, events):
+    """Each turn verifies its rows, and events whose handler raises are not left for the next."""
+    with ExitStack() as stack:
+        worker = Drainer(stack, empty_database.dsn, WORKLOADS[name], SEAPOST)
+        assert all(worker.drain(events).value > 0 for _ in range(2))
 
 
-@pytest.mark.parametrize(("rows", "reason"), [([1, 1], "duplicate rows: 1"), ([1], "do not add up")])
+@pytest.mark.parametrize(
+    ("rows", "reason"), [([1, 1], "duplicate rows: 1"), ([1], "1 rows were written, not 2"), ([1, 2], "do not add up")]
+)
 def test_wrong_results_give_no_rate(empty_database, rows, reason):
-    """An event applied twice, and a lost update."""
+    """An event applied twice, a lost event and a lost update."""
     with psycopg.connect(empty_database.dsn) as connection:
         connection.execute(SCHEMA)
         connection.execute("insert into effect select unnest(%s::int[])", (rows,))
         with pytest.raises(SystemFailed, match=reason):
-            verify(connection, WORKLOADS["hot-counters"])
+            verify(connection, WORKLOADS["hot-counters"], 2)

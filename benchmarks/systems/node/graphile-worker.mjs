@@ -66,10 +66,10 @@ export const system = {
 
   append: (count, batch) => timed(count, batch, commit),
 
-  async drain(count, shared) {
+  async drain(count) {
     const runner = await start();
-    await handler.until(count, shared);
-    const drained = await handler.drained(left, shared);
+    await handler.until(count);
+    const drained = await handler.drained(left);
     await runner.stop();
     return drained;
   },
@@ -79,10 +79,6 @@ export const system = {
     const found = await handler.paced(count, perSecond, commit);
     await runner.stop();
     return found;
-  },
-
-  async clear() {
-    await pool.query("truncate graphile_worker._private_jobs");
   },
 
   async close() {

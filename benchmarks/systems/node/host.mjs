@@ -13,14 +13,8 @@ async function serve(module) {
       return { versions: system.versions(), settings: system.settings };
     },
     append: (request) => system.append(request.count, request.batch),
-    drain: async (request) => {
-      const before = process.cpuUsage();
-      const drained = await system.drain(request.count, request.shared);
-      const used = process.cpuUsage(before);
-      return { ...drained, cpu: (used.user + used.system) / 1e6 };
-    },
+    drain: (request) => system.drain(request.count),
     latency: (request) => system.latency(request.count, request.per_second),
-    clear: () => system.clear(),
   };
   const answers = process.stdout.write.bind(process.stdout);
   process.stdout.write = process.stderr.write.bind(process.stderr);

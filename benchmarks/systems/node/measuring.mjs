@@ -2,9 +2,6 @@
 
 const FILLER = "x".repeat(500);
 const START_SECONDS = 0.5;
-const IDLE_SECONDS = 1.5;
-const QUIET_SECONDS = 0.05;
-const SHARED_LOOK_MILLISECONDS = 20;
 const LOOK_MILLISECONDS = 2;
 const SETTLE_SECONDS_MAX = 30;
 
@@ -49,16 +46,14 @@ export class Handler {
     if (job.number < 0) this.arrived.set(job.number, moment);
   }
 
-  /** Return when `count` jobs were handled, or none came for a while when other processes work too. */
-  async until(count, shared) {
+  /** Return when `count` jobs were handled. */
+  async until(count) {
     let seen = -1;
     let since = now();
     while (this.handled < count) {
       if (this.handled !== seen) {
         seen = this.handled;
         since = now();
-      } else if (shared && now() - since > (this.handled > 0 ? QUIET_SECONDS : IDLE_SECONDS)) {
-        return;
       } else if (now() - since > SETTLE_SECONDS_MAX) {
         throw new Error(`stopped at ${this.handled} of ${count} jobs`);
       }
@@ -67,11 +62,11 @@ export class Handler {
   }
 
   /** The drain of a worker that still runs; it ends when the database has nothing left to do. */
-  async drained(left, shared) {
+  async drained(left) {
     const deadline = now() + SETTLE_SECONDS_MAX;
     while ((await left()) > 0) {
       if (now() > deadline) throw new Error("handled jobs were not recorded as done");
-      await sleep(shared ? SHARED_LOOK_MILLISECONDS : LOOK_MILLISECONDS);
+      await sleep(LOOK_MILLISECONDS);
     }
     return { handled: this.handled, first: this.first, last: now() };
   }
@@ -85,7 +80,7 @@ export class Handler {
       called.set(-place, now());
       await commit([-place]);
     }
-    await this.until(count, false);
+    await this.until(count);
     return [...this.arrived].map(([number, moment]) => (moment - called.get(number)) * 1000);
   }
 }

@@ -47,12 +47,11 @@ export const system = {
 
   append: (count, batch) => timed(count, batch, commit),
 
-  async drain(count, shared) {
+  async drain(count) {
     handler.reset();
-    while (shared || handler.handled < count) {
+    while (handler.handled < count) {
       const jobs = await boss.fetch(QUEUE, { batchSize: BATCH });
       if (jobs.length === 0) {
-        if (shared && (await left()) === 0) break;
         await sleep(5);
         continue;
       }
@@ -62,7 +61,7 @@ export const system = {
         jobs.map((job) => job.id),
       );
     }
-    return handler.drained(left, shared);
+    return handler.drained(left);
   },
 
   async latency(count, perSecond) {
@@ -73,10 +72,6 @@ export const system = {
     const found = await handler.paced(count, perSecond, commit);
     await boss.offWork(QUEUE);
     return found;
-  },
-
-  async clear() {
-    await pool.query("delete from pgboss.job");
   },
 
   async close() {

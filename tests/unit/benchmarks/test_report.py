@@ -1,4 +1,4 @@
-"""The report names absent systems, missed goals and the workloads where a rival leads."""
+"""The report names absent systems, missed goals and figures that did not converge."""
 
 from __future__ import annotations
 
@@ -12,62 +12,71 @@ from benchmarks import capacity, contest, entrants, report
 from benchmarks.__main__ import measure, starting_point
 from benchmarks.chart import chart
 from benchmarks.components import BROKER, DISPATCHER, INBOX, OUTBOX, Usage
-from benchmarks.contest import Measured
-from benchmarks.decay import Decay
-from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, LATENCY, PGQUEUER, RAW, RIVALS, SEAPOST, Entrant
+from benchmarks.contest import Contest
+from benchmarks.entrants import APPEND_ONE, DRAIN, LATENCY, PGQUEUER, Entrant
 from benchmarks.formatting import quantity
-from benchmarks.goals import goals
+from benchmarks.goals import goals_table
+from benchmarks.orbit.compared import released_source
 from benchmarks.publish import BEGIN, END, NothingToPublish, publish, write
 from benchmarks.results import Results
+from benchmarks.rounds import NotRun, Rounds, Sample
 from benchmarks.settings import FULL, QUICK
-from orbit.bench.deliveries import DeliveryFigures, DeliverySettings
-from orbit.bench.tables import OrbitFigures
 from seapost.harness.percentiles import percentile
 
 
+def _rounds(ours: list[float], theirs: float) -> Rounds:
+    samples = {"seapost": [Sample(value, 412.0, 301.0) for value in ours], "pgqueuer": [Sample(theirs, 200, 100)] * 4}
+    return Rounds("pgqueuer", samples=samples, failures={"oban": "not run: needs Python ≥ 3.12"})
+
+
 def _results(name: str = "full") -> Results:
-    """A run in which pgqueuer appends faster and drains slower than Seapost, and one rival is not there."""
-    absent = next(one for one in RIVALS if one.name == "oban")
+    """A run in which Seapost appends slower than PgQueuer and drains erratically, and one rival is not there."""
+    workloads = {
+        APPEND_ONE: _rounds([603] * 4, 700),
+        DRAIN: _rounds([30_000, 30_000, 10_000, 10_000], 10_000),
+        LATENCY: _rounds([6] * 4, 4),
+    }
     return Results(
         machine={"cores": "2", "python": "3.11.2"},
         server={"postgresql": "18"},
         settings=replace(FULL, name=name),
-        systems=[
-            Measured(RAW, figures={APPEND_ONE: [1_000.0], APPEND_MANY: [10_000.0], DRAIN: [40_000.0]}),
-            Measured(
-                SEAPOST, figures={APPEND_ONE: [600.0], APPEND_MANY: [3_000.0], DRAIN: [20_000.0, 16_000.0, 4_000.0]}
-            ),
-            Measured(PGQUEUER, figures={APPEND_ONE: [700.0], DRAIN: [12_000.0], LATENCY: [4.0, 5.0, 6.0]}),
-            Measured(absent, absent="not run: needs Python ≥ 3.12"),
-        ],
-        old_snapshot=Decay(rate=0.95, claim=1.5, settle=1.0),
+        systems=Contest(workloads),
+        sizes={"storage": 1_530},
     )
 
 
-def test_a_goal_says_what_was_measured_and_by_how_much() -> None:
-    """Medians against medians; a missed goal is marked, an unmeasured one is not passed off as met."""
-    rows = {row.text: row for row in goals(_results())}
-    drain = rows["drain: seapost, against raw SQL"]
-    assert (drain.measured, drain.verdict) == (0.4, "**missed**, by 33%")
-    assert rows["old snapshot, 200,000 churned: rate kept"].verdict == "met, by 6%"
-    assert rows["old snapshot, 200,000 churned: claim p50"].met is False
-    assert rows["WAL, inbox receipt"].verdict == "not measured"
+@pytest.mark.parametrize(
+    "row",
+    [
+        "Append, 1 per transaction, psycopg, against PgQueuer | ≥ 0.9 × | 0.86 × | **missed**, by 4%",
+        "Append to handler, p50, psycopg, against PgQueuer | ≤ 1.1 × | 1.5 × | **missed**, by 36%",
+        "Drain, empty handler, against PgQueuer | ≥ 1.5 × | 2 × † | met, by 33%; did not converge",
+        "Rate kept under an old snapshot, Orbit | ≥ 0.9 × | – | not measured",
+        "with its receipt | ≤ 1,700 B | 1,530 B | met, by 10%",
+    ],
+)
+def test_a_goal_says_what_was_measured_and_by_how_much(row) -> None:
+    """A missed goal is marked, and an unmeasured one is not passed off as met."""
+    assert f" {row} |" in goals_table(_results())
 
 
-def test_every_row_where_a_rival_leads_is_listed() -> None:
-    """Only the append is lost, to our best form of that workload."""
-    assert report.losses(_results()) == [(APPEND_ONE, "pgqueuer", 700.0, SEAPOST.name, 600.0)]
-    assert "| append 1/tx | pgqueuer 1.2 × |" in report.page(_results())
-
-
-def test_the_page_names_who_did_not_run() -> None:
-    """A rival that is absent has its row, with the reason."""
-    assert "| oban | not run: needs Python ≥ 3.12 |" in report.page(_results())
+def test_the_page_has_cpu_beside_rates_and_names_who_did_not_run() -> None:
+    """Figures have two significant digits."""
+    page = report.page(_results())
+    assert "| seapost | 600/s | 0.86 × | 0.86, 0.86 | 4 | 410 µs | 300 µs |" in page
+    assert "| oban | not run: needs Python ≥ 3.12 |" in page
 
 
 def test_the_chart_has_a_bar_for_each_figure() -> None:
-    """Nine medians make nine bars; the three in the legend and the background are not bars."""
-    assert len(re.findall(r'<rect [^>]*height="16"', chart(_results()))) == 9
+    """Three ratios and their references; the three in the legend and the background are not bars."""
+    assert len(re.findall(r'<rect [^>]*height="16"', chart(_results()))) == 6
+
+
+def test_without_history_the_release_is_not_run(tmp_path) -> None:
+    """As in a source archive."""
+    (tmp_path / ".git").touch()
+    with pytest.raises(NotRun, match="history has commit 1169abb"):
+        released_source(tmp_path)
 
 
 def test_only_a_complete_full_run_is_published(tmp_path: Path) -> None:
@@ -92,11 +101,12 @@ def test_only_a_complete_full_run_is_published(tmp_path: Path) -> None:
     readme.write_text(f"above{BEGIN}stale{END}below")
     files = {path.name: path.read_text(encoding="utf-8") for path in publish(built, tmp_path)}
     assert "](../assets/bench.svg)" in files["results.md"]
-    assert "| 16,000/s (4,000–20,000) |" in files["results.md"]
+    assert "| 20,000/s | 2 × † | 3, 1 |" in files["results.md"]
     assert "**missed**" in (built / "goals.md").read_text(encoding="utf-8")
     assert not any("missed" in text for text in files.values())
     assert files["bench.svg"].startswith("<svg")
-    assert "| 600/s | 700/s | 0.86 × |" in files["README.md"]
+    assert "| 600/s | 700/s | 0.86 × | 710 µs / 300 µs |" in files["README.md"]
+    assert "† did not converge" in files["README.md"]
     assert re.findall("above|stale|below", files["README.md"]) == ["above", "below"]
 
 
@@ -107,7 +117,7 @@ def test_sections_survive_a_failure_and_an_interruption(tmp_path):
         raise OSError("disk full")
 
     def succeed(_settings, results, _say):
-        results.old_snapshot = Decay(0.5, 1, 1)
+        results.sizes = {"storage": 0.5}
 
     def interrupt(*_):
         raise KeyboardInterrupt
@@ -122,7 +132,7 @@ def test_sections_survive_a_failure_and_an_interruption(tmp_path):
         starting_point(replace(settings, rows=1_000), saved)
     measure({"large": lambda *_: None}, settings, starting_point(settings, saved), tmp_path)
     saved = Results.load(tmp_path)
-    assert (saved.failures, saved.old_snapshot.rate, saved.settings.dsn) == ({}, 0.5, "given")
+    assert (saved.failures, saved.sizes["storage"], saved.settings.dsn) == ({}, 0.5, "given")
 
 
 def test_a_rival_on_another_interpreter_is_refused(tmp_path, monkeypatch):
@@ -132,19 +142,6 @@ def test_a_rival_on_another_interpreter_is_refused(tmp_path, monkeypatch):
     python.chmod(0o755)
     monkeypatch.setattr(entrants, "RIVAL_PYTHON", python)
     assert "not 3.99.0" in PGQUEUER.missing()
-
-
-@pytest.mark.req("orbit:P6-05")
-def test_warm_up_cannot_meet_the_old_snapshot_goal():
-    """The run ends three times as fast as it began, yet at 60% of its control."""
-    runs = [
-        DeliveryFigures(DeliverySettings(deliveries=10), 100, 100, 100),
-        DeliveryFigures(DeliverySettings(), 4_000, 1_000, 5_000),
-        DeliveryFigures(DeliverySettings(hold_snapshot=True), 3_000, 1_000, 3_000),
-    ]
-    rows = {row.text: row for row in goals(replace(_results(), orbit=OrbitFigures(deliveries=runs)))}
-    kept = rows["Orbit: old snapshot held, rate kept"]
-    assert (kept.measured, kept.met) == (0.6, False)
 
 
 @pytest.mark.parametrize(
@@ -177,12 +174,12 @@ def test_percentiles_are_figures_that_were_measured() -> None:
 
 
 def _absent(_: Entrant) -> str:
-    return "not run: no such thing"
+    return "no such thing"
 
 
 def test_an_absent_system_is_no_reason_to_stop(monkeypatch: pytest.MonkeyPatch) -> None:
     """A run of nobody but an absent rival ends with its reason, without touching a server."""
     said: list[str] = []
     monkeypatch.setattr(Entrant, "missing", _absent)
-    (measured,) = contest.run(QUICK, "", [PGQUEUER], said.append)
-    assert (measured.absent, measured.figures) == ("not run: no such thing", {})
+    rounds = contest.run(QUICK, "", [PGQUEUER], said.append).workloads[DRAIN]
+    assert (rounds.failures, rounds.samples) == ({"pgqueuer": "not run: no such thing"}, {})
