@@ -83,7 +83,9 @@ from seapost.delivery_acknowledgement as a
 join seapost.delivery as d on (d.event_id, d.destination) = (a.event_id, a.destination)
 join seapost.delivery_set_member as m on m.member_id = d.member_id
 join seapost.event as e on e.event_id = a.event_id"""
-_RECEIPTS: Final = "select consumer, event_id, receipt_ref, receipt_digest, event_digest from seapost.inbox_receipt"
+_RECEIPTS: Final = """
+select consumer, event_id, receipt_ref, decode(receipt_digest, 'hex'), decode(event_envelope_sha256, 'hex')
+from seapost.inbox_receipts"""
 _STARTS: Final = """
 select s.attempt_id, s.event_id, m.consumer_name, s.attempt_number
 from seapost.delivery_attempt_start as s

@@ -40,7 +40,12 @@ _SLOT: Final = {"slot": "the sums of all slots are added up"}
 INPUTS: Final = (
     Input("seapost.event", key="event_id"),
     Input("seapost.accepted_event", key="event_id", silent={"accepted_at": "nothing is folded from it"}),
-    Input("seapost.inbox_receipt", "consumer = 'account_view@accounts@2'", key="event_id"),
+    Input(
+        "seapost.inbox_receipt",
+        "consumer = 'account_view@accounts@2'",
+        key="event_id",
+        silent=dict.fromkeys(("destination", "event_type", "schema_version"), "null in a projection's receipts"),
+    ),
     Input("seapost.projection_aggregate", _OF_VERSION, key="aggregate_id"),
     Input("seapost.accepted_observation", "projection_name = 'accounts'", key="observation_id"),
     Input("seapost.observation_receipt", _OF_VERSION, key="observation_id"),

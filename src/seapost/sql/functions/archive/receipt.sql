@@ -24,8 +24,8 @@ begin
         return v_text;
     end if;
     select convert_from(i.receipt_candidate, 'UTF8') into v_text
-    from seapost.inbox_receipt as i
-    where i.event_id = p_event_id and i.receipt_digest = p_receipt_digest
+    from seapost.inbox_receipts as i
+    where i.event_id = p_event_id and i.receipt_digest = encode(p_receipt_digest, 'hex')
       and i.consumer in (v_member.consumer_name, (select v.receipt_key from seapost.projection_version as v
           where v.projection_name = v_member.projection_name and v.projection_version = v_member.projection_version));
     if found then

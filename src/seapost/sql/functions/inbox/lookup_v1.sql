@@ -24,6 +24,6 @@ as $$
           from seapost.projection_version as v
           where v.projection_name = p_projection_name and v.projection_version = p_projection_version) as k
     left join lateral (
-        select i.* from seapost.inbox_receipt as i
+        select i.* from seapost.inbox_receipts as i
         where i.consumer = k.consumer and i.event_id = p_event_id limit 1) as i on true
 $$;

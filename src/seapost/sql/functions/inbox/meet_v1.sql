@@ -27,7 +27,8 @@ begin
         coalesce(i.event_digest, '')
     from unnest(p_event_ids, p_event_digests) as g (event_id, event_digest)
     left join lateral (  -- LIMIT forces one probe per event; a join planned on an empty table would scan it
-        select i.* from seapost.inbox_receipt as i
+        select i.*, decode(i.event_envelope_sha256, 'hex') as event_digest
+        from seapost.inbox_receipts as i
         where i.consumer = p_consumer and i.event_id = g.event_id limit 1) as i on true
     where i.event_id is not null or g.event_id <= (
         select h.event_id from seapost.inbox_horizon as h where h.consumer = p_consumer);

@@ -12,13 +12,14 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
 declare
-    v_stored seapost.inbox_receipt;
+    v_stored record;
 begin
-    select i.* into v_stored from seapost.inbox_receipt as i where i.consumer = p_consumer and i.event_id = p_event_id;
+    select i.* into v_stored from seapost.inbox_receipts as i
+    where i.consumer = p_consumer and i.event_id = p_event_id;
     if not found then
         return query select 'not_found', null::text, null::bytea, null::timestamptz;
-    elsif (v_stored.event_digest, v_stored.receipt_ref, v_stored.receipt_digest)
-          is distinct from (p_event_digest, p_receipt_ref, p_receipt_digest) then
+    elsif (v_stored.event_envelope_sha256, v_stored.receipt_ref, v_stored.receipt_digest)
+          is distinct from (encode(p_event_digest, 'hex'), p_receipt_ref, encode(p_receipt_digest, 'hex')) then
         return query select 'conflicting', null::text, null::bytea, null::timestamptz;
     else
         return query select 'found', v_stored.receipt_ref, v_stored.receipt_candidate, v_stored.committed_at;

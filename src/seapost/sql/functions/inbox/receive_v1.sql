@@ -23,10 +23,13 @@ begin
         cardinality(p_receipt_refs), cardinality(p_receipt_candidates));
     with written as (
         insert into seapost.inbox_receipt (event_id, committed_at, event_digest, consumer,
-            receipt_ref, receipt_candidate)
-        select g.event_id, now(), g.event_digest, p_consumer, g.receipt_ref, g.receipt_candidate
+            receipt_ref, receipt_candidate, destination, event_type, schema_version)
+        select g.event_id, now(), g.event_digest, p_consumer,
+            c.receipt_ref, c.receipt_candidate, c.destination, c.event_type, c.schema_version
         from unnest(p_event_ids, p_event_digests, p_receipt_refs, p_receipt_candidates)
             as g (event_id, event_digest, receipt_ref, receipt_candidate)
+        cross join seapost.inbox_compact(p_consumer, g.event_id, g.event_digest, g.receipt_ref, g.receipt_candidate)
+            as c
         where (g.event_id <= (select h.event_id from seapost.inbox_horizon as h where h.consumer = p_consumer))
               is not true
           and not exists (  -- in the horizon's snapshot: ON CONFLICT would miss a receipt that has just expired
@@ -46,7 +49,8 @@ begin
             coalesce(i.event_digest, '')
         from unnest(p_event_ids, p_event_digests) as g (event_id, event_digest)
         left join lateral (  -- LIMIT forces one probe per event; a join planned on an empty table would scan it
-            select i.* from seapost.inbox_receipt as i
+            select i.*, decode(i.event_envelope_sha256, 'hex') as event_digest
+            from seapost.inbox_receipts as i
             where i.consumer = p_consumer and i.event_id = g.event_id limit 1) as i on true
         where g.event_id <> all (coalesce(v_new, '{}'));
     end if;

@@ -16,10 +16,13 @@ begin
         cardinality(p_receipt_refs), cardinality(p_receipt_candidates));
     with written as (
         insert into seapost.inbox_receipt (event_id, committed_at, event_digest, consumer,
-            receipt_ref, receipt_candidate)
-        select g.event_id, now(), g.event_digest, p_consumer, g.receipt_ref, g.receipt_candidate
+            receipt_ref, receipt_candidate, destination, event_type, schema_version)
+        select g.event_id, now(), g.event_digest, p_consumer,
+            c.receipt_ref, c.receipt_candidate, c.destination, c.event_type, c.schema_version
         from unnest(p_event_ids, p_event_digests, p_receipt_refs, p_receipt_candidates)
             as g (event_id, event_digest, receipt_ref, receipt_candidate)
+        cross join seapost.inbox_compact(p_consumer, g.event_id, g.event_digest, g.receipt_ref, g.receipt_candidate)
+            as c
         order by g.event_id
         returning event_id, committed_at, event_digest, receipt_ref, receipt_digest)
     insert into seapost.projection_written_sum as s (fact, fact_key, slot, row_count, hash_sum)
