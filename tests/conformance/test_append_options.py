@@ -1,7 +1,9 @@
 """Assigned revisions and not-before times through every driver."""
 
+import json
 import pickle
 from datetime import UTC, datetime, timedelta
+from enum import Enum
 
 import pytest
 
@@ -55,3 +57,29 @@ def test_invalid_options_are_named(options, field):
     """Before the database is called."""
     with pytest.raises(ContractError, match=field):
         prepare(Counted(n=1), key="a", **options)
+
+
+class Region(str, Enum):  # noqa: UP042 - unlike a StrEnum, it is formatted by its name
+    """A key whose text and `format` differ."""
+
+    NORTH = "north"
+
+
+@pytest.mark.req("APP-03")
+@pytest.mark.parametrize("count", [1, 3])
+def test_header_columns_equal_the_envelope(producer, shop, count):
+    """For keys that need escapes in JSON, SQL or an array, with a generated time and with a given one."""
+    keys = [f"{new_event_id()} \\t\"é'{{,%s}}🌊", Region.NORTH]
+    first = 1 + shop.kernel.value("select coalesce(max(aggregate_revision), 0) from seapost.event")
+    expected = {}
+    for key, options in zip(keys, ({"occurred_at": datetime(987, 6, 5, tzinfo=UTC)}, {}), strict=True):
+        events = [prepare(Counted(n=n), key=key, revision=first + n, **options) for n in range(count)]
+        with producer.transaction():
+            assert producer.append_many(events) == count
+        for n, event in enumerate(events):
+            moment = datetime.fromisoformat(json.loads(event.envelope)["occurredAt"])
+            expected[event.event_id] = ("north" if key is Region.NORTH else key, first + n, moment)
+    stored = (
+        "select event_id, aggregate_id, aggregate_revision, occurred_at from seapost.event where event_id = any (%s)"
+    )
+    assert {row[0]: row[1:] for row in shop.kernel.rows(stored, list(expected))} == expected

@@ -56,7 +56,7 @@ async def append_many_async(connection: AsyncpgConnection, events: Iterable[Prep
     batch = batch_of(events)
     with appending(batch.envelopes):
         _require_transaction(connection)
-        return await store.append(connection, *batch) if batch.envelopes else 0
+        return await store.append(connection, batch) if batch.envelopes else 0
 
 
 async def ingest_async(

@@ -31,7 +31,7 @@ from seapost.outbox.ingest import MessageId, ingestion_of
 from seapost.outbox.spans import appending, appending_one
 from seapost.store import inbox as store
 from seapost.store.inbox import NewReceipt
-from seapost.store.other_drivers import APPEND_FORMAT, APPEND_V2_FORMAT, translated_cause
+from seapost.store.other_drivers import APPEND_FORMAT, translated_cause
 from seapost.store.outbox import INGEST
 
 THREADS: Final = CONCURRENCY
@@ -69,10 +69,7 @@ def append_many(events: Iterable[PreparedEvent], *, using: str = db.DEFAULT_DB_A
         if not batch.envelopes:
             return 0
         with translated_cause(), connection.cursor() as cursor:
-            if batch.not_before is None:
-                cursor.execute(APPEND_FORMAT, [batch.envelopes, batch.generated])
-            else:
-                cursor.execute(APPEND_V2_FORMAT, list(batch))
+            cursor.execute(APPEND_FORMAT, list(batch))
             return int(cursor.fetchone()[0])
 
 

@@ -11,10 +11,10 @@ from sqlalchemy.orm import Session, scoped_session
 from sqlalchemy.types import UserDefinedType
 
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
-from seapost.outbox.append import Batch
 from seapost.outbox.ingest import Ingestion
 from seapost.store.arrays import ByteaArray
-from seapost.store.other_drivers import APPEND_NAMED, APPEND_V2_NAMED, INGEST_NAMED, translated_cause
+from seapost.store.other_drivers import APPEND_NAMED, INGEST_NAMED, translated_cause
+from seapost.store.outbox import Batch
 
 DRIVERS: Final = frozenset({"psycopg", "psycopg_async", "asyncpg"})
 
@@ -32,7 +32,6 @@ class _Envelopes(UserDefinedType[list[bytes]]):
 
 
 _APPEND: Final = text(APPEND_NAMED).bindparams(bindparam("envelopes", type_=_Envelopes()))
-_APPEND_V2: Final = text(APPEND_V2_NAMED).bindparams(bindparam("envelopes", type_=_Envelopes()))
 _INGEST: Final = text(INGEST_NAMED)
 
 
@@ -43,7 +42,7 @@ def append(target: Target, batch: Batch) -> int:
         return 0
     with translated_cause():
         parameters = batch._asdict() | {"envelopes": ByteaArray(batch.envelopes)}
-        return int(connection.execute(_APPEND_V2 if batch.not_before else _APPEND, parameters).scalar_one())
+        return int(connection.execute(_APPEND, parameters).scalar_one())
 
 
 def ingest(target: Target, arguments: Ingestion) -> UUID | None:

@@ -33,7 +33,7 @@ from seapost.contracts.identifiers import (
     read_timestamp,
     write_timestamp,
 )
-from seapost.contracts.prepared import GENERATED_TIME, PreparedEvent, marked
+from seapost.contracts.prepared import GENERATED_TIME, PreparedEvent, marked, write_header
 from seapost.contracts.wire_form import lossless
 from seapost.model.errors import ContractError
 
@@ -257,6 +257,7 @@ def build_envelope_of(
         _require(correlation, Correlation, "/correlation")
     if occurred_at is not None:
         _require(occurred_at, datetime, "/occurredAt")
+    moment = write_timestamp(datetime.now(UTC) if occurred_at is None else occurred_at)
     envelope = encode(
         {
             "eventId": id_text,
@@ -266,12 +267,13 @@ def build_envelope_of(
             "aggregate": {"kind": aggregate.kind, "id": aggregate.id, "revision": aggregate.revision},
             "tenant": tenant.document,
             "correlation": {"correlationId": id_text} if correlation is None else correlation.document,
-            "occurredAt": write_timestamp(datetime.now(UTC) if occurred_at is None else occurred_at),
+            "occurredAt": moment,
             "payload": payload,
         }
     )
     generated = GENERATED_TIME if event_id is not None and occurred_at is None else 0
-    return marked(PreparedEvent(identity, event_type, event_schema_version, envelope), generated)
+    header = write_header(id_text, moment, aggregate.revision, aggregate.kind, aggregate.id)
+    return marked(PreparedEvent(identity, event_type, event_schema_version, envelope), generated, header)
 
 
 def read_envelope(text: bytes) -> Envelope:

@@ -6,6 +6,7 @@ falls back to that function.
 
 from __future__ import annotations
 
+import time
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import lru_cache
@@ -28,7 +29,7 @@ from seapost.contracts.identifiers import (
     identifier_problem,
     uuid_of,
 )
-from seapost.contracts.prepared import PreparedEvent, marked
+from seapost.contracts.prepared import PreparedEvent, marked, write_header
 from seapost.contracts.round_trip import check_round_trip, payload_of
 from seapost.model.errors import ContractError
 
@@ -61,8 +62,8 @@ def write_from_template(
         producer = kind.event_producer or DEFAULT_PRODUCERS.get(reader)
         if is_next and producer is None:
             return None
-        event_type, version = kind.event_type, kind.event_schema_version
-        template = _template(event_type, version, producer or UNNAMED_PRODUCER, kind.aggregate_kind)
+        event_type, version, aggregate = kind.event_type, kind.event_schema_version, kind.aggregate_kind
+        template = _template(event_type, version, producer or UNNAMED_PRODUCER, aggregate)
         trace = b"" if traceparent is None else b',"traceparent":"%b"' % check_traceparent(traceparent).encode()
         payload = payload_of(event)
         text = encode(payload, limits=_PAYLOAD_LIMITS)
@@ -72,26 +73,35 @@ def write_from_template(
     except ContractError:
         return None
     identity = uuid_utils.uuid7()
-    id_text = str(identity).encode()
+    event_id = str(identity)
+    id_text = event_id.encode()
+    second, microsecond = divmod(time.time_ns() // 1_000, 1_000_000)
+    occurred_at = _time_template(second) % microsecond
     envelope = template % (
         b'"%b"' % id_text if key is None else orjson.dumps(key),
         revision,
         id_text,
         trace,
         id_text,
-        datetime.now(UTC).isoformat("T", "microseconds").encode(),
+        occurred_at.encode(),
         text,
         _SINGLE_TENANT if tenant is SINGLE_TENANT else write_plain(tenant.document),
     )
-    return marked(PreparedEvent(uuid_of(identity.int), event_type, version, envelope, None, is_next), 0)
+    header = write_header(event_id, occurred_at, revision, aggregate, event_id if key is None else key)
+    return marked(PreparedEvent(uuid_of(identity.int), event_type, version, envelope, None, is_next), 0, header)
+
+
+@lru_cache(maxsize=1)
+def _time_template(second: int) -> str:
+    return f"{datetime.fromtimestamp(second, UTC):%Y-%m-%dT%H:%M:%S}.%06dZ"
 
 
 @lru_cache(maxsize=4_096)
 def _template(event_type: str, version: str, producer: str, aggregate_kind: str) -> bytes:
-    """The members in canonical order. Valid names need no escapes; `%.26b` drops the offset of a time in UTC."""
+    """The members in canonical order. Valid names need no escapes."""
     return (
         b'{"aggregate":{"id":%%b,"kind":"%b","revision":%%d},"correlation":{"correlationId":"%%b"%%b},"eventId":"%%b",'
-        b'"eventSchemaVersion":"%b","eventType":"%b","occurredAt":"%%.26bZ","payload":%%b,"producer":"%b","tenant":%%b}'
+        b'"eventSchemaVersion":"%b","eventType":"%b","occurredAt":"%%b","payload":%%b,"producer":"%b","tenant":%%b}'
     ) % (
         check_name(aggregate_kind, length_max=AGGREGATE_KIND_LENGTH_MAX).encode(),
         check_version(version).encode(),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
@@ -17,7 +18,7 @@ GENERATED_PRODUCER: Final = 8
 class _Marked:
     """The mark is not a dataclass field, so `replace`, pickling and the constructor all give an unmarked event."""
 
-    __slots__ = ("_generated",)
+    __slots__ = ("_generated", "_header")
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,10 +38,29 @@ class PreparedEvent(_Marked):
     next_revision: bool = False
 
 
-def marked(event: PreparedEvent, generated: int) -> PreparedEvent:
+def marked(event: PreparedEvent, generated: int, header: str | None = None) -> PreparedEvent:
     """Record that the library wrote this envelope, and in which generated fields a repeated append may differ."""
     object.__setattr__(event, "_generated", generated)
+    if header is not None:
+        object.__setattr__(event, "_header", header)
     return event
+
+
+def write_header(event_id: str, occurred_at: str, revision: int, kind: str, key: str) -> str:
+    """A line of `p_headers` in `seapost.outbox_append_prepared_v3`. Valid identifiers contain no tab or newline."""
+    return "\t".join((event_id, occurred_at, str(revision), kind, key))  # an f-string would format an enum by its name
+
+
+def headers_of(events: Sequence[PreparedEvent]) -> bytes | None:
+    """The events' headers as `p_headers`; None unless each has one, they are of one type and their IDs ascend.
+
+    Concurrent appends of the same events could deadlock if they inserted them in different orders.
+    """
+    headers = [getattr(event, "_header", "") for event in events]
+    if not all(headers) or headers != sorted(headers):
+        return None
+    kinds = {(event.event_type, event.schema_version) for event in events}
+    return "\n".join(headers).encode() if len(kinds) == 1 else None
 
 
 def mark_of(event: PreparedEvent) -> int | None:

@@ -1,7 +1,7 @@
 """Appends events and their deliveries in the caller's transaction.
 
 Nothing here commits, rolls back or opens a connection, so an event is stored if and only if the caller's other changes
-are (F01). `append` and `append_async` are thin wrappers around `seapost.outbox_append_prepared_v1`; both exist because
+are (F01). `append` and `append_async` are thin wrappers around `seapost.outbox_append_prepared_v3`; both exist because
 they run inside application code. Other clients call `seapost.outbox_append_v1`, which validates their envelopes in the
 database.
 """
@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, TypeAlias, TypedDict, Unpack
+from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias, TypedDict, Unpack
 from uuid import UUID
 
 from psycopg.pq import TransactionStatus
@@ -31,12 +31,14 @@ from seapost.contracts.prepared import (
     GENERATED_REVISION,
     GENERATED_TIME,
     GENERATED_TRACE,
+    headers_of,
     mark_of,
     marked,
 )
 from seapost.model.errors import AppendOutsideTransaction, ContractError, InvalidEnvelope, InvalidSetting, LimitExceeded
 from seapost.outbox.spans import appending, appending_one
 from seapost.store import outbox
+from seapost.store.outbox import Batch
 from seapost.telemetry.tracing import current_traceparent
 
 if TYPE_CHECKING:
@@ -221,7 +223,7 @@ def append_many(connection: psycopg.Connection[Any], events: Iterable[PreparedEv
     batch = batch_of(events)
     with appending(batch.envelopes):
         require_transaction(connection)
-        return outbox.append(connection, *batch) if batch.envelopes else 0
+        return outbox.append(connection, batch) if batch.envelopes else 0
 
 
 async def append_many_async(connection: psycopg.AsyncConnection[Any], events: Iterable[PreparedEvent]) -> int:
@@ -229,15 +231,7 @@ async def append_many_async(connection: psycopg.AsyncConnection[Any], events: It
     batch = batch_of(events)
     with appending(batch.envelopes):
         require_transaction(connection)
-        return await outbox.append_async(connection, *batch) if batch.envelopes else 0
-
-
-class Batch(NamedTuple):
-    """The arguments of `seapost.outbox_append_prepared_v2`; if `not_before` is None, the faster `_v1` suffices."""
-
-    envelopes: list[bytes]
-    generated: list[int] | None
-    not_before: list[datetime | None] | None = None
+        return await outbox.append_async(connection, batch) if batch.envelopes else 0
 
 
 def batch_of(events: Iterable[PreparedEvent]) -> Batch:
@@ -246,14 +240,20 @@ def batch_of(events: Iterable[PreparedEvent]) -> Batch:
     # An event pickled by release 0.1 has no mark, `next_revision` or `not_before`.
     plain = [one.envelope for one in events if mark_of(one) == 0 and not (one.next_revision or one.not_before)]
     if len(plain) == len(events) <= EVENTS_PER_CALL_MAX:
-        return Batch(plain, None)
+        return _with_headers(events, plain, None)
     generated = [mark_of(event) or 0 for event in events]
     assigned = [bool(getattr(event, "next_revision", False)) for event in events]
     times = [getattr(event, "not_before", None) for event in events]
     if not any(assigned) and not any(times):
-        return Batch(envelopes_of(events), generated if any(generated) else None)
+        return _with_headers(events, envelopes_of(events), generated if any(generated) else None)
     generated = [mark | GENERATED_REVISION * assign for mark, assign in zip(generated, assigned, strict=True)]
     return Batch(envelopes_of(events), generated, [_not_before(time) for time in times])
+
+
+def _with_headers(events: list[PreparedEvent], envelopes: list[bytes], generated: list[int] | None) -> Batch:
+    if (headers := headers_of(events)) is None:
+        return Batch(envelopes, generated)
+    return Batch(envelopes, generated, None, events[0].event_type, events[0].schema_version, headers)
 
 
 def envelopes_of(events: Iterable[PreparedEvent]) -> list[bytes]:

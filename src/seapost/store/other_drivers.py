@@ -16,17 +16,18 @@ from uuid import UUID
 from seapost.database.sqlstates import driver_error, error_of, sqlstate_of
 from seapost.model.errors import SeapostError
 from seapost.store.inbox import KnownReceipt, NewReceipt
+from seapost.store.outbox import Batch
 
-APPEND_NAMED: Final = "select seapost.outbox_append_prepared_v1(:envelopes, :generated)"
+APPEND_NAMED: Final = (
+    "select seapost.outbox_append_prepared_v3("
+    ":envelopes, :generated, :not_before, :event_type, :schema_version, :headers)"
+)
 """For SQLAlchemy's `text`; the parameters are those of `store.outbox.append`."""
-APPEND_FORMAT: Final = "select seapost.outbox_append_prepared_v1(%s, %s)"
+APPEND_FORMAT: Final = "select seapost.outbox_append_prepared_v3(%s, %s, %s::timestamptz[], %s, %s, %s)"
 """For Django's cursor, over psycopg 3 or psycopg2; the parameters are those of `store.outbox.append`."""
-APPEND_V2_NAMED: Final = "select seapost.outbox_append_prepared_v2(:envelopes, :generated, :not_before)"
-APPEND_V2_FORMAT: Final = "select seapost.outbox_append_prepared_v2(%s, %s, %s::timestamptz[])"
 INGEST_NAMED: Final = "select seapost.outbox_ingest_v1(:source, :message_id, :envelope, :generated, :not_before)"
 
-_APPEND_V2: Final = "select seapost.outbox_append_prepared_v2($1, $2, $3)"
-_APPEND: Final = "select seapost.outbox_append_prepared_v1($1, $2)"
+_APPEND: Final = "select seapost.outbox_append_prepared_v3($1, $2, $3, $4, $5, $6)"
 _RECEIVE_AT: Final = (
     "select seapost.inbox_committed_at_v1(), r.* from (values (1)) as one (n)"
     " left join seapost.inbox_receive_v1($1, $2, $3, $4, $5) as r on true"
@@ -75,17 +76,10 @@ def _error_for(error: BaseException) -> SeapostError | None:
     return error_of(sqlstate_of(error), diagnostic.message_primary, diagnostic.message_detail)
 
 
-async def append(
-    connection: AsyncpgConnection,
-    envelopes: Sequence[bytes],
-    generated: list[int] | None = None,
-    not_before: list[datetime | None] | None = None,
-) -> int:
+async def append(connection: AsyncpgConnection, batch: Batch) -> int:
     """`store.outbox.append_async` on an asyncpg connection."""
     with translated_cause():
-        if not_before is not None:
-            return await connection.fetchval(_APPEND_V2, envelopes, generated, not_before)
-        return await connection.fetchval(_APPEND, envelopes, generated)
+        return await connection.fetchval(_APPEND, *batch)
 
 
 async def ingest(connection: AsyncpgConnection, arguments: Sequence[object]) -> UUID | None:

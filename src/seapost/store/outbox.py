@@ -2,54 +2,47 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, LiteralString
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from seapost.store.arrays import ByteaArray
 from seapost.store.calls import call, call_async
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Sequence
     from datetime import datetime
     from uuid import UUID
 
     import psycopg
 
-_APPEND: Final = "select seapost.outbox_append_prepared_v1(%b, %s)"
-_APPEND_V2: Final = "select seapost.outbox_append_prepared_v2(%b, %s, %s::timestamptz[])"
+_APPEND: Final = "select seapost.outbox_append_prepared_v3(%b, %s, %s::timestamptz[], %s, %s, %b)"
 INGEST: Final = "select seapost.outbox_ingest_v1(%s, %s, %s, %s, %s)"
 
 
-def _statement(
-    envelopes: Iterable[bytes], generated: list[int] | None, not_before: list[datetime | None] | None
-) -> tuple[LiteralString, tuple[object, ...]]:
-    arguments = (ByteaArray(envelopes), generated)
-    return (_APPEND, arguments) if not_before is None else (_APPEND_V2, (*arguments, not_before))
+class Batch(NamedTuple):
+    """The arguments of `seapost.outbox_append_prepared_v3`."""
+
+    envelopes: list[bytes]
+    generated: list[int] | None = None
+    not_before: list[datetime | None] | None = None
+    event_type: str | None = None
+    schema_version: str | None = None
+    headers: bytes | None = None
 
 
-def append(
-    connection: psycopg.Connection[Any],
-    envelopes: Iterable[bytes],
-    generated: list[int] | None = None,
-    not_before: list[datetime | None] | None = None,
-) -> int:
+def append(connection: psycopg.Connection[Any], batch: Batch) -> int:
     """Store events with their deliveries in the connection's transaction; return how many were new (APP-01..05).
 
     The caller has validated the envelopes.
 
     Raises `NoActiveDeliverySet`, `EventConflict`, `EventNotRoutable`, `InvalidEnvelope`.
     """
-    [(stored,)] = call(connection, *_statement(envelopes, generated, not_before))
+    [(stored,)] = call(connection, _APPEND, (ByteaArray(batch.envelopes), *batch[1:]))
     return stored
 
 
-async def append_async(
-    connection: psycopg.AsyncConnection[Any],
-    envelopes: Iterable[bytes],
-    generated: list[int] | None = None,
-    not_before: list[datetime | None] | None = None,
-) -> int:
+async def append_async(connection: psycopg.AsyncConnection[Any], batch: Batch) -> int:
     """The same as `append`, on an async connection."""
-    [(stored,)] = await call_async(connection, *_statement(envelopes, generated, not_before))
+    [(stored,)] = await call_async(connection, _APPEND, (ByteaArray(batch.envelopes), *batch[1:]))
     return stored
 
 

@@ -51,10 +51,8 @@ def test_other_events_are_appended_as_ever(database: TestDatabase) -> None:
     event_id = _bring(kernel, database)
     new = builders.envelope()
     assert builders.event_id_of(old) < event_id < builders.event_id_of(new)
-    short = "select seapost.outbox_append_one(%s)"
-    assert kernel.value(short, old) is False
-    assert kernel.value(short, new) is True
-    assert kernel.append(old, new) == 1
+    assert kernel.append(new) == 1
+    assert kernel.append(old) == 1
     assert kernel.append(old, new) == 0
 
 

@@ -13,7 +13,8 @@ grant usage on schema seapost to seapost_producer, seapost_dispatcher, seapost_c
 grant execute on function seapost.clock_now, seapost.destination_waiting
     to seapost_dispatcher, seapost_operator, seapost_auditor;
 
-grant execute on function seapost.outbox_append_v1, seapost.outbox_append_prepared_v1, seapost.canonical_json_v1
+grant execute on function seapost.outbox_append_v1, seapost.outbox_append_prepared_v1, seapost.outbox_append_prepared_v3,
+    seapost.canonical_json_v1
     to seapost_producer;
 grant select on seapost.delivery_set_versions, seapost.delivery_set_members, seapost.schema_versions
     to seapost_producer;
@@ -50,6 +51,7 @@ grant select on seapost.delivery_set_versions, seapost.delivery_set_members, sea
 grant select on seapost.audit_places, seapost.guard_levels, seapost.inbox_receipts, seapost.projection_versions,
     seapost.projection_aggregates, seapost.projection_gaps, seapost.projection_rebuilds
     to seapost_operator, seapost_auditor;
+grant execute on function seapost.outbox_columns_match to seapost_operator, seapost_auditor;  -- for audit_places
 grant select on seapost.projection_versions, seapost.projection_rebuilds to seapost_consumer;
 grant execute on function seapost.projection_count_gaps_v1 to seapost_consumer;
 

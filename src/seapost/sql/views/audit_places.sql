@@ -45,6 +45,11 @@ left join seapost.delivery_set_event as s on s.definition_id = e.definition_id a
     and s.schema_version = e.schema_version and s.mandatory_count = e.mandatory_count
 where s.definition_id is null
 union all
+select 'columns differ from the envelope', e.event_id, null
+from seapost.event as e
+where not seapost.outbox_columns_match(e.envelope, e.event_id, e.event_type, e.schema_version, e.aggregate_kind,
+    e.aggregate_id, e.aggregate_revision, e.occurred_at, null)
+union all
 select 'start without delivery', s.event_id, s.destination
 from seapost.delivery_attempt_start as s
 left join seapost.delivery as d on d.event_id = s.event_id and d.destination = s.destination where d.event_id is null

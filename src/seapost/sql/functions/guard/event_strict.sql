@@ -1,5 +1,6 @@
--- Purpose: at guard level strict, checks every stored event in full: canonical bytes, every rule of the envelope, and
--- one event per revision of an aggregate. At level lean, outbox_append_v1 or the client library checks the envelope.
+-- Purpose: at guard level strict, checks every stored event in full: canonical bytes, every rule of the envelope,
+-- columns that equal its fields, and one event per revision of an aggregate. At level lean, outbox_append_v1 or the
+-- client library checks the envelope.
 -- Locks: the aggregate_revision row it inserts.
 -- Errors: SP002 another event has this aggregate revision, SP006 invalid envelope.
 create or replace function seapost.guard_event_strict()
@@ -12,6 +13,11 @@ declare
     v_document jsonb := convert_from(new.envelope, 'UTF8')::jsonb;
 begin
     perform seapost.outbox_check_envelope(new.envelope, v_document);
+    if not seapost.outbox_columns_match(new.envelope, new.event_id, new.event_type, new.schema_version,
+            new.aggregate_kind, new.aggregate_id, new.aggregate_revision, new.occurred_at, null) then
+        raise exception using errcode = 'SP006', message = 'the header fields must equal those of the envelope',
+            detail = 'eventId ' || new.event_id;
+    end if;
     insert into seapost.aggregate_revision (producer, aggregate_kind, aggregate_id, aggregate_revision, event_id)
     values (v_document ->> 'producer', new.aggregate_kind, new.aggregate_id, new.aggregate_revision, new.event_id)
     on conflict do nothing;
