@@ -115,7 +115,8 @@ def _insert(kernel: Kernel, text: bytes, *destinations: str) -> None:
         "insert into seapost.event (event_id, created_at, occurred_at, aggregate_revision, definition_id,"
         " mandatory_count,"
         " event_type, schema_version, aggregate_kind, aggregate_id, envelope)"
-        " select (d ->> 'eventId')::uuid, now(), now(), (d #>> '{aggregate,revision}')::int, 1, 2, d ->> 'eventType',"
+        " select (d ->> 'eventId')::uuid, now(), (d ->> 'occurredAt')::timestamptz,"
+        " (d #>> '{aggregate,revision}')::int, 1, 2, d ->> 'eventType',"
         " '1', 'order', d #>> '{aggregate,id}', %s from (select convert_from(%s, 'UTF8')::jsonb as d) as x",
         text,
         text,
