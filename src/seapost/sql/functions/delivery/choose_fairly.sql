@@ -1,7 +1,8 @@
 -- Purpose: chooses and locks up to `p_limit` due deliveries of a destination that has tenant shards (F23). Each shard
 -- with due deliveries gets an equal share, oldest first. Further rounds divide the remainder among the shards that have
 -- more, and resume where the previous round ended, so no row is read twice. If the limit is too small for all shards,
--- they are served starting at `p_first_lane`, which the caller rotates.
+-- they are served starting at `p_first_lane`, which the caller rotates. The result interleaves the shards, so that a
+-- byte limit affects them equally.
 -- Locks: the chosen delivery_ready rows, SKIP LOCKED.
 -- Errors: none.
 create or replace function seapost.delivery_choose_fairly(
@@ -49,7 +50,10 @@ begin
                 count(*) over (partition by f.ordinal) as number
             from found as f
             order by f.ordinal, f.available_at desc, f.created_at desc, f.event_id desc)
-        select (select array_agg(f.row_id) from found as f),
+        select (select array_agg(f.row_id order by f.place, f.ordinal)
+                from (select f.row_id, f.ordinal, row_number() over (
+                          partition by f.ordinal order by f.available_at, f.created_at, f.event_id) as place
+                      from found as f) as f),
             array_agg(e.lane order by e.ordinal), array_agg(e.available_at order by e.ordinal),
             array_agg(e.created_at order by e.ordinal), array_agg(e.event_id order by e.ordinal)
         into v_round, v_lanes, v_available, v_created, v_events
@@ -58,6 +62,5 @@ begin
         v_row_ids := v_row_ids || v_round;
         v_left := p_limit - cardinality(v_row_ids);
     end loop;
-    -- Page order is nearly time order, which gives the caller's index writes better locality than shard order.
-    return array(select u.row_id from unnest(v_row_ids) as u (row_id) order by u.row_id);
+    return v_row_ids;
 end $$;

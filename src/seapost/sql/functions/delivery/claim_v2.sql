@@ -34,7 +34,7 @@ declare
     v_lanes int := coalesce(v_setting.lanes_claimed, 1);
     v_low timestamptz;
     v_limit int := p_limit;
-    v_row_ids tid[] := '{}';
+    v_row_ids tid[];
     v_problem text := case
         when p_destination is null then 'p_destination must not be null'
         when p_owner is null then 'p_owner must not be null'
@@ -61,48 +61,37 @@ begin
     if v_lanes > 1 then
         v_row_ids := seapost.delivery_choose_fairly(
             p_destination, v_limit, p_suspects, v_lanes, p_first_lane, p_low, v_now);
-        v_limit := 0;
+    else
+        v_row_ids := array(
+            select r.ctid from seapost.delivery_ready as r
+            where r.destination = p_destination and r.suspect = p_suspects and r.lane = 0
+              and not r.blocked and not r.scheduled and r.available_at <= v_now and r.available_at >= v_low
+            order by r.available_at, r.created_at, r.event_id
+            limit v_limit
+            for update skip locked);
+    end if;
+    if cardinality(v_row_ids) = 0 then
+        return;
+    elsif cardinality(v_row_ids) > 1 and p_bytes_max is not null then
+        v_row_ids := array(
+            select s.row_id
+            from (select u.row_id, u.ordinal, sum(e.bytes) over (rows unbounded preceding) as bytes
+                  from unnest(v_row_ids) with ordinality as u (row_id, ordinal)
+                  cross join lateral (
+                      select r.event_id from seapost.delivery_ready as r where r.ctid = u.row_id limit 1) as r
+                  left join seapost.delivery_envelope(r.event_id, p_destination) as e on true) as s
+            where s.ordinal = 1 or (s.bytes > p_bytes_max) is not true);
     end if;
     return query
-    with candidates as (
-        select c.row_id, c.event_id
-        from (select r.ctid as row_id, r.event_id
-              from seapost.delivery_ready as r
-              where r.destination = p_destination and r.suspect = p_suspects and r.lane = 0
-                and not r.blocked and not r.scheduled and r.available_at <= v_now and r.available_at >= v_low
-              order by r.available_at, r.created_at, r.event_id
-              limit v_limit
-              for update skip locked) as c
-        union all (  -- interleaves the shards, so that the byte limit affects them equally
-            select u.row_id, r.event_id
-            from unnest(v_row_ids) as u (row_id)
-            cross join lateral (select * from seapost.delivery_ready as r where r.ctid = u.row_id limit 1) as r
-            order by row_number() over (partition by r.lane order by r.available_at, r.created_at, r.event_id),
-                r.lane < p_first_lane % v_lanes, r.lane)),
-    chosen as materialized (
-        -- MATERIALIZED applies the limits once under any plan; octet_length does not detoast the envelope.
-        select s.row_id, s.envelope
-        from (select c.row_id, e.envelope, sum(octet_length(e.envelope)) over (rows unbounded preceding) as bytes
-              from candidates as c
-              left join lateral (
-                  -- LIMIT forces one probe per row; a join planned on an empty table would read every event.
-                  select e.envelope from seapost.event as e where e.event_id = c.event_id
-                  union all  -- reached only for a purged event that is replayed from an archive
-                  select x.envelope from seapost.redelivery_envelope as x
-                  where x.event_id = c.event_id and x.destination = p_destination
-                  limit 1) as e on true) as s
-        where (s.bytes > p_bytes_max and s.bytes > octet_length(s.envelope)) is not true
-        order by case when v_lanes > 1 then s.row_id end),  -- restores the page order of delivery_choose_fairly
-    taken as (  -- by ctid, since the rows are locked; one updated after the snapshot is left for the next claim
-        delete from seapost.delivery_ready as r using chosen as c where r.ctid = c.row_id
+    with taken as (  -- by ctid, since the rows are locked; page order gives the inserts their locality
+        delete from seapost.delivery_ready as r where r.ctid = any (v_row_ids)
         returning r.event_id, r.available_at, r.created_at, r.member_id, r.attempt_count + 1 as attempt_number,
-            r.failure_count, r.lost_count, r.event_digest, r.lane, c.envelope,
-            nextval('seapost.attempt_id') as attempt_id),
+            r.failure_count, r.lost_count, r.event_digest, r.lane, nextval('seapost.attempt_id') as attempt_id),
     leased as (
         insert into seapost.delivery_lease (event_id, attempt_id, token, expires_at, created_at, member_id,
             attempt_count, failure_count, lost_count, company, event_digest, destination, lane)
         select t.event_id, t.attempt_id, v_token, v_now + p_lease, t.created_at, t.member_id,
-            t.attempt_number, t.failure_count, t.lost_count, (select count(*)::int from chosen),
+            t.attempt_number, t.failure_count, t.lost_count, cardinality(v_row_ids),
             t.event_digest, p_destination, t.lane
         from taken as t),
     started as (
@@ -110,8 +99,9 @@ begin
             attempt_number, destination, owner)
         select t.event_id, t.attempt_id, v_token, v_now, t.attempt_number, p_destination, p_owner from taken as t)
     select t.event_id, t.attempt_id, v_token, t.attempt_number, t.failure_count, t.lost_count,
-        (select count(*)::int from chosen), t.member_id, t.event_digest, t.envelope, t.available_at, t.lane
-    from taken as t
-    where t.envelope is not null
+        cardinality(v_row_ids), t.member_id, t.event_digest, e.envelope, t.available_at, t.lane
+    -- The envelopes are read after the sort, which would copy them.
+    from (select * from taken as t order by t.available_at, t.created_at, t.event_id) as t
+    cross join seapost.delivery_envelope(t.event_id, p_destination) as e
     order by t.available_at, t.created_at, t.event_id;
 end $$;
