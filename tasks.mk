@@ -39,12 +39,16 @@ $(LOWEST)/.installed: requirements/lowest.txt pyproject.toml | $(BIN)/python
 	@$(LOWEST)/bin/pip -qq install --no-deps --no-build-isolation --editable .
 	@touch $@
 
-build/.rivals: requirements/bench.txt benchmarks/systems/node/package.json benchmarks/systems/install
+# The comparison systems run on Seapost's own interpreter; the benchmarks refuse any other.
+RIVALS := build/bench-venv
+RIVALS_DONE := $(dir $(RIVALS)).rivals
+
+$(RIVALS_DONE): requirements/bench.txt benchmarks/systems/node/package.json benchmarks/systems/install | $(BIN)/python
 	@echo "installing the comparison systems"
-	@benchmarks/systems/install
+	@benchmarks/systems/install $(BIN)/python $(RIVALS)
 	@touch $@
 
-rivals: build/.rivals
+rivals: $(RIVALS_DONE)
 
 # Demos -----------------------------------------------------------------------------------------------
 
@@ -143,14 +147,14 @@ orbit-stress: venv ##verify Stress one Orbit namespace, then check its invariant
 
 # Benchmarks ------------------------------------------------------------------------------------------
 
-bench-all: venv rivals ##bench Benchmark Seapost and other PostgreSQL queues; about 20 min (SECTIONS="handlers large", BENCH_DSN=...)
-	@$(BIN)/python -m benchmarks $(SECTIONS)
+bench-all: ##bench Benchmark Seapost and other PostgreSQL queues; 15 min (SECTIONS="handlers large", BENCH_PYTHON=..., BENCH_DSN=...)
+	@benchmarks/run benchmarks $(SECTIONS)
 
-bench-quick: venv rivals ##bench Run shorter, less precise benchmarks
-	@$(BIN)/python -m benchmarks --quick
+bench-quick: ##bench Run shorter, less precise benchmarks
+	@benchmarks/run benchmarks --quick
 
-bench-handlers: venv rivals ##bench Benchmark realistic handlers against PgQueuer (WORKLOADS="insert no-op")
-	@$(BIN)/python -m $(if $(WORKLOADS),benchmarks.pair $(WORKLOADS),benchmarks handlers)
+bench-handlers: ##bench Benchmark realistic handlers against PgQueuer (WORKLOADS="insert no-op")
+	@benchmarks/run $(if $(WORKLOADS),benchmarks.pair $(WORKLOADS),benchmarks handlers)
 
 bench-ordering: venv ##bench Compare ordered with unordered delivery; fail below 0.7 times the rate (BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.ordering
@@ -167,7 +171,7 @@ bench-rebuild: venv rivals ##bench Benchmark projection rebuilds against the eve
 bench-retention: venv ##bench Measure append latency while a partition is purged; 5 min (EVENTS=n, BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.retention --rows $(EVENTS)
 
-bench-orbit: venv ##bench Benchmark Orbit into build/bench/orbit.md; about 9 min (BENCH_DSN=...)
+bench-orbit: venv ##bench Benchmark Orbit's result stream and deliveries into build/bench/orbit.md; about 9 min (BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.orbit
 
 bench-oceanway: venv ##bench Benchmark OceanWay (RUNS=n)
