@@ -40,7 +40,7 @@ def main(arguments: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.pair")
     _ = parser.add_argument("rows", nargs="+", choices=names, metavar="ROW", help=", ".join(names).replace("%", "%%"))
     _ = parser.add_argument("--scale", type=float, default=1.0, help="multiplies every turn and the churn (default 1)")
-    _ = parser.add_argument("--seconds", type=float, default=8.0, help="cap on each contestant's turns (default 8)")
+    _ = parser.add_argument("--seconds", type=float, default=16.0, help="cap on the turns of each pair (default 16)")
     _ = parser.add_argument("--rounds", "--repetitions", type=int, default=4, help="at least so many (default 4)")
     options = parser.parse_args(arguments)
     if not 0 < options.scale <= SCALE_MAX:
@@ -72,9 +72,11 @@ def _measure(settings: Settings, dsn: str, rows: list[str]) -> list[Rounds]:
         show(report.tables(found))
     if handlers := measure.compare(settings, dsn, [one for one in COMPARED if one.name in rows], say):
         show(report.handlers_table(handlers))
-    sizes = {one.name: measure.peak_mib(dsn, one, settings.scaled(one.events)) for one in MEMORY if one.name in rows}
+    sizes: dict[str, float | None] = {
+        one.name: measure.peak_mib(dsn, one, settings.scaled(one.events)) for one in MEMORY if one.name in rows
+    }
     if STORAGE.name in rows:
-        sizes[STORAGE.name] = measure.stored_bytes(dsn, STORAGE, settings.scaled(STORAGE.events))
+        sizes |= measure.stored_bytes(dsn, STORAGE, settings.scaled(STORAGE.events))
     if sizes:
         show(report.sizes_table(sizes))
     return [*found.values(), *handlers.values()]

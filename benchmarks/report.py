@@ -9,6 +9,7 @@ from typing import Final
 from benchmarks.counters import COUNTERS
 from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, LATENCY, PGQUEUER
 from benchmarks.formatting import UNCONVERGED, paired, quantity, rough, table
+from benchmarks.handlers.measure import REUSED
 from benchmarks.handlers.workloads import COMPARED, MEMORY, STORAGE
 from benchmarks.orbit.compared import COMMIT
 from benchmarks.results import Results
@@ -134,8 +135,12 @@ def handlers_table(handlers: Mapping[str, Rounds]) -> str:
 
 def sizes_table(sizes: Mapping[str, float | None]) -> str:
     """Storage per event and peak memory."""
-    units = {STORAGE: "B"} | dict.fromkeys(MEMORY, "MiB")
-    rows = [(one.description, quantity(sizes[one.name], unit)) for one, unit in units.items() if one.name in sizes]
+    labels = {
+        STORAGE.name: (STORAGE.description, "B"),
+        REUSED: ("of that, emptied pages of the queue tables, which later events reuse", "B"),
+        **{one.name: (one.description, "MiB") for one in MEMORY},
+    }
+    rows = [(text, quantity(sizes[name], unit)) for name, (text, unit) in labels.items() if name in sizes]
     return table(("measurement", "value"), rows)
 
 

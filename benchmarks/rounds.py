@@ -47,7 +47,7 @@ class NotRun(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Budget:
-    """How long one contestant runs. The seconds are those of its own turns, including their preparation."""
+    """How long one contestant runs. The seconds cover its turns and the reference's, with their preparation."""
 
     rounds_min: int
     seconds_min: float
@@ -142,8 +142,9 @@ def alternate(rounds: Rounds, contestants: Mapping[str, Turns], budgets: Mapping
                     seconds[name] += time.monotonic() - started
             for name in [one for one in running if one != rounds.reference]:
                 ratio = rounds.ratio(name)
-                if budgets[name].is_spent(number, seconds[name], is_converged=ratio is None or ratio.is_converged):
-                    say(f"  {name}: {number} rounds in {seconds[name]:.1f} s")
+                spent = seconds[name] + seconds[rounds.reference]
+                if budgets[name].is_spent(number, spent, is_converged=ratio is None or ratio.is_converged):
+                    say(f"  {name}: {number} rounds in {spent:.1f} s")
                     running.remove(name)
                     contestants[name].close()
             if not set(running) - {rounds.reference}:

@@ -60,7 +60,7 @@ def _decay(name: str, compare: Callable[[Settings, str, Say], Rounds]) -> Sectio
 def _sizes(settings: Settings, results: Results, _: Say) -> None:
     results.sizes = {}
     with _server(settings, results) as dsn:
-        results.sizes[STORAGE.name] = measure.stored_bytes(dsn, STORAGE, settings.scaled(STORAGE.events))
+        results.sizes |= measure.stored_bytes(dsn, STORAGE, settings.scaled(STORAGE.events))
         for workload in MEMORY:
             results.sizes[workload.name] = measure.peak_mib(dsn, workload, settings.scaled(workload.events, 4))
 
@@ -89,3 +89,5 @@ SECTIONS: Final[dict[str, Section]] = {
     "counters": _counters,
     "large": _decay(LARGE_TABLES, decay.large_tables),  # last, because the disk stays busy afterwards
 }
+LATEST_START_SECONDS: Final = {"orbit": 340, "handlers": 440, "snapshot": 620, "large": 780}
+"""A section that starts later than this adds no rounds for convergence, so that a noisy run still ends in time."""

@@ -43,7 +43,8 @@ class Settings:
 
     def hurried(self) -> Self:
         """The same, but no figure gets more than its minimum of rounds."""
-        return replace(self, goal=replace(self.goal, seconds_max=0), survey=replace(self.survey, seconds_max=0))
+        goal, survey = (replace(one, seconds_max=one.seconds_min) for one in (self.goal, self.survey))
+        return replace(self, goal=goal, survey=survey)
 
     def scaled(self, events: int, events_min: int = 20) -> int:
         """The events of one turn."""
@@ -52,9 +53,9 @@ class Settings:
 
 _TWO_ROUNDS: Final = Budget(2, 0, 2, 0)
 FULL: Final = Settings(
-    name="full", goal=Budget(6, 6, 48, 24), survey=Budget(4, 0, 12, 6), scale=1.0, churn=200_000, rows=500_000
+    name="full", goal=Budget(6, 12, 48, 36), survey=Budget(4, 0, 12, 10), scale=1.0, churn=200_000, rows=250_000
 )
 QUICK: Final = Settings(
-    name="quick", goal=Budget(4, 2, 24, 6), survey=_TWO_ROUNDS, scale=0.5, churn=30_000, rows=50_000
+    name="quick", goal=Budget(4, 4, 24, 12), survey=_TWO_ROUNDS, scale=0.5, churn=30_000, rows=50_000
 )
 SMOKE: Final = Settings(name="smoke", goal=_TWO_ROUNDS, survey=_TWO_ROUNDS, scale=0.01, churn=200, rows=2_400)

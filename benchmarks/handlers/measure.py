@@ -9,7 +9,7 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from contextlib import ExitStack
-from typing import Final
+from typing import Final, LiteralString
 
 import psycopg
 
@@ -26,6 +26,7 @@ SEAPOST: Final = entrants.SEAPOST.name
 PGQUEUER: Final = entrants.PGQUEUER.name
 DRAIN_SECONDS_MAX: Final = 40.0
 WARM_UP_SHARE: Final = 0.1
+REUSED: Final = "storage, reused"
 
 QUEUED: Final = {SEAPOST: LEFT, PGQUEUER: "select count(*) from pgqueuer"}
 SUCCEEDED: Final = {
@@ -72,17 +73,20 @@ def peak_mib(dsn: str, workload: Workload, events: int) -> float | None:
         return meters.peak_mib(worker.process_id)
 
 
-def stored_bytes(dsn: str, workload: Workload, events: int) -> float:
-    """What each further delivered event adds to Seapost's tables and indexes, including its receipt."""
+def stored_bytes(dsn: str, workload: Workload, events: int) -> dict[str, float]:
+    """What a delivered backlog adds to Seapost's tables and indexes per event, and the part that later events reuse."""
     with ExitStack() as stack:
         worker = Drainer(stack, dsn, workload, SEAPOST)
-        sizes: list[int] = []
-        for count in (round(events * WARM_UP_SHARE), events):
-            _ = worker.drain(count)
-            for table in ("delivery_ready", "delivery_lease"):  # empty again; later events reuse their pages
-                _ = worker.queue.execute(f"vacuum full seapost.{table}".encode())
-            sizes.append(meters.scalar(worker.queue, STORED))
-        return (sizes[1] - sizes[0]) / events
+
+        def size_after(statement: LiteralString) -> float:
+            _ = worker.queue.execute(statement)
+            return meters.scalar(worker.queue, STORED) / events
+
+        empty = size_after("vacuum")
+        _ = worker.drain(events)
+        delivered = size_after("vacuum")
+        compacted = size_after("vacuum full seapost.delivery_ready, seapost.delivery_lease")
+        return {workload.name: delivered - empty, REUSED: delivered - compacted}
 
 
 class Drainer:

@@ -95,7 +95,7 @@ MEMORY: Final = (
 STORAGE: Final = Workload(
     "storage",
     "stored per delivered event with a payload of 100 bytes, including its receipt and all indexes",
-    20_000,
+    10_000,
     filler_bytes=100 - len('{"filler":"","number":12345}'),
 )
 WORKLOADS: Final = {one.name: one for one in (*COMPARED, *MEMORY, STORAGE)}

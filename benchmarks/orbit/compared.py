@@ -29,7 +29,7 @@ SUBMITS: Final = {f"Submit to result, concurrency {number}": number for number i
 QUEUES: Final = ("pgqueuer", "procrastinate")
 
 SLICE: Final = 1_500
-SLICES_PER_JOURNAL: Final = 3
+SLICES_PER_JOURNAL: Final = 7
 HELD_ROUNDS: Final = 10
 TASKS: Final = 640
 QUEUE_JOBS: Final = {"pgqueuer": 5_000, "procrastinate": 400}
@@ -137,7 +137,8 @@ def _queue(settings: Settings, dsn: str, entrant: Entrant) -> Turns:
         while True:
             meter.start()
             started = time.monotonic()
+            producer.call("append", count=BATCH_ITEMS_MAX, batch=BATCH_ITEMS_MAX)  # as Orbit's, it starts with work
             worker.ask("drain", count=jobs)
-            producer.call("append", count=jobs, batch=BATCH_ITEMS_MAX)
+            producer.call("append", count=jobs - BATCH_ITEMS_MAX, batch=BATCH_ITEMS_MAX)
             yield meter.sample(jobs, worker.answer("drain")["last"] - started)
-            jobs = settings.scaled(QUEUE_JOBS[entrant.name])
+            jobs = settings.scaled(QUEUE_JOBS[entrant.name], BATCH_ITEMS_MAX)

@@ -9,6 +9,8 @@ from pathlib import Path
 from typing import Final
 from uuid import uuid4
 
+import psycopg
+
 import orbit
 from benchmarks.systems.system import SETTLE_SECONDS_MAX, payload
 from orbit.bench.hosting import old_snapshot
@@ -25,6 +27,11 @@ from seapost.database import migrate
 CAPACITY: Final = 32
 RESULT_BYTES: Final = 1_024
 PULL_SECONDS: Final = 5.0
+COPY_RESULT: Final = """
+    insert into orbit.result_events (event_id, namespace_id, queue_id, task_id, type, sequence, snapshot_json)
+    select orbit.id_new(split_part(event_id, '_', 1)), namespace_id, queue_id, task_id, type, sequence + n,
+        snapshot_json
+    from orbit.result_events cross join generate_series(1, %s::integer) as n order by n"""
 
 
 class Orbit:
@@ -53,8 +60,12 @@ class Orbit:
         self._url = self._stack.enter_context(serving(dsn, self._commit))
 
     async def produce(self, count: int) -> None:
-        """Fill the journal."""
-        produce_results(self._dsn, self._tenant, count, result_text(RESULT_BYTES))
+        """Fill the journal with copies of one real result; confirming each would take longer than delivering it."""
+        produce_results(self._dsn, self._tenant, 1, result_text(RESULT_BYTES))
+        async with await psycopg.AsyncConnection.connect(self._dsn, autocommit=True) as connection:
+            _ = await connection.execute("set session_replication_role = replica")
+            _ = await connection.execute(COPY_RESULT, (count - 1,))
+            _ = await connection.execute("vacuum analyze")
 
     async def hold_snapshot(self) -> None:
         """Until the process ends."""
