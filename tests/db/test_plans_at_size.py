@@ -80,7 +80,7 @@ def backlog(database_server: DatabaseServer) -> Iterator[Backlog]:
     late.run("set jit = off")
     yield Backlog(database, {"empty": Watched(early), "full": Watched(late)})
     if ROWS <= AUDITED_ROWS_MAX:
-        database.assert_places()
+        assert {row[0] for row in late.defects()} == {"columns differ from the envelope"}  # the filler is no JSON
     database_server.drop(database)
 
 
