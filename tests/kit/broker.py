@@ -2,6 +2,8 @@
 
 import asyncio
 import itertools
+import re
+import subprocess
 from contextlib import aclosing, asynccontextmanager
 
 import nats
@@ -22,6 +24,14 @@ def servers(folder, nodes=1, config=""):
     if find_nats_server() is None:
         pytest.skip("nats-server is not installed (Debian: apt-get install nats-server)")
     return NatsCluster(folder, nodes, config=config)
+
+
+def server_version():
+    """The major and minor version of the first `nats-server` on `PATH`; zeros without one."""
+    if (program := find_nats_server()) is None:
+        return 0, 0
+    text = subprocess.run([program, "-v"], capture_output=True, text=True, check=True).stdout
+    return tuple(map(int, re.search(r"(\d+)\.(\d+)", text).groups()))
 
 
 class Recorder(list):

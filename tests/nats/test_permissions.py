@@ -2,21 +2,18 @@
 
 import asyncio
 import json
-import re
-import subprocess
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
 
 import nats
 import pytest
 
-from seapost.harness import find_nats_server
 from seapost.model import Acknowledged
 from seapost.transport.brokers.schemes import broker_of
 from seapost.transport.brokers.settings import BrokerSettings
 from seapost.transport.nats import channel
 from tests.brokers.conformance import Stream, numbered, read, until_lag
-from tests.kit.broker import APPLIED, Deployment, Recorder, servers
+from tests.kit.broker import APPLIED, Deployment, Recorder, server_version, servers
 from tests.kit.consumer import claim
 from tests.kit.eventually import eventually_async
 from tests.nats.permissions import RELEASED, documented_permissions
@@ -65,10 +62,8 @@ async def round_trip(client):
 
 def ack_version_config(version):
     """The server option for this format of ack subjects; skips the test if the server lacks it."""
-    if program := find_nats_server():
-        text = subprocess.run([program, "-v"], capture_output=True, text=True, check=True).stdout
-        if tuple(map(int, re.search(r"(\d+)\.(\d+)", text).groups())) >= (2, 14):
-            return f"feature_flags {{ js_ack_fc_v2: {json.dumps(version == 2)} }}"
+    if server_version() >= (2, 14):
+        return f"feature_flags {{ js_ack_fc_v2: {json.dumps(version == 2)} }}"
     if version == 2:
         pytest.skip("version 2 ack subjects need nats-server 2.14 or later")
     return ""
@@ -131,7 +126,8 @@ async def test_cloudevents_need_no_more_permissions(tmp_path):
     assert isinstance(outcome, Acknowledged)
 
 
-async def test_stream_subscribers_only_read_for_themselves(tmp_path):
+@pytest.mark.parametrize("version", [1, 2], ids=["v1", "v2"])
+async def test_stream_subscribers_only_read_for_themselves(tmp_path, version):
     """The guide's permissions suffice for both sides, and a subscriber can neither publish nor act for another."""
     name = "seapost_orders_stream"
     own = [f"$JS.ACK.{name}.mail.1.1.1.1.0", f"$JS.ACK._.hash.{name}.mail.1.1.1.1.0"]
@@ -141,7 +137,7 @@ async def test_stream_subscribers_only_read_for_themselves(tmp_path):
         *(f"$JS.API.STREAM.{verb}.{name}" for verb in ("CREATE", "PURGE", "DELETE")),
         "seapost.orders.stream",
     ]
-    with broker(tmp_path, names=("orders", "billing", "mail"), kind="stream") as urls:
+    with broker(tmp_path, ack_version_config(version), names=("orders", "billing", "mail"), kind="stream") as urls:
         async with Stream(lambda _, user="orders": broker_of("orders", urls[user], BrokerSettings())) as stream:
             subscription = await stream.subscribe("billing", user="billing")
             await stream.publish(numbered(range(3)))

@@ -1,4 +1,4 @@
-"""An account's `max_payload`, JetStream domains and TLS before the server's INFO."""
+"""An account's `max_payload`, JetStream domains, TLS before the server's INFO, and habits of newer servers."""
 
 import asyncio
 import ssl
@@ -6,6 +6,8 @@ from contextlib import aclosing, suppress
 from dataclasses import replace
 
 import pytest
+from nats.aio.msg import Msg
+from nats.aio.subscription import Subscription
 
 from seapost.harness.scratch import free_port
 from seapost.model import Acknowledged, ErrorCode
@@ -14,8 +16,8 @@ from seapost.transport.brokers.schemes import broker_of
 from seapost.transport.brokers.settings import BrokerSettings
 from seapost.transport.nats import connection
 from seapost.transport.nats.address import Address
-from tests.brokers.conformance import Stream, numbered, numbers, read
-from tests.kit.broker import APPLIED, Deployment, Recorder, servers
+from tests.brokers.conformance import Stream, numbered, numbers, read, until_lag
+from tests.kit.broker import APPLIED, Deployment, Recorder, server_version, servers
 from tests.kit.consumer import claim
 from tests.kit.eventually import eventually_async
 from tests.kit.tls import self_signed
@@ -82,6 +84,34 @@ async def test_tls_first(tmp_path):
                 assert await transport.deliver([claim(do="x" * 100_000)], timeout_seconds=30) == [APPLIED]
             server.kill()
             await asyncio.gather(*relays)
+
+
+async def test_tls_first_at_the_server(tmp_path):
+    """With `handshake_first`, the server sends nothing before the handshake."""
+    if server_version() < (2, 11):
+        pytest.skip("this test of handshake_first needs nats-server 2.11 or later")
+    pem = self_signed(tmp_path, "127.0.0.1")
+    tls = f'tls {{ cert_file: "{pem}", key_file: "{pem}", handshake_first: true, timeout: 20 }}'
+    with servers(tmp_path, config=ACCOUNT + tls) as server:
+        deployment = Deployment(tmp_path, server.url, nats_tls_first=True, ca_file=pem, **LOGIN)
+        async with deployment.connected(Recorder()) as transport:
+            assert await transport.deliver([claim(do="x" * 100_000)], timeout_seconds=30) == [APPLIED]
+
+
+async def test_a_status_that_overtakes_its_messages(tmp_path, monkeypatch):
+    """A cluster of 2.15 servers can report a completed pull before it sends the messages."""
+    early, next_msg = [Msg(None, headers={"Status": "409", "Nats-Pending-Messages": "0"})], Subscription.next_msg
+
+    async def status_first(inbox, seconds):
+        return early.pop() if early else await next_msg(inbox, seconds)
+
+    with servers(tmp_path) as server:
+        async with Stream(lambda name: broker_of(name, server.url, BrokerSettings())) as stream:
+            await stream.publish(numbered(range(3)))
+            subscription = await stream.subscribe()
+            await until_lag(subscription, 3)
+            monkeypatch.setattr(Subscription, "next_msg", status_first)
+            assert numbers(one.message for one in await subscription.fetch(3, 0)) == {0, 1, 2}
 
 
 async def test_domain_behind_a_leaf_node(tmp_path):

@@ -166,7 +166,11 @@ class _Subscription:
             await self._connection.client.publish(reply, b"-NAK")
 
     async def _pull(self, limit: int, seconds: float) -> None:
-        """Add messages to `_held` until the server ends the pull with a status, which has no reply subject."""
+        """Add the messages of one pull to `_held`.
+
+        A status, which has no reply subject, ends the pull and says how much of it is unused. It can overtake the
+        messages, because a cluster of newer servers sends those only after it has replicated their delivery.
+        """
         client = self._connection.client
         request = {"batch": limit, "max_bytes": max(FETCH_BYTES_MAX, 2 * client.max_payload)}
         request |= {"expires": max(round(seconds * 1e9), 10**6)} if seconds else {"no_wait": True}
@@ -174,13 +178,17 @@ class _Subscription:
         inbox = await client.subscribe(client.new_inbox())
         try:
             await client.publish(subject, orjson.dumps(request), reply=inbox.subject)
-            for _ in range(limit):
+            arrived, sent = 0, limit
+            while arrived < sent:
                 raw = await inbox.next_msg(seconds + API_SECONDS)
-                if not raw.reply:
-                    if (raw.headers or {}).get("Status") not in ("404", "408"):
-                        self._verified_at = None
-                    break
-                self._held[_received(raw)] = raw.reply
+                if raw.reply:
+                    self._held[_received(raw)] = raw.reply
+                    arrived += 1
+                    continue
+                headers = raw.headers or {}
+                sent = limit - int(headers.get("Nats-Pending-Messages", limit))
+                if not sent and headers.get("Status") not in ("404", "408"):
+                    self._verified_at = None
         except TimeoutError:
             self._verified_at = None
         finally:
