@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import aclosing
+from collections.abc import Awaitable, Callable, Generator, Mapping, Sequence
+from contextlib import aclosing, contextmanager
 from dataclasses import dataclass, field
 from importlib.metadata import entry_points
 from importlib.util import find_spec
@@ -146,8 +146,15 @@ def open_broker(stream: str, url: str, settings: BrokerSettings, *, ca_file: Pat
     Raises:
         InvalidSetting: the URL or a setting is wrong, or an extra is missing. The message starts with `section`.
     """
-    try:
+    with _in_section(section):
         return broker_of(stream, url, settings, ca_file)
+
+
+@contextmanager
+def _in_section(section: str) -> Generator[None]:
+    """Complete the name of an invalid setting."""
+    try:
+        yield
     except InvalidSetting as error:
         raise InvalidSetting(f"{section}.{error.message}") from None
 
@@ -167,7 +174,7 @@ async def check_brokers(settings: Settings) -> list[BrokerCheck]:
         try:
             return BrokerCheck(section, is_usable=True, detail=await call)
         except (BrokerUnavailable, InvalidSetting) as error:
-            return BrokerCheck(section, is_usable=False, detail=str(error).removeprefix(f"{section}."))
+            return BrokerCheck(section, is_usable=False, detail=str(error))
 
     calls: dict[str, Awaitable[str]] = {}
     for name, entry in settings.destinations.items():
@@ -198,16 +205,14 @@ async def _check_nats(endpoint: Endpoint) -> str:
 
 
 def _nats_address(endpoint: Endpoint) -> Address:
-    try:
-        if find_spec("nats") is None:
-            raise InvalidSetting("url: NATS needs the nats extra: pip install '.[nats]'")
-        return Address.of(endpoint.destination, endpoint.url, endpoint.address, endpoint.address.ca_file)
-    except InvalidSetting as error:
-        raise InvalidSetting(f"destinations.{endpoint.destination}.{error.message}") from None
+    if find_spec("nats") is None:
+        raise InvalidSetting("url: NATS needs the nats extra: pip install '.[nats]'")
+    return Address.of(endpoint.destination, endpoint.url, endpoint.address, endpoint.address.ca_file)
 
 
 def _nats_transport(endpoint: Endpoint) -> Transport:
-    address = _nats_address(endpoint)
+    with _in_section(f"destinations.{endpoint.destination}"):
+        address = _nats_address(endpoint)
     from seapost.transport.nats import cloudevents, transport  # noqa: PLC0415 - needs the extra
 
     if address.settings.nats_mode == "cloudevents":
@@ -216,11 +221,12 @@ def _nats_transport(endpoint: Endpoint) -> Transport:
 
 
 def _nats_listener(endpoint: Endpoint, receive: Receiver, is_ready: Callable[[], Awaitable[bool]]) -> Listener:
-    address = _nats_address(endpoint)
+    with _in_section(f"destinations.{endpoint.destination}"):
+        address = _nats_address(endpoint)
+        if address.settings.nats_mode != "receipts":
+            raise InvalidSetting("nats_mode: must be receipts for an inbox.")
     from seapost.transport.nats.listener import NatsListener  # noqa: PLC0415 - needs the extra
 
-    if address.settings.nats_mode != "receipts":
-        raise InvalidSetting(f"destinations.{endpoint.destination}.nats_mode: must be receipts for an inbox.")
     keys = Keys(endpoint.destination, *endpoint.consumer_keys())
     concurrency = endpoint.settings.receiver.concurrency_max
     return NatsListener(address, keys, receive, is_ready, concurrency, read=endpoint.read_receipt)
