@@ -9,7 +9,7 @@ from typing import Final, Literal
 State = Literal["gap", "rejected", "version_not_routed", "stopped", "paused", "silent", "unordered", "ok"]
 
 _ADVICE: Final[dict[State, str]] = {
-    "gap": "Messages are missing. At each producer, run `seapost stream republish DESTINATION{since}`.",
+    "gap": "Messages are missing. At each producer, run `seapost stream republish DESTINATION{since} --case ID`.",
     "rejected": "Messages could not enter the outbox; `seapost stream status {stream}` lists them.",
     "version_not_routed": "Events wait for a route to their version; route it, or declare it without a route.",
     "stopped": "No process reads the broker; check the dispatcher and its log.",
