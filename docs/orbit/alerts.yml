@@ -57,6 +57,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Cleanup passed the cursor. Close and recreate the subscription.
+      - alert: OrbitJournalBehind
+        expr: orbit_subscription_reason{reason="JOURNAL_BEHIND"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The journal ends before a cursor, so new results are skipped. Stop the servers and restore again.
       - alert: OrbitSubscriptionSlotsLow
         expr: orbit_subscriptions >= 56
         for: 15m

@@ -188,6 +188,10 @@ orbit:
     series: orbit_subscription_history_expired
     firing: ["1x30"]
     silent: ["0x30"]
+  OrbitJournalBehind:
+    series: orbit_subscription_reason{reason="JOURNAL_BEHIND"}
+    firing: ["1x30"]
+    silent: ["0x30"]
   OrbitSubscriptionSlotsLow:
     series: orbit_subscriptions
     firing: ["56x30"]

@@ -48,6 +48,12 @@ _SUBSCRIPTIONS: Final[dict[str | None, Diagnosis]] = {
         "Its cursor is before the retained history.",
         "Close it with `orbit subscriptions close`, reconcile the missed results, and create a new one.",
     ),
+    "JOURNAL_BEHIND": Diagnosis(
+        "journal behind",
+        "bad",
+        "The journal ends before its cursor, as after an incomplete restore, so it would skip new results.",
+        "Stop the servers, restore the whole database from one backup, and run `orbit doctor`.",
+    ),
     "DISABLED": Diagnosis(
         "disabled", "", "It predates the result journal.", "Free its slot with `orbit subscriptions close`."
     ),
@@ -102,4 +108,6 @@ def of_queue(one: Queue) -> Diagnosis:
         return Diagnosis("not claimed", "bad", cause, "Check that a worker serves this queue.")
     if one.queued or one.running:
         return Diagnosis("active", "good", "Tasks are queued or running.")
+    if one.needs_review:
+        return Diagnosis("awaiting review", "info", "Tasks wait for an operator.", "Run `orbit tasks resolve`.")
     return Diagnosis("idle", "good", "No task is queued or running.")

@@ -70,10 +70,26 @@ def paused(scene, subscription):
 
 
 def expired_history(scene, _subscription):
-    """Retention passed its cursor."""
+    """Retention passed its cursor. Orbit has no broker, so this is its only kind of gap."""
     scene.run(
         "update orbit.event_stream_locks set retained_from_sequence = 3 where namespace_id = %s", scene.namespace_id
     )
+
+
+def restored(scene, subscription):
+    """The backup has the leases, but not the acknowledgements that followed."""
+    leases = scene.lease(subscription).leases
+    with scene.connection.transaction(force_rollback=True):
+        scene.acknowledge(subscription, *leases)
+    age(scene, subscription, 3_600)
+
+
+def partly_restored(scene, subscription):
+    """Everything is acknowledged, but the journal comes from an older copy than the subscription."""
+    scene.acknowledge(subscription, *scene.lease(subscription).leases)
+    with scene.connection.transaction():
+        scene.run("set local session_replication_role = replica")
+        scene.run("delete from orbit.result_events where namespace_id = %s and sequence > 1", scene.namespace_id)
 
 
 INCIDENTS = {
@@ -84,6 +100,8 @@ INCIDENTS = {
     "unauthorised": (unauthorised, "ACCESS_DENIED", "Its credential was revoked", STALLED),
     "exhausted": (exhausted, "EXHAUSTED", "1 delivery has no attempts left", {"OrbitDeliveriesExhausted"}),
     "paused": (paused, "PAUSED", "Its owner paused it", {"OrbitSubscriptionPaused"}),
+    "restored": (restored, "NOT_PULLED", "3 deliveries have an expired lease", STALLED),
+    "partial": (partly_restored, "JOURNAL_BEHIND", "restore the whole database", {"OrbitJournalBehind"}),
     "history": (expired_history, "HISTORY_EXPIRED", "before the retained history", {"OrbitHistoryExpired"}),
 }
 

@@ -71,6 +71,7 @@ select c.namespace, c.namespace_id, c.subscription_id, c.name, c.queue, c.queue_
     c.due,
     case
         when c.legacy then 'DISABLED'
+        when (c.cursor_sequence <= c.last_sequence) is not true then 'JOURNAL_BEHIND'
         when c.denied is not null then 'ACCESS_DENIED'
         when c.status = 'PAUSED' then 'PAUSED'
         when c.cursor_sequence + 1 < c.retained_from_sequence then 'HISTORY_EXPIRED'
