@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from typing import Final, cast, get_args
 
+from pydantic import TypeAdapter, ValidationError
 from starlette.responses import Response
 
 from oceanway.api import imports, listing, prices, statements
 from oceanway.api.accounts import list_entries
 from oceanway.api.store import DEFAULT_TENANT, Session
+from oceanway.client.models.accounts import Month
 from oceanway.client.models.runs import State
 from oceanway.console import pages
 from oceanway.console.sessions import api_session, reading
@@ -24,6 +25,7 @@ from seapost.errors import InvalidSetting
 
 PERIODS_MAX: Final = 1_000
 TOTALS_MAX: Final = 100
+_MONTH: Final = TypeAdapter[str | None](Month | None)
 
 
 def calls(settings: Settings, visit: Visit) -> Response:
@@ -48,9 +50,10 @@ def calls(settings: Settings, visit: Visit) -> Response:
 
 def statement(settings: Settings, visit: Visit) -> Response:
     """An account's statement for a month, or for all time."""
-    month = visit.get("month") or None
-    if month and not re.fullmatch(r"(19[7-9]|2[0-9]{2})[0-9]-(0[1-9]|1[0-2])", month):
-        raise InvalidSetting("month: must have the form 2026-01.")
+    try:
+        month = _MONTH.validate_python(visit.get("month") or None)
+    except ValidationError:
+        raise InvalidSetting("month: must have the form 2026-01.") from None
     with _account(settings, visit) as (session, account):
         found = statements.read_statement(session, account, None, None, month)
         periods = statements.list_periods(session, 0, PERIODS_MAX)
@@ -60,21 +63,21 @@ def statement(settings: Settings, visit: Visit) -> Response:
 def payments(settings: Settings, visit: Visit) -> Response:
     """An account's top-ups, refunds, voids and credit."""
     with _account(settings, visit) as (session, account):
-        found = list_entries(session, account, _offset(visit), pages.PAGE_SIZE + 1)
+        found = list_entries(session, account, pages.offset(visit), pages.PAGE_SIZE + 1)
     return _page(visit, "payments", found)
 
 
 def price_books(settings: Settings, visit: Visit) -> Response:
     """A tenant's price book versions."""
     with _tenant(settings, visit) as session:
-        found = prices.list_price_books(session, _offset(visit), pages.PAGE_SIZE + 1, visit.get("name") or None)
+        found = prices.list_price_books(session, pages.offset(visit), pages.PAGE_SIZE + 1, visit.get("name") or None)
     return _page(visit, "prices", found)
 
 
 def import_list(settings: Settings, visit: Visit) -> Response:
     """A tenant's imports."""
     with _tenant(settings, visit) as session:
-        found = imports.list_imports(session, _offset(visit), pages.PAGE_SIZE + 1)
+        found = imports.list_imports(session, pages.offset(visit), pages.PAGE_SIZE + 1)
     return _page(visit, "imports", found)
 
 
@@ -95,12 +98,6 @@ def _tenant(settings: Settings, visit: Visit) -> Generator[Session]:
         yield Session(billing, (visit.get("tenant") or "").strip() or DEFAULT_TENANT)
 
 
-def _offset(visit: Visit) -> int:
-    if not re.fullmatch(r"[0-9]{1,9}", cursor := visit.get("cursor") or "0"):
-        raise InvalidSetting("cursor: must come from a link to the next page.")
-    return int(cursor)
-
-
 def _page(visit: Visit, name: str, found: Sequence[object]) -> Response:
-    following = _offset(visit) + pages.PAGE_SIZE if found[pages.PAGE_SIZE :] else None
+    following = pages.offset(visit) + pages.PAGE_SIZE if found[pages.PAGE_SIZE :] else None
     return visit.render(f"oceanway/{name}.html", rows=found[: pages.PAGE_SIZE], next=following, money=exact)

@@ -82,12 +82,18 @@ def account(settings: Settings, visit: Visit) -> Response:
 
 
 def stuck(settings: Settings, visit: Visit) -> Response:
-    """The runs that `oceanway status` lists."""
+    """The runs that `oceanway status` lists. Paged by position, because unposted windows have no run to start after."""
+    start = offset(visit)
+    end = start + PAGE_SIZE
     with reading(settings, Database.BILLING) as billing:
-        found = _stuck(settings, billing, PAGE_SIZE, visit.get("cursor"))
-    following = found.runs[-1].run_id if found.total > len(found.runs) else None
-    seconds = settings.policy.stuck_after_seconds
-    return visit.render("oceanway/stuck.html", stuck=found, seconds=seconds, next=following, money=exact)
+        found = _stuck(settings, billing, end)
+    return visit.render(
+        "oceanway/stuck.html",
+        runs=found.runs[start:end],
+        seconds=settings.policy.stuck_after_seconds,
+        next=end if found.total > end else None,
+        money=exact,
+    )
 
 
 def cases(settings: Settings, visit: Visit) -> Response:
@@ -98,7 +104,14 @@ def cases(settings: Settings, visit: Visit) -> Response:
     return visit.render("oceanway/cases.html", cases=found[:PAGE_SIZE], next=following, money=exact)
 
 
-def _stuck(settings: Settings, billing: Connection[Any], limit: int, after: str | None = None) -> StuckRuns:
+def offset(visit: Visit) -> int:
+    """The position at which a page of a list starts."""
+    if not re.fullmatch(r"[0-9]{1,9}", cursor := visit.get("cursor") or "0"):
+        raise InvalidSetting("cursor: must come from a link to the next page.")
+    return int(cursor)
+
+
+def _stuck(settings: Settings, billing: Connection[Any], limit: int) -> StuckRuns:
     age = timedelta(seconds=settings.policy.stuck_after_seconds)
     with reading(settings, Database.EXECUTION) as execution, reading(settings, Database.METERING) as metering:
-        return find_stuck(billing, execution, metering, age, limit, after)
+        return find_stuck(billing, execution, metering, age, limit)

@@ -77,6 +77,27 @@ async def test_the_pages_show_what_the_api_does(api, client, tenant, console, mo
         assert f"{name}:" in await read(browser, f"/account/{path}", 400, id=account, **{name: "?"})
 
 
+async def test_stuck_pages_continue_after_an_unposted_window(api, client, tenant, console, monkeypatch):
+    """Each account has its own window, and a page holds one."""
+
+    def stage_windows():
+        for account in ("one", "two", "three"):
+            client.create_account(account)
+            client.top_up(account, 1, reference=account)
+            client.close_run(client.admit(account, "mini", reserve="0.01").id, USAGE)
+        api.sql("select api.post_claim_v1(100, interval '1 hour', interval '0')")
+        api.sql("update api.spending_window set claimed_at = claimed_at - interval '1 day' where state = 'closed'")
+
+    await asyncio.to_thread(stage_windows)
+    browser = mounted(console(Access()))
+    whole = [row[0] for row in await all_rows(browser, "/stuck")]
+    monkeypatch.setattr(pages, "PAGE_SIZE", 1)
+    assert sorted(row[0] for row in await all_rows(browser, "/stuck")) == sorted(whole)
+    assert sum(tenant in one for one in whole) == 3
+    api.sql("update api.spending_window set due_at = now() where state = 'closed'")
+    await asyncio.to_thread(api.settle)
+
+
 def test_a_window_that_cannot_be_posted_is_stuck(api, client, tenant):
     """It is listed however often its lease is renewed, and not once it is posted."""
 
