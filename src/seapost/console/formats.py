@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import html
 import json
-from collections.abc import Callable, Mapping
+import re
+from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Final
@@ -52,6 +54,12 @@ def pretty(value: object) -> str:
     return json.dumps(value, indent=2, ensure_ascii=False, default=str)
 
 
+def labelled(cells: str, headings: Sequence[str]) -> str:
+    """Add their headings to a row's rendered cells. A phone shows them instead of the table's head."""
+    labels = (f' data-label="{html.escape(one.lstrip(">"))}"' for one in headings)
+    return re.sub(r"<td\b", lambda _: f"<td{next(labels, '')}", cells)
+
+
 FILTERS: Final[Mapping[str, Callable[..., str | None]]] = {
-    one.__name__: one for one in (number, duration, timestamp, ago, pretty, cause_of, advice_for)
+    one.__name__: one for one in (number, duration, timestamp, ago, pretty, labelled, cause_of, advice_for)
 }

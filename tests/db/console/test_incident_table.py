@@ -129,16 +129,16 @@ async def test_every_surface_names_each_incident(database, lean_kernel, tmp_path
     text = command("status", "--dsn", database.dsn, folder=tmp_path).stdout
     browser = client(create_console(database.dsn, access=Access(token=TOKEN)))
     overview = await browser.get("/")
-    rows = dict(re.findall(r'<tr>\s*<td><a href="/destinations/(\w+)"(.*?)</tr>', overview.text, re.DOTALL))
+    rows = dict(re.findall(r'<tr>\s*<td[^>]*><a href="/destinations/(\w+)"(.*?)</tr>', overview.text, re.DOTALL))
     assert [found[name]["severity"] for name in rows] == ["error"] * 6 + ["warning"] * 3 + ["ok"] * 4
     assert "<figure" not in overview.text
-    for name, (code, severity, cause, phrase, _) in INCIDENTS.items():
+    for name, (code, _, cause, phrase, _) in INCIDENTS.items():
         message, advice = found[name]["message"], found[name]["advice"] or ""
         assert phrase in advice
         assert (cause or "") in message
         assert f"{name}: {message}\n" + (advice and f"  {advice}") in text
         assert code.replace("_", " ") in rows[name]
-        assert severity == "ok" or message.replace("`", "") in html.unescape(re.sub("</?code>", "", rows[name]))
+        assert message.replace("`", "") in html.unescape(re.sub("</?code>", "", rows[name]))
         assert f"/deliveries?destination={name}&state=quarantined" in links(overview)
     assert "refused the dispatcher" in (await browser.get("/destinations/unauthorised")).text
     grouped = {one.destination: one.cause for one in await Operator(database.dsn).delivery_groups()}
