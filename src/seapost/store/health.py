@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import socket
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
@@ -60,14 +60,14 @@ class Running(NamedTuple):
     oldest_due_at: datetime
 
 
-class Minute(NamedTuple):
-    """One row of `destination_activity`."""
+class Period(NamedTuple):
+    """The sum of consecutive rows of `destination_activity`, with the latency histogram of each."""
 
     destination: str
     at: datetime
     acknowledged: int
     failed: int
-    latency: dict[str, float]
+    latencies: list[dict[str, float]]
 
 
 async def report(
@@ -130,11 +130,14 @@ async def routed(connection: Connection) -> dict[str, bool]:
     return {row[0]: row[1] for row in await call_async(connection, query)}
 
 
-async def minutes(connection: Connection, destinations: list[str], *, since: datetime) -> list[Minute]:
-    """The reported activity of the minutes that began at or after `since`."""
+async def periods(connection: Connection, destinations: list[str], *, since: datetime, step: timedelta) -> list[Period]:
+    """The reported activity of the minutes that began at or after `since`, in periods of `step` from then."""
     query = (
-        "select destination, minute_at, acknowledged, failed, latency::text from seapost.destination_activity"
-        " where minute_at >= %s and destination = any (%s::text[])"
+        "select destination, date_bin(%s, minute_at, %s), sum(acknowledged)::bigint, sum(failed)::bigint,"
+        " string_agg(latency::text, ',') from seapost.destination_activity"
+        " where minute_at >= %s and destination = any (%s::text[]) group by 1, 2"
     )
-    rows = await call_async(connection, query, (since, destinations))
-    return [Minute(name, at, done, failed, orjson.loads(latency)) for name, at, done, failed, latency in rows]
+    rows = await call_async(connection, query, (step, since, since, destinations))
+    return [
+        Period(name, at, done, failed, orjson.loads(f"[{latencies}]")) for name, at, done, failed, latencies in rows
+    ]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping
 from datetime import UTC, datetime, timedelta
 from itertools import accumulate
 from typing import Final
@@ -26,23 +26,22 @@ async def read_activity(connection: Session, wanted: Collection[str], minutes: i
     count = math.ceil(timedelta(minutes=minutes) / step)
     since = now.replace(second=0, microsecond=0) + timedelta(minutes=1) - count * step
     names = sorted(name for name in await health.routed(connection) if not wanted or name in wanted)
-    rows: defaultdict[tuple[str, int], list[health.Minute]] = defaultdict(list)
-    for row in await health.minutes(connection, names, since=since):
-        rows[row.destination, (row.at - since) // step].append(row)
+    periods = await health.periods(connection, names, since=since, step=step)
+    found = {(one.destination, one.at.astimezone(UTC)): one for one in periods}
     starts = [since + number * step for number in range(count)]
-    return {name: [_point(at, min(step, now - at), rows[name, n]) for n, at in enumerate(starts)] for name in names}
+    return {name: [_point(at, min(step, now - at), found.get((name, at))) for at in starts] for name in names}
 
 
-def _point(at: datetime, length: timedelta, rows: Sequence[health.Minute]) -> ActivityPoint:
+def _point(at: datetime, length: timedelta, period: health.Period | None) -> ActivityPoint:
     histogram: defaultdict[str, float] = defaultdict(float)
-    for row in rows:
-        for bucket, number in row.latency.items():
+    for latency in period.latencies if period else ():
+        for bucket, number in latency.items():
             histogram[bucket] += number
     return ActivityPoint(
         at=at,
         seconds=max(length.total_seconds(), _REPORT_SECONDS),
-        acknowledged=sum(row.acknowledged for row in rows) if rows else None,
-        failed=sum(row.failed for row in rows) if rows else None,
+        acknowledged=period.acknowledged if period else None,
+        failed=period.failed if period else None,
         p50_seconds=_quantile(histogram, 0.5),
         p95_seconds=_quantile(histogram, 0.95),
     )

@@ -18,6 +18,7 @@ from seapost.store.status import DestinationRecord
 DEFECTS_MAX: Final = 100
 BLOCKED_KEYS_MAX: Final = 20
 _KEYS_EXAMINED_MAX: Final = 200
+_RECENT: Final = timedelta(minutes=2)
 
 
 async def read_status(connection: Session, destinations: Sequence[str], *, audit: bool) -> Status:
@@ -54,8 +55,8 @@ async def read_evidence(
         return {}
     now = queues[0].read_at.astimezone(UTC)
     routed = await health.routed(connection)
-    recent = await health.minutes(connection, list(routed), since=now - timedelta(minutes=2))
-    moving = {minute.destination for minute in recent if minute.acknowledged}
+    recent = await health.periods(connection, list(routed), since=now - _RECENT, step=_RECENT)
+    moving = {period.destination for period in recent if period.acknowledged}
     holder = await health.old_snapshot(connection, before=now - timedelta(seconds=SNAPSHOT_SECONDS))
     found: dict[str, Evidence] = {}
     for queue in queues:

@@ -5,4 +5,5 @@ grant execute on function seapost.destination_set_ordered_v1, seapost.destinatio
     to seapost_operator;
 grant execute on function seapost.ordering_blocked_keys_v1 to seapost_operator, seapost_auditor;
 grant execute on function seapost.destination_held to seapost_dispatcher, seapost_operator, seapost_auditor;
+grant execute on function seapost.destination_quarantined to seapost_dispatcher, seapost_operator, seapost_auditor;
 grant execute on function seapost.destination_gone_v1 to seapost_dispatcher;

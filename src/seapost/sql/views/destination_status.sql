@@ -22,10 +22,7 @@ cross join lateral (
 cross join lateral (
     select count(*) as leased, min(l.expires_at) as oldest_expiry_at
     from seapost.delivery_lease as l where l.destination = n.destination) as l
-cross join lateral (
-    select count(*) as quarantined, count(*) filter (where c.acknowledged_at is null) as unacknowledged
-    from (select q.acknowledged_at from seapost.outbox_quarantine as q
-          where q.destination = n.destination limit 100000) as c) as q
+cross join lateral seapost.destination_quarantined(n.destination) as q
 left join seapost.destination_setting as t on t.destination = n.destination
 cross join lateral (
     select count(*) as lanes_due, min(s.head) filter (where s.due <= s.share) as starved_since

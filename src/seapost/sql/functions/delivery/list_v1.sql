@@ -2,7 +2,7 @@
 -- The states are pending, retrying, running, scheduled, blocked and quarantined. `since` is when the delivery became
 -- due, or was quarantined. `cause` is the label of the error's reference, such as http-401, or else its code. `p_type`
 -- may omit its @version. One call considers at most `p_scan` waiting and `p_scan` quarantined deliveries. If that may
--- not be all, a last row without a state has the ID to continue after. It needs no index beyond those of claims.
+-- not be all, a last row without a state has the ID to continue after.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.delivery_list_v1(
@@ -75,6 +75,11 @@ begin
           and (p_error_code is null or q.reason = p_error_code)
         order by q.event_id limit p_scan);
     v_to := least(v_to, v_quarantined[p_scan]);
+    if v_waiting = '{}' and v_quarantined = '{}' and v_to is null and not exists (
+        select from seapost.delivery_lease as l where 'running' = any (p_states) and l.destination = p_destination)
+    then
+        return;  -- planning the next statement would cost more than everything above
+    end if;
     return query
     select d.event_id, e.state, d.since, d.available_at, e.code, e.ref, e.cause, d.reviewed_at
     from (select * from (
@@ -108,8 +113,9 @@ begin
     cross join lateral (
         -- An attempted delivery without counted failures is either an uncounted retry or a redelivery.
         select coalesce(d.state, case when x.code is null then 'pending' else 'retrying' end) as state, x.code, x.ref,
-            -- The same rule as `cause_of` in Python.
-            case when x.ref ~ '^[a-z_]+(-\w+)?-[0-9a-f]{16,32}$' then left(x.ref, -strpos(reverse(x.ref), '-'))
+            -- The same rule as `cause_of` in Python. A counted repetition would make the pattern much slower.
+            case when strpos(reverse(x.ref), '-') between 17 and 33 and x.ref ~ '^[a-z_]+(-\w+)?-[0-9a-f]+$'
+                 then left(x.ref, -strpos(reverse(x.ref), '-'))
                  when x.ref ~ '^[a-z]+(_[a-z]+)+$' then x.ref else x.code end as cause
         from (select coalesce(d.reason, f.error_code) as code, coalesce(d.ref, f.error_ref) as ref) as x) as e
     where e.state = any (p_states)
