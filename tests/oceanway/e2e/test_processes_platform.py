@@ -208,6 +208,13 @@ def test_an_identifier_that_nobody_knows_has_no_timeline(
     assert json.loads(capsys.readouterr().out) == {"operations": [], "truncated": False}
 
 
+def test_a_call_is_not_called_unknown_while_billing_is_unreachable(platform: Platform, monkeypatch) -> None:
+    """Only billing knows the calls of the API."""
+    missing = conninfo.make_conninfo(load_settings(platform.config, {}).dsn(Database.BILLING), dbname="missing")
+    monkeypatch.setenv("OCEANWAY_DATABASES_BILLING", missing)
+    assert run(["timeline", "run", "a-call", "--config", str(platform.config)]) == ExitCode.UNREACHABLE
+
+
 def test_a_second_installation_leaves_the_logins_of_the_first_alone(platform, database_server, tmp_path, monkeypatch):
     """With the same login prefix it is refused before anything is created."""
     monkeypatch.setenv("OCEANWAY_TRUST_LOGIN_PREFIX", load_settings(platform.config, {}).trust.login_prefix)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Annotated, Any, cast
 
-import psycopg
 import typer
 
 from oceanway.cli.exit_codes import ExitCode
@@ -70,7 +69,7 @@ def timeline(
     output, by, reader = Output(as_json=as_json), queries.IdentifierKind(kind.value), queries.Audience(audience.value)
     with connect(part_dsn(dsn, "timeline", program="oceanway"), SessionOptions(LOOKING), autocommit=True) as connection:
         found = queries.find(connection, by, value, reader)
-        if not found.operations and kind is Identifier.RUN and (call := _window_of(settings, value)):
+        if not found.operations and kind is Identifier.RUN and (call := _window_of(settings, value, output)):
             window, is_posted = call
             if window and is_posted:
                 found = queries.find(connection, by, window, reader)
@@ -81,12 +80,13 @@ def timeline(
     return ExitCode.DONE if found.operations else ExitCode.NOT_FOUND
 
 
-def _window_of(settings: Settings, call_id: str) -> store.Window | None:
-    """None also if billing cannot be read: a timeline needs only core's login."""
+def _window_of(settings: Settings, call_id: str, output: Output) -> store.Window | None:
+    """Raises if billing is unreachable. Settings with only core's login still serve the timelines of whole runs."""
     try:
         with store.session(settings, Kind.AUDIT, Database.BILLING) as billing:
             return store.window_of(billing, call_id)
-    except (psycopg.OperationalError, InvalidSetting):
+    except InvalidSetting as error:
+        output.note(f"oceanway: calls of the API were not searched: {error}")
         return None
 
 
