@@ -69,7 +69,10 @@ def admit_many(connection: Connection[Any], admissions: Sequence[ReservationAdmi
     """Reserve funds for several runs atomically, and return how many are new. Raises as `admit` does."""
     written = [_written(one) for one in admissions]
     _require_prices(connection, admissions)
-    return store.admit(connection, written) if written else 0
+    new = store.admit(connection, written) if written else 0
+    for one in admissions:
+        one.manifest.note_reservation(one.currency)
+    return new
 
 
 def _require_prices(connection: Connection[Any], admissions: Sequence[ReservationAdmission]) -> None:

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from oceanway.contracts.envelopes import envelope_of
+from oceanway.contracts.errors import InvalidValue
 from oceanway.contracts.events.core import RunCreated, WalletReserved
 from oceanway.contracts.facts.admission import AdmittedStep, RunAdmissionManifest
 from oceanway.contracts.identity import det, quad_fields
@@ -59,7 +60,8 @@ def admission_manifest(
     Args:
         steps: the charge dimension keys of each step, in any order.
         created_at: RFC 3339 in UTC with microseconds; not part of the manifest's identity.
-        currency: of the reservation. Billing, core and execution then refuse any other for this run.
+        currency: of the reservation. State it if the manifest is copied or sent to another process; otherwise
+            billing's admission notes it on the object.
 
     Raises:
         ContractError: there is no step, or one without a charge dimension.
@@ -84,7 +86,7 @@ def admit_many(connection: Connection[Any], admissions: Sequence[RunAdmission]) 
 
     Raises:
         OwnerConflict: the run or its reservation has another admission.
-        InvalidArgument: an amount or a currency is invalid, or the manifest states another currency.
+        InvalidArgument: an amount or a currency is invalid, or the run has another currency.
     """
     run_events = [_run_created(admission.manifest) for admission in admissions]
     wallet_events = [
@@ -96,12 +98,13 @@ def admit_many(connection: Connection[Any], admissions: Sequence[RunAdmission]) 
         run_events=[event.envelope for event in run_events],
         wallet_events=[event.envelope for event in wallet_events],
     )
-    return [
-        Admitted(
-            admission.manifest if is_new else RunAdmissionManifest.decode(document), run_event, wallet_event, is_new
-        )
-        for admission, (document, run_event, wallet_event, is_new) in zip(admissions, rows, strict=True)
-    ]
+    admitted: list[Admitted] = []
+    for admission, (document, run_event, wallet_event, is_new) in zip(admissions, rows, strict=True):
+        # A copy: only billing checks the currency against the account, so only billing marks the caller's object.
+        manifest = admission.manifest.model_copy() if is_new else RunAdmissionManifest.decode(document)
+        manifest.note_reservation(admission.currency)
+        admitted.append(Admitted(manifest, run_event, wallet_event, is_new))
+    return admitted
 
 
 def _run_created(manifest: RunAdmissionManifest) -> PreparedEvent:
@@ -115,10 +118,13 @@ def _run_created(manifest: RunAdmissionManifest) -> PreparedEvent:
 
 
 def _wallet_reserved(admission: RunAdmission, run_event: PreparedEvent) -> PreparedEvent:
+    currency, expected = parse_currency(admission.currency), admission.manifest.run_currency
+    if expected not in {None, currency}:
+        raise InvalidValue("currency", f"must be {expected}, the currency of the run")
     event = WalletReserved(
         **_subject(admission.manifest),
         reserved_amount=text(parse_amount(admission.reserved_amount, "reserved_amount")),
-        currency=parse_currency(admission.currency),
+        currency=currency,
         reservation_state_version=1,
     )
     return envelope_of(event, correlation_id=admission.manifest.run_id, causation_id=str(run_event.event_id))

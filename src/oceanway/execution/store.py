@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     EligibilityRow = tuple[bytes | None, bytes | None, UUID | None, str | None, bytes | None]
     FinalizationRow = tuple[bytes | None, bytes | None, bytes | None]
 
-_OPEN: Final = "select execution.run_open_v1(%b)"
+_OPEN: Final = "select execution.run_open_v2(%b, %b)"
 _REGISTER: Final = "select execution.attempt_register_v1(%b)"
 _START: Final = "select execution.attempt_start_v1(%b)"
 _FINALIZE: Final = "select * from execution.eligibility_finalize_v1(%b, %b)"
@@ -33,10 +33,10 @@ _ELIGIBILITY: Final = "select * from execution.eligibility_read_v1(%b)"
 _FINALIZATION: Final = "select * from execution.run_finalization_v1(%b)"
 
 
-def open_runs(connection: Connection[Any], *, manifests: Iterable[bytes]) -> int:
-    """Open admitted runs, and return the number of new ones."""
+def open_runs(connection: Connection[Any], *, manifests: Iterable[bytes], currencies: Iterable[str]) -> int:
+    """Open admitted runs, and return the number of new ones. An unknown currency is empty."""
     with translating():
-        [(new,)] = call(connection, _OPEN, (ByteaArray(manifests),))
+        [(new,)] = call(connection, _OPEN, (ByteaArray(manifests), TextArray(currencies)))
     return int(new)
 
 

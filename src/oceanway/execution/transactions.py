@@ -65,7 +65,10 @@ def open_runs(connection: Connection[Any], admissions: Iterable[RunAdmissionMani
     Raises:
         OwnerConflict: a run or its reservation exists with a different manifest.
     """
-    return store.open_runs(connection, manifests=[one.canonical() for one in admissions])
+    runs = list(admissions)
+    return store.open_runs(
+        connection, manifests=[one.canonical() for one in runs], currencies=[one.run_currency or "" for one in runs]
+    )
 
 
 def register_attempts(connection: Connection[Any], manifests: Iterable[AttemptExecutionManifest]) -> int:

@@ -39,9 +39,15 @@ with found (reservation, reason) as (
     where r.state = 'open' and (r.admitted_at <= now() - %(age)s or f.state = 'reconciliation_required'
         or (f.state = 'pending' and f.retry_count >= %(retries)s))
     union all
-    select billing_reservation_id,
-        case when state = 'blocked_on_owner_conflict' then 'settlement_conflict' else retry_reason end
-    from billing.catch_up_fence where active_work_ref is not null and retry_count >= %(retries)s
+    select r.billing_reservation_id, case when f.state = 'blocked_on_owner_conflict' then 'settlement_conflict'
+        when c.differs then 'currency_differs' else f.retry_reason end
+    from billing.catch_up_fence as f
+    join billing.reservation as r using (billing_reservation_id)
+    join billing.settlement_inbox as i using (settlement_dimension_id)
+    cross join lateral (values (
+        f.retry_reason = 'price_missing' and i.settlement_economic_identity ->> 'currency' <> r.currency
+    )) as c (differs)
+    where f.active_work_ref is not null and f.retry_count > 0 and (f.retry_count >= %(retries)s or c.differs)
     union all
     select billing_reservation_id, null from billing.reservation where run_id = any(%(runs)s))
 select r.run_id, r.billing_account_id, case when r.state = 'open' then r.reserved_amount else 0 end, r.currency,
@@ -58,7 +64,9 @@ from (
     union all
     select call_id, account, case outcome when 'failed' then reserved else 0 end, least(claimed_at, run_due_at)
     from api.call as c where run_due_at is not null
-        and not exists (select from billing.reservation as r where r.run_id = c.call_id and r.state = 'open')
+        and not exists (
+            select from billing.reservation as r
+            where r.run_id in (c.call_id, c.call_id || '/') and r.state = 'open')
 ) as u (run_id, account, amount, since)
 join billing.account as a on a.billing_account_id = u.account
 where u.since <= now() - %s order by u.since limit %s"""

@@ -8,6 +8,7 @@ import pytest
 
 from oceanway.billing import admission as billing
 from oceanway.contracts.errors import InvalidArgument, InvalidValue, NotCovered
+from oceanway.contracts.facts.admission import RunAdmissionManifest
 from oceanway.contracts.facts.execution import FailureFact, ResultFailed
 from oceanway.contracts.facts.gateway import AvailabilityPending
 from oceanway.core import transactions as core
@@ -216,26 +217,52 @@ def test_every_service_refuses_another_currency(pipeline):
     assert _bills(life) == [1]
 
 
-def test_a_run_without_a_stated_currency_can_release_its_money(pipeline):
-    """Execution cannot refuse its EUR attempt. Billing names the cause, and a correction to 0 frees the USD."""
+def _reserved_in_dollars(pipeline):
     life = Life(pipeline)
     account = life.manifest.billing_account_id
     with pipeline.connect(Database.BILLING) as books:
         billing.open_account(books, account, "USD")
         billing.deposit(books, account, account, Decimal(10))
         billing.admit(books, billing.ReservationAdmission(life.manifest, Decimal(10), "USD"))
+    return life
+
+
+@pytest.mark.req("REF-17")
+def test_the_currency_of_the_reservation_is_enforced_without_being_stated(pipeline):
+    """Execution learns it from the object that billing admitted, or from the one that core returned."""
+    first, second = _reserved_in_dollars(pipeline), _reserved_in_dollars(pipeline)
+    copy = RunAdmissionManifest.decode(second.manifest.canonical())
+    assert (copy, copy.run_currency) == (second.manifest, None)
+    with pipeline.connect(Database.CORE) as connection:
+        with pytest.raises(InvalidArgument, match="currency: must be USD"):
+            core.admit(connection, core.RunAdmission(first.manifest, "10", "EUR"))
+        core.admit(connection, core.RunAdmission(first.manifest, "10", "USD"))
+        admitted = core.admit(connection, core.RunAdmission(copy, "10", "USD"))
+    with pipeline.connect(Database.EXECUTION) as connection:
+        execution.open_runs(connection, iter([first.manifest, admitted.manifest]))
+    for life in (first, second):
+        with pytest.raises(InvalidArgument, match=r"charges\.tokens\.currency: must be USD"):
+            life.attempt()
+        life.close()
+    assert _bills(first, second) == [0, 0]
+
+
+@pytest.mark.req("REF-17")
+def test_billing_refuses_usage_in_another_currency_and_releases_the_money(pipeline):
+    """Execution got a copy of the manifest, and cannot know. The run is listed until its usage is withdrawn."""
+    life = _reserved_in_dollars(pipeline)
     with pipeline.connect(Database.CORE) as connection:
         core.admit(connection, core.RunAdmission(life.manifest, "10", "USD"))
     with pipeline.connect(Database.EXECUTION) as connection:
-        execution.open_runs(connection, [life.manifest])
+        execution.open_runs(connection, [RunAdmissionManifest.decode(life.manifest.canonical())])
     life.finish(life.attempt())
     life.usage(life.attempts[0], "50")
     life.close()
-    eventually(lambda: pipeline.settle() or _causes(life) == ["currency_differs"])
-    life.usage(life.attempts[0], "0")
-    assert _bills(life) == [0]
+    assert (_bills(life), _causes(life)) == ([0], ["currency_differs"])
     with pipeline.connect(Database.BILLING) as books:
-        assert Decimal(billing.read_account(books, account).available) == 10
+        assert Decimal(billing.read_account(books, life.manifest.billing_account_id).available) == 10
+    life.usage(life.attempts[0], "0")
+    assert (_bills(life), _causes(life)) == ([0], [None])
 
 
 @pytest.mark.req("AMB-49")

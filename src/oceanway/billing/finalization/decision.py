@@ -98,10 +98,10 @@ def price_key(snapshot: SettlementInputSnapshot) -> PriceKey:
 def finalized_dimensions(
     work: ClaimedWork, snapshots: Sequence[SettlementInputSnapshot], price: Callable[[PriceKey], Decimal | None]
 ) -> list[FinalizedDimension]:
-    """What each dimension costs, sorted: quantity × unit price, exactly.
+    """What each dimension costs, sorted: quantity × unit price, exactly. A refused input costs nothing.
 
     Raises:
-        Undecidable: an input is in another currency than the reservation, or has no price, or the sum is too large.
+        Undecidable: an input has no price, or the sum is too large.
     """
     amounts = [_amount(work, snapshot, price(price_key(snapshot))) for snapshot in snapshots]
     if total(amounts) >= LIMIT:
@@ -109,12 +109,15 @@ def finalized_dimensions(
     return [_finalized(snapshot, amount) for snapshot, amount in zip(snapshots, amounts, strict=True)]
 
 
+def is_refused(work: ClaimedWork, snapshot: SettlementInputSnapshot) -> bool:
+    """Whether an input has usage in another currency than the reservation, which can never be billed."""
+    return snapshot.settlement_economic_identity.currency != work.currency and Decimal(snapshot.quantity) != 0
+
+
 def _amount(work: ClaimedWork, snapshot: SettlementInputSnapshot, unit_price: Decimal | None) -> Decimal:
     quantity = Decimal(snapshot.quantity)
-    if not quantity:  # needs no price, so that a misconfigured run can still release its reservation
-        return quantity
-    if snapshot.settlement_economic_identity.currency != work.currency:
-        raise Undecidable("currency_differs")
+    if not quantity or is_refused(work, snapshot):  # needs no price, so that the reservation can be released
+        return Decimal(0)
     if unit_price is None:
         raise Undecidable("price_unknown")
     return price_of(quantity, unit_price)

@@ -21,6 +21,7 @@ from oceanway.billing.finalization.decision import (
     decide,
     fact_of,
     finalized_dimensions,
+    is_refused,
     missing_keys,
     price_key,
     required_places,
@@ -56,6 +57,7 @@ from oceanway.contracts.works.finalization import (
 )
 from oceanway.reads.errors import OwnerUnreadable
 from oceanway.works.loop import Later
+from seapost.telemetry.logging import get_logger
 
 if TYPE_CHECKING:
     from oceanway.billing.store_finalization import PriceKey
@@ -64,6 +66,8 @@ if TYPE_CHECKING:
     from oceanway.reads.client import Reader
 
 CONFLICT_GATE_CLOSED: Final = "conflict_gate_closed"
+
+_log = get_logger(__name__)
 
 Conflict = ReasonExecutionConflict | ReasonSettlementConflict
 
@@ -291,9 +295,14 @@ def _finalize(
         operation_id=work.operation_id,
         correlation_id=fact.run_id,
     )
+    # A refused input stays unevaluated, so its catch-up work item is listed as stuck until the usage is withdrawn.
     costs = {
-        (one.run_step_id, one.execution_attempt_id, one.charge_dimension_key): Decimal(one.amount) for one in dimensions
+        (one.run_step_id, one.execution_attempt_id, one.charge_dimension_key): Decimal(one.amount)
+        for one, snapshot in zip(dimensions, snapshots, strict=True)
+        if not is_refused(work, snapshot)
     }
+    if len(costs) < len(dimensions):
+        _log.error("usage_refused", reason="currency_differs", run=fact.run_id, currency=work.currency)
     opened = [
         OpenedDimension(
             run_step_id=place[0],

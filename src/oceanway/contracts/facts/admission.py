@@ -26,6 +26,20 @@ class RunAdmissionManifest(
 ):
     """The steps of a run as they were admitted, and the currency of its reservation and charges, if stated."""
 
+    __slots__ = ("_reserved_in",)
+
     steps: Annotated[list[AdmittedStep], Field(min_length=1), ascending("run_step_id")]
     currency: Currency | None = None
     created_at: Timestamp
+
+    @property
+    def run_currency(self) -> str | None:
+        """The stated currency, or else the one in which this object was admitted."""
+        return self.currency or getattr(self, "_reserved_in", None)
+
+    def note_reservation(self, currency: str) -> None:
+        """Remember the reservation's currency on this object, for the services that it is passed to next.
+
+        It cannot be a field: the digest is fixed before the admission, and release 0.2.0 rejects unknown fields.
+        """
+        object.__setattr__(self, "_reserved_in", currency)

@@ -39,7 +39,8 @@ begin
         if v_run.attempt_set_state = 'closed' then
             raise exception using errcode = 'OW005', message = 'cannot add an attempt: the run is closed';
         end if;
-        perform execution.attempt_check(v_item.value, convert_from(v_run.admission_document, 'UTF8')::jsonb);
+        perform execution.attempt_check(v_item.value, convert_from(v_run.admission_document, 'UTF8')::jsonb
+            || jsonb_strip_nulls(jsonb_build_object('currency', v_run.currency)));
         insert into execution.attempt (execution_attempt_id, run_id, run_step_id, gateway_bound,
             attempt_execution_manifest_ref, digest, document)
         values (v_item.attempt_id, v_item.run_id, v_item.value ->> 'runStepId',

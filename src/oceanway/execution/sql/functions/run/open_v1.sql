@@ -1,40 +1,12 @@
--- Purpose: registers runs that core admitted, so that attempts can be added. Idempotent.
--- Locks: the primary keys in order of the run.
--- Errors: OW001 the run or its reservation exists with a different manifest.
+-- Purpose: run_open_v2 without the currencies.
+-- Locks: as run_open_v2.
+-- Errors: as run_open_v2.
 -- Returns: how many are new.
 create or replace function execution.run_open_v1(p_manifests bytea[])
 returns integer
-language plpgsql
+language sql
 security definer
 set search_path = pg_catalog, pg_temp
 as $$
-declare
-    v_item record;
-    v_new integer := 0;
-begin
-    perform pg_logical_emit_message(true, 'oceanway', '');  -- a no-op retry also waits for synchronous standbys
-    for v_item in
-        select i.document, m.value, m.value ->> 'runId' as run_id
-        from unnest(p_manifests) as i (document)
-        -- offset 0: the document is parsed once, not for each use
-        cross join lateral (select convert_from(i.document, 'UTF8')::jsonb offset 0) as m (value)
-        order by 3
-    loop
-        insert into execution.run_execution (run_id, billing_reservation_id, run_admission_manifest_ref,
-            admission_digest, admission_document)
-        values (v_item.run_id, v_item.value ->> 'billingReservationId', v_item.value ->> 'runAdmissionManifestRef',
-            v_item.value ->> 'runAdmissionManifestDigest', v_item.document)
-        on conflict do nothing;
-        if found then
-            v_new := v_new + 1;
-        elsif not exists (
-            select from execution.run_execution as r
-            where r.run_id = v_item.run_id
-              and r.run_admission_manifest_ref = v_item.value ->> 'runAdmissionManifestRef'
-              and r.admission_digest = v_item.value ->> 'runAdmissionManifestDigest') then
-            raise exception using errcode = 'OW001',
-                message = 'the run or reservation already exists with a different manifest';
-        end if;
-    end loop;
-    return v_new;
-end $$;
+    select execution.run_open_v2(p_manifests, '{}')
+$$;
