@@ -71,6 +71,7 @@ def answer(session: Session, books: PriceBooks, one: UsageRecord, stored: Row) -
         run=session.shown(stored, "run")["run"],
         amount=stored["amount"],
         currency=book.currency,
+        price_book_version=stored["version"],
         is_settled=stored["is_settled"],
     )
 

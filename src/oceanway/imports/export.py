@@ -39,7 +39,11 @@ ValueT = TypeVar("ValueT")
 
 @dataclass(slots=True)
 class Row:
-    """A row that can be sent for billing. `quantities` is the provider's object if the server must read it."""
+    """A row that can be sent for billing. `quantities` is the provider's object if the server must read it.
+
+    Attributes:
+        identity: the counts that a generated ID is made from; None if the file has IDs.
+    """
 
     line: int
     id: str
@@ -49,6 +53,7 @@ class Row:
     quantities: dict[str, Any]
     price_version: str | None = None
     tags: dict[str, str] | None = None
+    identity: dict[str, str] | None = None
 
 
 class Export:
@@ -76,6 +81,7 @@ class Export:
         self._text = files.read_text(path, options.encoding)
         self._order = options.date_order
         self.ids: dict[str, tuple[int, int]] = {}
+        self._replaced: dict[int, Row] = {}
         try:
             self.row_count, self._kept, self.sample = self._scan()
         except UnreadableFile:
@@ -92,7 +98,21 @@ class Export:
         return sha256(ascii(self._options).encode() + self._text.encode(errors="replace")).hexdigest()
 
     def __iter__(self) -> Iterator[Row | BadRow]:
-        return iter(self._kept) if len(self._kept) == self.row_count else self._parse()
+        rows = iter(self._kept) if len(self._kept) == self.row_count else self._parse()
+        return (self._replaced.get(row.line, row) for row in rows) if self._replaced else rows
+
+    def substitute(self, rows: Collection[Row]) -> None:
+        """Send these rows in place of those with the same lines."""
+        self._replaced |= {row.line: row for row in rows}
+        self.ids |= {row.id: (row.line, 0) for row in rows}
+        self.sample = [self._replaced.get(row.line, row) for row in self.sample]
+
+    def id_stem(self, account: str, book: str, time: datetime | None, identity: dict[str, str]) -> str:
+        """A generated ID without its last part, which numbers the identical rows of a file."""
+        # IDs are stored, so changing this format would bill old files again. --price-book is left out so that
+        # importing a file again at other prices is a conflict instead of a second charge.
+        content = [account, None if self._options.price_book else book, time and time.isoformat(), identity]
+        return f"row-{sha256(json.dumps(content).encode()).hexdigest()[:32]}"
 
     def _scan(self) -> tuple[int, list[Row | BadRow], list[Row]]:
         self.ids.clear()
@@ -138,19 +158,15 @@ class Export:
         if "id" in cells:
             name = _cell(cells, "id", _given_id)
         else:
-            # IDs are stored, so changing this format would bill old files again. --price-book is left out so that
-            # importing a file again at other prices is a conflict instead of a second charge.
-            own_book = None if self._options.price_book else book
-            content = [account, own_book, time and time.isoformat(), identity]
-            digest = sha256(json.dumps(content).encode()).hexdigest()[:32]
-            occurrences[digest] += 1
-            name = f"row-{digest}-{occurrences[digest]}"
+            stem = self.id_stem(account, book, time, identity)
+            occurrences[stem] += 1
+            name = f"{stem}-{occurrences[stem]}"
         # Batches overlap, so the server cannot tell which of two rows with one ID came first.
         content_hash = hash((account, book, version, time, *identity.items(), *(tags or {}).items()))
         first_line, first_hash = self.ids.setdefault(name, (line, content_hash))
         if first_hash != content_hash:
             raise InvalidValue("id", f"already used with different content in line {first_line}")
-        return Row(line, name, account, book, time, quantities, version, tags)
+        return Row(line, name, account, book, time, quantities, version, tags, None if "id" in cells else identity)
 
     def _instant(self, text: str) -> datetime:
         return values.instant(text, self._order, self._zone)

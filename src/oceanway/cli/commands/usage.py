@@ -116,17 +116,21 @@ def _pairs(given: list[str] | None, option: str) -> dict[str, str]:
 
 
 def _read(client: Client, file: Path, options: Options) -> Export:
+    from oceanway.imports import former_ids
     from oceanway.imports.export import Export
 
     units: dict[str, set[str]] = {}
-    for book in client.price_books():
+    books = client.price_books()
+    for book in books:
         if options.price_book in {None, book.name} and options.price_version in {None, book.version}:
             units.setdefault(book.name, set()).update(book.prices)
     if not units:
         raise typer.BadParameter("no such price book or version has been published", param_hint="--price-book")
     if options.account is not None:
         client.account(options.account)
-    return Export(file, options, units)
+    export = Export(file, options, units)
+    former_ids.restore(client, export, books, is_book_given=options.price_book is not None)
+    return export
 
 
 def _money(amounts: Mapping[str, Decimal]) -> str:

@@ -50,6 +50,9 @@ class RecordResult(ResponseBody):
     run: str | None = None
     amount: Number | None = None
     currency: str | None = None
+    price_book_version: str | None = Field(
+        default=None, description="The version that billed a duplicate, unless its run is purged."
+    )
     problem: Problem | None = None
     is_settled: bool = Field(default=False, description="Whether the run is known to be settled.")
     metered: Metered | None = Field(

@@ -1,0 +1,74 @@
+"""Rows without IDs are billed once, even if one of their counts gets a price between two imports."""
+
+import json
+from datetime import UTC, datetime
+from hashlib import sha256
+
+import pytest
+
+from oceanway.cli.main import run
+from oceanway.client import UsageRecord
+
+TIME = datetime(2026, 1, 16, 14, 30, tzinfo=UTC)
+TOKENS = {"input_tokens": "0.01", "output_tokens": "0.02"}
+
+pytestmark = pytest.mark.req("REF-59")
+
+
+def as_csv(searches):
+    """Rows that differ only in their searches."""
+    return "time,input_tokens,output_tokens,searches\n" + "".join(f"{TIME},3,1,{count}\n" for count in searches)
+
+
+def as_lines(searches):
+    """The same as providers' objects."""
+    usages = ({"prompt_tokens": 3, "completion_tokens": 1, "searches": count} for count in searches)
+    return "".join(json.dumps({"time": str(TIME), "usage": usage}) + "\n" for usage in usages)
+
+
+@pytest.fixture
+def load(api, client, tenant, tmp_path, monkeypatch, capsys):
+    """Give a function that imports a text, and returns the rows accepted, duplicate and rejected."""
+    monkeypatch.setenv("OCEANWAY_API_URL", api.url)
+    monkeypatch.setenv("OCEANWAY_API_KEY", api.key(tenant))
+    client.publish_prices("web", TOKENS)
+
+    def load(text, *options, book="web"):
+        (tmp_path / "usage").write_text(text)
+        run(["import", str(tmp_path / "usage"), "--account", "acme", "--price-book", book, "--json", *options])
+        found = json.loads(capsys.readouterr().out.splitlines()[-1])
+        return found["accepted"], found["duplicates"], len(found["rejected"])
+
+    return load
+
+
+def test_rows_of_release_0_2_stay_billed_once(client, load):
+    """That release sent only the priced counts, and made the ID from them. A further row is still new."""
+    sent = {"input_tokens": "3", "output_tokens": "1"}
+    digest = sha256(json.dumps(["acme", None, TIME.isoformat(), sent]).encode()).hexdigest()[:32]
+    client.record(
+        [
+            UsageRecord(id=f"row-{digest}-{n}", account="acme", price_book="web", usage=sent, occurred_at=TIME)
+            for n in (1, 2, 3)
+        ]
+    )
+    client.publish_prices("web", TOKENS | {"searches": "0.1"}, version="2")
+    client.publish_prices("other", TOKENS | {"searches": "0.1"})
+    assert load(as_lines([2, 0, 1])) == load(as_csv([2, 0, 1])) == (0, 3, 0)
+    assert load(as_csv([2, 0, 1]), book="other") == (0, 0, 3)
+    assert load(as_csv([2, 0, 1, 4])) == (1, 3, 0)
+    assert load(as_csv([4, 2, 0, 1])) == (0, 4, 0)
+    assert str(client.account("acme").charged) == "0.6"
+
+
+def test_a_column_that_was_ignored_gets_a_price(client, load):
+    """The rows of the first import are duplicates."""
+    assert load(as_csv([2, 1]), "--ignore", "searches") == (2, 0, 0)
+    client.publish_prices("web", TOKENS | {"searches": "0.1"}, version="2")
+    assert load(as_csv([2, 1])) == (0, 2, 0)
+
+
+def test_a_call_without_the_count_does_not_hide_one_with_it(client, load):
+    """Both are billed by a version that prices it."""
+    client.publish_prices("web", TOKENS | {"searches": "0.1"}, version="2")
+    assert load(as_csv([0])) == load(as_csv([2])) == (1, 0, 0)
