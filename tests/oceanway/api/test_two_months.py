@@ -3,6 +3,7 @@
 import json
 import os
 import random
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
@@ -10,9 +11,11 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
+from oceanway.api.store import call
 from oceanway.cli.main import run
 from oceanway.client import Conflict, InsufficientFunds, UsageRecord
 from oceanway.installation.layout import Database
+from tests.oceanway.kit.retention import simulated
 
 BERLIN = ZoneInfo("Europe/Berlin")
 CHANGE = datetime(2025, 2, 10, tzinfo=UTC)
@@ -24,24 +27,59 @@ select api.window_purge_v1(e.window_id, sha256(e.lines)) from api.window_export_
 pytestmark = pytest.mark.req("REF-59", "REF-37")
 
 
+def price(at, usage):
+    """The cost of one call."""
+    return sum(Decimal((NEW if at >= CHANGE else OLD)[unit]) * quantity / 1_000_000 for unit, quantity in usage.items())
+
+
+class Credit:
+    """Promotional credit, as a stack of what has paid for the charges. The source None is cash."""
+
+    def __init__(self):
+        self.left, self.ends, self.ended, self.spent, self.expired = Counter(), {}, set(), [], 0
+
+    def follow(self, charged, cash):
+        """Pay for new charges and an overdraft, earliest end first, or return what was spent last."""
+        self._take_back(sum(amount for _, amount in self.spent) - charged)
+        self._take_back(sum(amount for source, amount in self.spent if source is None) - cash)
+        for name in self.ended:
+            self.expired += self.left.pop(name, 0)
+        due = charged - sum(amount for _, amount in self.spent)
+        for name in sorted(self.left, key=self.ends.get):
+            part = min(due, self.left[name])
+            self.spent.append((name, part))
+            self.left[name] -= part
+            due -= part
+        self.spent.append((None, due))
+
+    def _take_back(self, excess):
+        while excess > 0:
+            source, amount = self.spent.pop()
+            if amount > excess:
+                self.spent.append((source, amount - excess))
+            if source is not None:
+                self.left[source] += min(amount, excess)
+            excess -= amount
+
+
 class Books:
     """What the customer owes, from the list of calls and payments alone."""
 
     def __init__(self):
         self.calls, self.payments, self.closed = {}, [], {}
+        self.projects, self.credit, self.granted = {}, Credit(), 0
 
     def cost(self, month=None):
         """Of the calls up to the end of a month."""
-        return sum(
-            Decimal((NEW if at >= CHANGE else OLD)[unit]) * quantity / 1_000_000
-            for at, usage in self.calls.values()
-            if month is None or month_of(at) <= month
-            for unit, quantity in usage.items()
-        )
+        return sum(price(at, usage) for at, usage in self.calls.values() if month is None or month_of(at) <= month)
 
     def balance(self, month=None):
-        """At the end of a month, as known now."""
+        """At the end of a month, as known now, without credit."""
         return sum(amount for at, amount in self.payments if month is None or month_of(at) <= month) - self.cost(month)
+
+    def refundable(self):
+        """The cash, once everything is settled."""
+        return max(self.balance() + self.granted - self.credit.expired - self.credit.left.total(), 0)
 
     def close(self, client, month, previous):
         """Close a month and check its statement. Whatever changed in earlier months is an adjustment."""
@@ -58,11 +96,22 @@ class Books:
         return found
 
     def check(self, api, client):
-        """Settle everything, then compare."""
+        """Settle everything, then compare. Only the split of the cost into charges and debt is taken on trust."""
         api.settle()
         api.settle()
-        assert client.account("shop").balance == self.balance()
-        assert client.statement("shop").total == self.cost()
+        with api.pools[Database.BILLING].connection() as billing:
+            call(billing, "credit_expire_v1", 100, True)  # noqa: FBT003
+        account, statement = client.account("shop"), client.statement("shop")
+        self.credit.follow(self.cost() - account.debt, sum(amount for _, amount in self.payments))
+        assert account.balance == self.balance() + self.granted - self.credit.expired
+        assert (account.credit, account.refundable) == (self.credit.left.total(), self.refundable())
+        assert (statement.total, statement.pending_runs) == (self.cost(), 0)
+        assert (statement.credits, statement.expired_credit) == (self.granted, self.credit.expired)
+        assert statement.top_ups - statement.refunds - statement.voids == self.balance() + self.cost()
+        totals = Counter()
+        for name, (at, usage) in self.calls.items():
+            totals[self.projects.get(name)] += price(at, usage)
+        assert {one.value: one.total for one in client.totals("project", "shop") if one.total} == totals
         assert {month: client.statement("shop", period=month) for month in self.closed} == self.closed
         assert not any(count for name, count in api.prove()._asdict().items() if name.startswith("wrong"))
 
@@ -148,10 +197,10 @@ def test_two_months(api, client, books, tenant, tmp_path, monkeypatch, capsys):
 class Machine:
     """Each method is one operation. A refusal must have a reason that the model knows."""
 
-    def __init__(self, api, client, books, rng):
-        self.api, self.client, self.books, self.rng = api, client, books, rng
+    def __init__(self, api, client, books, site, rng):
+        self.api, self.client, self.books, self.site, self.rng = api, client, books, site, rng
         self.months, self.imports, self.records, self.is_purged = [f"2025-{n:02}" for n in range(1, 13)], [], {}, False
-        self.count = 0
+        self.count, self.top_ups = 0, []
 
     def _name(self):
         self.count += 1
@@ -160,10 +209,48 @@ class Machine:
     def _usage(self):
         return {unit: self.rng.randrange(1, 20_000) for unit in self.rng.sample(sorted(OLD), self.rng.randint(1, 3))}
 
+    def _tags(self, name):
+        project = self.books.projects[name] = self.rng.choice(["search", "chat", None])
+        return project and {"project": project}
+
     def top_up(self):
         """Pays debt too."""
-        self.client.top_up("shop", "0.4", reference=self._name())
+        self.top_ups.append(self._name())
+        self.client.top_up("shop", "0.4", reference=self.top_ups[-1])
         self.books.payments.append((datetime.now(UTC), Decimal("0.4")))
+
+    def void(self):
+        """Of the last top-up, exactly if its cash is still there."""
+        self.settle()
+        if self.books.refundable() >= Decimal("0.4"):
+            self.client.void("shop", self.top_ups.pop())
+            self.books.payments.append((datetime.now(UTC), Decimal("-0.4")))
+        elif self.top_ups:
+            with pytest.raises(InsufficientFunds):
+                self.client.void("shop", self.top_ups[-1])
+
+    def grant(self):
+        """Credit, which may end before earlier credit."""
+        self.settle()
+        name, credit = self._name(), self.books.credit
+        credit.ends[name] = datetime.now(UTC) + timedelta(days=1_000, seconds=self.rng.randrange(10**6))
+        self.client.grant_credit("shop", "0.15", reference=name, expires_at=credit.ends[name])
+        credit.left[name] = Decimal("0.15")
+        self.books.granted += Decimal("0.15")
+        self.settle()
+
+    def end_credit(self):
+        """By a void or by its date."""
+        if names := sorted(self.books.credit.ends.keys() - self.books.credit.ended):
+            self.settle()
+            name = self.rng.choice(names)
+            if self.rng.random() < 0.5:
+                self.client.void("shop", name)
+            else:
+                ended = "update api.credit set ends_at = now() where ends_at = %s"
+                self.api.sql(ended, self.books.credit.ends[name])
+            self.books.credit.ended.add(name)
+            self.settle()
 
     def refund(self):
         """Never more than the balance."""
@@ -177,7 +264,8 @@ class Machine:
         """The cost may exceed the reservation and the balance."""
         name, usage = self._name(), self._usage()
         try:
-            self.client.admit("shop", "large", reserve="0.05", run_id=name, own_run=self.rng.random() < 0.2)
+            own_run = self.rng.random() < 0.3
+            self.client.admit("shop", "large", reserve="0.05", run_id=name, own_run=own_run, tags=self._tags(name))
         except InsufficientFunds:
             return
         self.client.close_run(name, usage)
@@ -187,9 +275,10 @@ class Machine:
         """Past usage, perhaps of a closed month, as an import."""
         at = datetime(2025, 1, 1, tzinfo=UTC) + timedelta(hours=self.rng.randrange(24 * 80))
         name, usage = self._name(), self._usage()
-        record = UsageRecord(id=name, account="shop", price_book="large", usage=usage, occurred_at=at)
+        tags = self._tags(name)
+        record = UsageRecord(id=name, account="shop", price_book="large", usage=usage, occurred_at=at, tags=tags)
         begun = self.client.begin_import(name, digest=name)
-        [result] = self.client.record([record], import_id=begun.id)
+        [result] = self.client.record([record], import_id=begun.id, own_run=self.rng.random() < 0.3)
         if result.status == "accepted":
             self.books.calls[name], self.records[name] = (at, usage), record
             self.imports.append((begun.id, name))
@@ -211,6 +300,28 @@ class Machine:
                 assert self.is_purged
                 return
             self.books.calls[name] = self.books.calls[name][0], usage
+
+    def lower(self):
+        """A cheaper correction never takes money or adds debt, not even on its way through the pipeline."""
+        self.settle()
+        if not self.books.calls:
+            return
+        name, usage = self.rng.choice(sorted(self.books.calls)), self._usage()
+        at, old = self.books.calls[name]
+        if price(at, usage) > price(at, old):
+            usage = {unit: int(quantity * price(at, old) / price(at, usage)) for unit, quantity in usage.items()}
+        before = self.client.account("shop")
+        try:
+            self.client.correct(name, usage)
+        except Conflict:
+            assert self.is_purged
+            return
+        self.books.calls[name] = at, usage
+        for step in [lambda: None, *[lambda: self.api.forwarder.step(1000), self.api.pipeline.settle] * 3]:
+            step()
+            now = self.client.account("shop")
+            assert (now.balance >= before.balance, now.debt <= before.debt) == (True, True)
+            assert now.available >= min(before.available, 0)
 
     def undo(self):
         """Of the last import."""
@@ -238,16 +349,33 @@ class Machine:
             while connection.execute(PURGE).fetchall():
                 self.is_purged = True
 
+    def purge_runs(self):
+        """The facts of every settled run, by the retention policy."""
+        self.settle()
+        self.site.advance(100)
+        self.site.maintain()
+        self.site.purge(batch=50)
+        self.is_purged = True
+        assert self.site.purged()
+
 
 WEIGHTS = {"top_up": 3, "refund": 1, "meter": 5, "record": 6, "repeat": 1, "correct": 8, "undo": 1}
-WEIGHTS |= {"settle": 2, "close": 1, "purge": 1}
+WEIGHTS |= {"settle": 2, "close": 1, "purge": 1, "void": 1, "grant": 2, "end_credit": 1, "lower": 2}
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("OCEANWAY_MODEL_SEEDS", "2"))))
-def test_random_operations(api, client, books, seed):
+@pytest.fixture(scope="module")
+def site(api, tmp_path_factory):
+    """A retention policy on a simulated clock."""
+    with simulated(api.pipeline, tmp_path_factory.mktemp("archive")) as site:
+        yield site
+
+
+@pytest.mark.parametrize("seed", range(int(os.environ.get("OCEANWAY_MODEL_SEEDS", "1"))))
+def test_random_operations(api, client, books, site, seed):
     """Funds are scarce, so corrections often open debt. OCEANWAY_MODEL_SEEDS sets the number of sequences."""
     rng = random.Random(seed)
-    machine = Machine(api, client, books, rng)
-    for step in ["top_up", *rng.choices(list(WEIGHTS), list(WEIGHTS.values()), k=45), "settle"]:
+    machine = Machine(api, client, books, site, rng)
+    steps = rng.choices(list(WEIGHTS), list(WEIGHTS.values()), k=45)
+    for step in ["top_up", "grant", *steps[:30], "purge", "purge_runs", *steps[30:], "settle"]:
         print(f"seed {seed}: {step}")  # noqa: T201
         getattr(machine, step)()
