@@ -62,7 +62,7 @@ class Poster(LeaseWorker[str, str]):
             for run_id in outcomes:
                 for new in call(connection, "post_begin_v1", run_id):
                     now = write_timestamp(datetime.now(UTC))
-                    manifest = run_manifest(new["tenant"], new["account"], run_id, new["units"], now)
+                    manifest = run_manifest(new["tenant"], new["account"], new["id"], new["units"], now)
                     first = first_generation(manifest, created_at=now)
                     reservation = manifest.canonical(), new["amount"], new["currency"]
                     call(connection, "post_reserve_v1", *reservation, first.trigger.canonical(), first.work.canonical())

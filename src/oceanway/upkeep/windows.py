@@ -13,12 +13,14 @@ _CHECK: Final = """
 with call_unit as (
     select c.call_id, u.unit, coalesce((c.share ->> u.unit)::numeric, 0) as share,
         coalesce((c.reports -> -1 ->> u.unit)::numeric, 0) as reported,
-        coalesce((o.reports -> -1 ->> u.unit)::numeric, 0) as own, (b.prices ->> u.unit)::numeric as price
+        coalesce((o.reports -> -1 ->> u.unit)::numeric, 0) + coalesce((x.reports -> -1 ->> u.unit)::numeric, 0) as own,
+        (b.prices ->> u.unit)::numeric as price
     from api.call as c
     left join api.price_book as b on b.ordinal = c.price_book
     left join api.run as o on o.run_id = c.call_id
-    cross join jsonb_object_keys(c.share || coalesce(c.reports -> -1, '{}') || coalesce(o.reports -> -1, '{}'))
-        as u (unit)
+    left join api.run as x on x.run_id = c.call_id || '/'
+    cross join jsonb_object_keys(c.share || coalesce(c.reports -> -1, '{}') || coalesce(o.reports -> -1, '{}')
+        || coalesce(x.reports -> -1, '{}')) as u (unit)
 ), call_sum as (
     select call_id, sum(share * price) as cost, sum(own * price) as own_cost,
         bool_and(price is not null and share between 0 and reported) as is_valid,
@@ -31,16 +33,17 @@ with call_unit as (
                 (c.account, date_trunc('month', c.occurred_at at time zone 'UTC')::date))
             or (c.outcome is not null and c.run_due_at is null and s.is_whole is false) as is_wrong,
         c.run_due_at is not null or (o.run_id is not null and (
-            o.forward_at is not null or r.state is distinct from 'finalized'
+            o.forward_at is not null or r.state is distinct from 'finalized' or x.forward_at is not null
             or (c.outcome = 'succeeded' and coalesce(s.own_cost, 0) is distinct from (
                 select sum(d.settled_amount + d.exposure_amount + d.waived_amount) from billing.dimension_state as d
-                where d.billing_reservation_id = r.billing_reservation_id)))) as is_pending
+                where d.billing_reservation_id in (r.billing_reservation_id, x.run_id))))) as is_pending
     from api.call as c
     left join call_sum as s using (call_id)
     left join api.spending_window as w using (window_id)
     left join api.record as i on i.record_id = c.call_id
     left join (select distinct run_id from api.record where run_id <> record_id) as k on k.run_id = c.call_id
     left join api.run as o on o.run_id = c.call_id
+    left join api.run as x on x.run_id = c.call_id || '/'
     left join billing.reservation as r on r.run_id = o.run_id
 ), member as (
     select window_id, call_id, price_book, share, 1 as calls from api.call where window_id is not null
@@ -87,8 +90,17 @@ with call_unit as (
         select billing_account_id, amount from billing.deposit
         union all
         select billing_account_id, case kind when 'reserve' then -amount else amount end from billing.ledger_entry
-        where kind <> 'settle') as m
+        where kind <> 'settle'
+        union all
+        select billing_account_id, amount from billing.advance) as m
     group by billing_account_id
+), wrong_advance as (  -- a window's is what the ledger has yet to return, and a call stays due until it is repaid
+    select v.billing_account_id from billing.advance as v
+    left join billing.reservation as r using (billing_reservation_id)
+    left join api.spending_window as w using (run_id)
+    left join api.call as c on c.call_id = rtrim(r.run_id, '/')
+    where case when w.run_id is null then c.run_due_at is null
+        else v.amount <> case r.state when 'open' then r.reserved_amount else r.settled end - w.amount end
 )
 select c.*, w.*, a.*
 from (
@@ -100,7 +112,8 @@ from (
 (
     select count(*) from billing.account as a
     left join held as h on h.account = a.billing_account_id left join booked as b using (billing_account_id)
-    where a.held <> coalesce(h.amount, 0) or a.available + a.held <> coalesce(b.amount, 0)) as a"""
+    where a.held <> coalesce(h.amount, 0) or a.available + a.held <> coalesce(b.amount, 0)
+        or a.billing_account_id in (select billing_account_id from wrong_advance)) as a"""
 
 
 class WindowCheck(NamedTuple):
@@ -112,7 +125,7 @@ class WindowCheck(NamedTuple):
         open_windows: windows that are not posted. They are checked against their accounts' held funds.
         pending_windows: windows that are due or posted, and whose amount is not in the ledger.
         wrong_windows: windows whose count, amount, reported quantities or digest are not those of their calls.
-        wrong_accounts: accounts whose held funds or balance do not follow from calls, windows and the ledger.
+        wrong_accounts: accounts whose held funds, advances or balance do not follow from calls, windows and the ledger.
     """
 
     calls: int

@@ -36,7 +36,7 @@ def rows(api, query, *arguments):
 
 
 def settle(api):
-    """Bill everything: a call's own run first waits for the refunds of its windows."""
+    """Bill everything: a call's own runs get decreases before increases."""
     api.settle()
     api.settle()
 
@@ -58,6 +58,16 @@ def standing(client, name):
     return run.total, {line.unit: line.quantity for line in run.lines}, account.available, account.debt
 
 
+def seen(api, client, names):
+    """Every balance, available amount and debt that these accounts show until everything is billed."""
+    found = set()
+    for step in [lambda: None, *[partial(api.forwarder.step, 1000), api.pipeline.settle] * 4]:
+        step()
+        found |= {(one.balance, one.available, one.debt) for one in map(client.account, names)}
+        assert (api.prove().wrong_accounts, rows(api, "select * from billing.audit_balance")) == (0, [])
+    return found
+
+
 def cases_ever(api, tenant):
     """How many cases the tenant has had."""
     query = """select count(*) from billing.transition join billing.dimension_state using (settlement_dimension_id)
@@ -75,8 +85,8 @@ def test_a_cheaper_correction_opens_no_case_on_an_empty_account(api, client, ten
         if is_posted:
             api.settle()
     states = [client.correct(name, {"a": 5, "b": 2, "free": 4}).state for name in names]
-    assert states == ["pending"] * 4 + ["pending", "settled"] * 2
-    settle(api)
+    assert states == ["pending", "settled"] * 4
+    assert seen(api, client, names) == {(3, 3, 0)}
     assert [standing(client, name) for name in names] == [(7, {"a": 5, "b": 2, "free": 4}, 3, 0)] * 8
     for name in names:
         client.correct(name, {"c": 3})
@@ -90,7 +100,7 @@ def test_a_cheaper_correction_opens_no_case_on_an_empty_account(api, client, ten
 
 
 def test_only_the_net_increase_becomes_debt(api, client):
-    """Debt follows the usage to another unit. A whole record cannot owe a unit that it lacks, so that is charged."""
+    """Debt follows the usage to another unit, even to one that a whole record was created without."""
     bill(client, "call", {"a": 10})
     bill(client, "run", {"a": 10}, is_record=False, own_run=True)
     bill(client, "record", {"a": 10}, own_run=True)
@@ -99,7 +109,12 @@ def test_only_the_net_increase_becomes_debt(api, client):
         client.correct(name, {"a": 2, "b": 12})
     settle(api)
     assert standing(client, "call") == standing(client, "run") == (14, {"a": 2, "b": 12}, 0, 4)
-    assert standing(client, "record") == (14, {"a": 2, "b": 12}, -4, 0)
+    assert standing(client, "record") == (14, {"a": 2, "b": 12}, 0, 4)
+    assert sorted(case.run for case in client.cases()) == ["call", "record", "run"]
+    assert (client.statement("record").runs, [one.id for one in client.list_runs("record").runs]) == (1, ["record"])
+    client.correct("record", {"a": 2, "b": 8, "c": 1})
+    assert {(available, debt) for _, available, debt in seen(api, client, ["record"])} <= {(0, 4), (0, 0), (0, 3)}
+    assert standing(client, "record") == (13, {"a": 2, "b": 8, "c": 1}, 0, 3)
     client.correct("call", {"a": 11})
     client.correct("run", {"c": 3})
     settle(api)
@@ -107,6 +122,19 @@ def test_only_the_net_increase_becomes_debt(api, client):
     client.top_up("call", 3, reference="more")
     api.pipeline.settle()
     assert standing(client, "call") == (11, {"a": 11}, 2, 0)
+
+
+def test_a_refund_can_be_spent_before_the_ledger_has_it(api, client):
+    """The correction is then taken back, which the account no longer covers."""
+    for name, own_run in (("call", False), ("run", True)):
+        bill(client, name, {"a": 10}, own_run=own_run)
+    api.settle()
+    for name in ("call", "run"):
+        client.correct(name, {"a": 2, "b": 5})
+        client.refund(name, 3, reference=f"back-{name}")
+        client.correct(name, {"a": 10})
+    assert {available for _, available, _ in seen(api, client, ["call", "run"])} == {0}
+    assert standing(client, "call") == standing(client, "run") == (10, {"a": 10}, 0, 3)
 
 
 def test_a_waiver_is_not_lost_to_another_unit(api, client, tenant):

@@ -1,6 +1,6 @@
 -- Purpose: lists reservations and accounts that do not balance. A reservation's amounts must equal its ledger entries,
---   and a finalized one must be fully accounted for. An account's available and held funds must equal deposits, minus
---   reserved amounts, plus released amounts and open exposure.
+--   and a finalized one must be fully accounted for. An account's available and held funds, less its advances, must
+--   equal deposits, minus reserved amounts, plus released amounts and open exposure.
 create view billing.audit_balance as
 with booked as (
     select e.billing_reservation_id, e.billing_account_id,
@@ -22,7 +22,7 @@ where (r.reserved_amount, r.settled, r.released, r.exposure_open, r.billing_acco
    or (r.state = 'finalized' and b.reserved <> b.settled + b.released + b.exposure)
 union all
 select 'account', a.billing_account_id,
-    jsonb_build_object('deposited', a.deposited, 'available', a.available + a.held),
+    jsonb_build_object('deposited', a.deposited, 'available', a.available + a.held - coalesce(v.advanced, 0)),
     jsonb_build_object('deposited', coalesce(d.deposited, 0),
         'available', coalesce(d.deposited, 0) + coalesce(m.moved, 0))
 from billing.account as a
@@ -31,5 +31,7 @@ left join (select i.billing_account_id, sum(i.amount) as deposited from billing.
 left join (select b.billing_account_id, sum(b.released + b.exposure - b.reserved) as moved
     from booked as b group by 1) as m
     using (billing_account_id)
-where (a.deposited, a.available + a.held)
+left join (select n.billing_account_id, sum(n.amount) as advanced from billing.advance as n group by 1) as v
+    using (billing_account_id)
+where (a.deposited, a.available + a.held - coalesce(v.advanced, 0))
     is distinct from (coalesce(d.deposited, 0), coalesce(d.deposited, 0) + coalesce(m.moved, 0));

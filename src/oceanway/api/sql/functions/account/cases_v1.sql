@@ -8,7 +8,8 @@ stable
 security definer
 set search_path = pg_catalog, pg_temp
 as $$
-    select c.id, c.kind, r.billing_account_id, r.run_id, r.currency, coalesce(c.amount, r.reserved_amount)
+    select c.id, c.kind, r.billing_account_id, coalesce(api.run_call_id(a.run_id), r.run_id), r.currency,
+        coalesce(c.amount, r.reserved_amount)
     from (
         select d.exposure_case_ref, 'uncovered_charge', d.billing_reservation_id, d.exposure_amount
         from billing.dimension_state as d where d.exposure_state = 'open'
@@ -19,6 +20,7 @@ as $$
         where f.state = 'reconciliation_required'
     ) as c (id, kind, billing_reservation_id, amount)
     join billing.reservation as r using (billing_reservation_id)
+    left join api.run as a using (run_id)
     where coalesce(substring(r.billing_account_id from '^ow[.]api/[^|]+[|]'), '') = p_prefix
     order by r.admitted_at, c.id offset p_offset limit p_limit
 $$;

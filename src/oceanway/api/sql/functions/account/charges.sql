@@ -25,7 +25,7 @@ begin
     return query
     with charge as (
         select width_bucket(coalesce(a.occurred_at, r.admitted_at), p_bounds) as part, r.run_id, c.*,
-            exists (select from api.call as k where k.call_id = a.run_id) as is_of_call,
+            exists (select from api.call as k where k.call_id = api.run_call_id(a.run_id)) as is_of_call,
             r.state = 'open' or (a.outcome = 'succeeded' and c.quantity <> c.reported) as is_pending
         from billing.reservation as r
         left join api.run as a using (run_id)
@@ -62,7 +62,8 @@ begin
     ), counted as (
         select n.part, sum(n.runs)::bigint as runs, count(distinct n.pending_id) as pending_runs
         from (
-            select c.part, bool_or(not c.is_of_call)::integer, case when bool_or(c.is_pending) then c.run_id end
+            select c.part, bool_or(not c.is_of_call)::integer,
+                case when bool_or(c.is_pending) then api.run_call_id(c.run_id) end
             from charge as c group by c.part, c.run_id
             union all
             select h.part, sum(h.calls), h.pending_id from shared as h group by h.part, h.pending_id

@@ -1,4 +1,5 @@
--- Purpose: an account's balances. The cost of a closed call counts as charged even before its window is in the ledger.
+-- Purpose: an account's balances. The cost of a closed call counts as charged even before its window is in the ledger,
+--   and so does that of a run with an advance.
 -- Locks: none.
 -- Errors: none.
 create or replace function api.account_read_v1(p_account text)
@@ -11,9 +12,11 @@ as $$
     select a.currency, a.deposited, a.available, h.reserved, a.deposited - a.available - h.reserved, o.debt
     from billing.account as a
     cross join lateral (
-        select coalesce(sum(r.reserved_amount) filter (where r.state = 'open' and w.run_id is null), 0) as reserved,
-            coalesce(sum(r.exposure_open), 0) as debt
-        from billing.reservation as r left join api.spending_window as w using (run_id)
+        select coalesce(sum(r.exposure_open), 0) as debt, coalesce(sum(r.reserved_amount)
+            filter (where r.state = 'open' and w.run_id is null and v.amount is null), 0) as reserved
+        from billing.reservation as r
+        left join api.spending_window as w using (run_id)
+        left join billing.advance as v using (billing_reservation_id)
         where r.billing_account_id = p_account and (r.state = 'open' or r.exposure_open > 0)) as o
     cross join lateral (
         select o.reserved + a.held - coalesce(sum(w.amount), 0) as reserved from api.spending_window as w

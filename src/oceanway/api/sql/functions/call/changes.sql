@@ -25,6 +25,6 @@ as $$
         join billing.reservation as r using (run_id)
         left join billing.dimension_state as d
             on d.billing_reservation_id = r.billing_reservation_id and d.charge_dimension_key = u.unit
-        where a.run_id = p_call.call_id) as o on true
+        where a.run_id = any (api.call_run_ids(p_call.call_id)) and u.unit = any (a.units)) as o on true
     where b.ordinal = p_call.price_book
 $$;

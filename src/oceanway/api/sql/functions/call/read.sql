@@ -1,4 +1,4 @@
--- Purpose: a call with its bill: the share of the window, plus what billing has posted for the call's own run.
+-- Purpose: a call with its bill: the share of the window, plus what billing has posted for the call's own runs.
 -- Locks: none.
 -- Errors: none; no row for an unknown call.
 create or replace function api.call_read(p_call text)
@@ -15,6 +15,7 @@ declare
     v_call api.call;
     v_book api.price_book;
     v_own_lines jsonb := '[]';
+    v_run record;
 begin
     select * into v_call from api.call as c where c.call_id = p_call;
     if not found then
@@ -24,8 +25,12 @@ begin
     state := 'settled';
     total := 0;
     if exists (select from api.run as a where a.run_id = p_call) then
-        select r.state, r.total, r.lines, r.error into strict state, total, v_own_lines, error
-        from api.run_read(p_call) as r;
+        for v_run in select r.* from unnest(api.call_run_ids(p_call)) as i, api.run_read(i) as r loop
+            state := case v_run.state when 'settled' then state else v_run.state end;
+            total := total + v_run.total;
+            v_own_lines := v_own_lines || v_run.lines;
+            error := coalesce(error, v_run.error);
+        end loop;
     end if;
     if v_call.outcome is null then
         state := 'open';

@@ -29,7 +29,8 @@ begin
             select k.record_id from api.record as k where k.import = v_import.ordinal limit p_limit))
         order by r.record_id for update) as m;
     perform from api.call as c where c.call_id = any (v_runs) order by c.call_id for no key update;
-    perform from api.run as r where r.run_id = any (v_runs) order by r.run_id for no key update;
+    perform from api.run as r where r.run_id = any (array(select unnest(api.call_run_ids(i)) from unnest(v_runs) as i))
+    order by r.run_id for no key update;
     perform from billing.account as a
     where a.billing_account_id in (select c.account from api.call as c where c.call_id = any (v_runs))
     order by a.billing_account_id for no key update;

@@ -40,7 +40,7 @@ begin
          where a.tenant = p_tenant and a.charges is null and (p_account is null or a.account = p_account)
            and a.occurred_at >= v_start and a.occurred_at < v_end and a.occurred_at <= v_after
            and (a.occurred_at < v_after or a.run_id < p_after_id) and (p_tags is null or a.tags @> p_tags)
-           and not exists (select from api.call as c where c.call_id = a.run_id)
+           and not exists (select from api.call as c where c.call_id = api.run_call_id(a.run_id))
            and (p_state is null or (a.outcome is null) = (p_state = 'open'))
            and (select p_state is null or r.state = p_state from api.run_read(a.run_id) as r)
          order by a.occurred_at desc, a.run_id desc limit p_limit)

@@ -16,6 +16,6 @@ begin
       and not exists (select from api.spending_window as w where w.run_id = r.run_id and w.state <> 'purged')
       and not exists (
           select from api.call as c join api.spending_window as w using (window_id)
-          where c.call_id = r.run_id and (w.state <> 'purged' or c.run_due_at is not null));
+          where c.call_id = api.run_call_id(r.run_id) and (w.state <> 'purged' or c.run_due_at is not null));
     return query select r.run_id from api.run as r where r.run_id = any (p_runs) and not r.is_sealed;
 end $$;

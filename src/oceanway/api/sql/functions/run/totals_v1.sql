@@ -47,7 +47,7 @@ begin
         from api.run as a cross join lateral api.run_read(a.run_id) as r
         where a.tenant = p_tenant and a.charges is null and (p_account is null or a.account = p_account)
           and a.occurred_at >= v_start and a.occurred_at < v_end
-          and not exists (select from api.call as c where c.call_id = a.run_id)
+          and not exists (select from api.call as c where c.call_id = api.run_call_id(a.run_id))
         union all
         select t.tags, b.currency, t.calls, false, (api.call_cost(t.price_book, t.share)).amount
         from api.usage_total as t join api.price_book as b on b.ordinal = t.price_book

@@ -36,6 +36,9 @@ begin
     end if;
     update billing.account as a set available = a.available - p_booked
     where a.billing_account_id = v_account and p_booked <> 0;
+    if p_booked < 0 then
+        perform billing.advance_repay(v_state.billing_reservation_id, -p_booked);
+    end if;
     insert into billing.ledger_entry (billing_reservation_id, billing_account_id, settlement_dimension_id, kind, amount,
         source_ref)
     select v_state.billing_reservation_id, v_account, p_dimension, e.kind, e.amount, p_fact_ref

@@ -38,4 +38,5 @@ begin
     values (v_reservation, v_row.billing_account_id, 'release', v_row.released, v_source);
     update billing.account as a set available = a.available + v_row.released
     where a.billing_account_id = v_row.billing_account_id;
+    perform billing.advance_repay(v_reservation, v_row.released);
 end $$;
