@@ -13,8 +13,8 @@ grant usage on schema seapost to seapost_producer, seapost_dispatcher, seapost_c
 grant execute on function seapost.clock_now, seapost.destination_waiting
     to seapost_dispatcher, seapost_operator, seapost_auditor;
 
-grant execute on function seapost.outbox_append_v1, seapost.outbox_append_prepared_v1, seapost.outbox_append_prepared_v3,
-    seapost.canonical_json_v1
+grant execute on function seapost.outbox_append_v1, seapost.outbox_append_prepared_v1,
+    seapost.outbox_append_prepared_v3, seapost.canonical_json_v1
     to seapost_producer;
 grant select on seapost.delivery_set_versions, seapost.delivery_set_members, seapost.schema_versions
     to seapost_producer;
