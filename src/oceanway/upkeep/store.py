@@ -53,8 +53,6 @@ with found (reservation, reason) as (
 select r.run_id, r.billing_account_id, case when r.state = 'open' then r.reserved_amount else 0 end, r.currency,
     now() - r.admitted_at, min(f.reason), count(*) over ()
 from found as f join billing.reservation as r on r.billing_reservation_id = f.reservation
-where %(after)s::text is null
-    or (r.admitted_at, r.run_id) > (select admitted_at, run_id from billing.reservation where run_id = %(after)s)
 group by r.billing_reservation_id order by r.admitted_at, r.run_id limit %(limit)s"""
 _UNPOSTED: Final = """
 select u.run_id, u.account, u.amount, a.currency, now() - u.since, 'not_posted', count(*) over ()
@@ -173,9 +171,9 @@ def blocked(metering: Connection[Any]) -> dict[str, str]:
     return dict(metering.execute(_BLOCKED).fetchall())
 
 
-def held(billing: Connection[Any], age: timedelta, runs: list[str], limit: int, after: str | None = None) -> list[Held]:
-    """Runs that are unbilled at this age, blocked in billing, or among `runs`; oldest first, after a run."""
-    rows = billing.execute(_HELD, {"age": age, "runs": runs, "limit": limit, "retries": _RETRIES_MIN, "after": after})
+def held(billing: Connection[Any], age: timedelta, runs: list[str], limit: int) -> list[Held]:
+    """Runs that are unbilled at this age, blocked in billing, or among `runs`; oldest first."""
+    rows = billing.execute(_HELD, {"age": age, "runs": runs, "limit": limit, "retries": _RETRIES_MIN})
     return [Held(*row) for row in rows]
 
 

@@ -55,14 +55,13 @@ def find_stuck(
     metering: Connection[Any],
     stuck_after: timedelta,
     limit: int,
-    after: str | None = None,
 ) -> StuckRuns:
-    """As `stuck_runs`, on open connections. With `after`, lists and counts only runs admitted after that run."""
+    """As `stuck_runs`, on open connections."""
     blocked = store.blocked(metering)
-    held = store.held(billing, stuck_after, list(blocked), limit, after)
+    held = store.held(billing, stuck_after, list(blocked), limit)
     executed = store.executed(execution, [one.run_id for one in held])
     waiting = store.without_usage(metering, [attempt for run in executed.values() for attempt in run.attempts])
-    unposted = store.unposted(billing, stuck_after, limit) if after is None else []
+    unposted = store.unposted(billing, stuck_after, limit)
     runs: list[StuckRun] = []
     for one in [*unposted, *held]:
         cause = blocked.get(one.run_id) or one.reason or _waits_for(executed.get(one.run_id), waiting)
