@@ -157,6 +157,8 @@ def test_a_resolution_is_a_second_result_beside_the_first(
     platform: Platform, outcome: str, given: bool, result: str | None, shown: str
 ) -> None:
     """A new event, sequence and snapshot; the earlier snapshot stays; a result replaces, JSON null too, none keeps."""
+    if outcome == "succeeded" and not given:
+        shown = "null"  # a success never inherits the failed attempt's result
     held = platform.start()
     platform.confirm(held, "failed", effect="unknown", result="[1.50]")
     before = platform.journal()
