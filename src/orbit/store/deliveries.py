@@ -122,7 +122,7 @@ async def claim(connection: AsyncConnection[Any], token_sha256: bytes, order: Cl
         connection,
         "select reason, scan_again, pending_count, max_pending, claimed_at, i, delivery_id, event_id, event_type,"
         " event_sequence, lease_epoch, lease_expires_at, attempts, attempt_budget, snapshot_json"
-        " from orbit.delivery_claim_v1(%s, %s, %s, %s, %s, %s, %s, %s, %s)",
+        " from orbit.delivery_claim_v1(%s, %s, %s, %s, %s, %b, %s, %s, %s)",
         (
             token_sha256,
             order.subscription_id,
@@ -151,7 +151,7 @@ async def acknowledge(
     """Process a batch of ACKs (TX-12) and return their results in the same order."""
     rows = await call(
         connection,
-        "select code, acked_at, duplicate from orbit.delivery_acknowledge_v1(%s, %s, %s, %s::text[], %s::bigint[], %s)",
+        "select code, acked_at, duplicate from orbit.delivery_acknowledge_v1(%s, %s, %s, %b::text[], %b::bigint[], %b)",
         (
             token_sha256,
             subscription_id,

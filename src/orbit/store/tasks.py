@@ -250,7 +250,7 @@ async def claim(connection: AsyncConnection[Any], token_sha256: bytes, order: Wo
     rows = await call(
         connection,
         "select i, task_id, attempt_id, number, lease_expires_at, available_at, input_json"
-        " from orbit.task_claim_v1(%s, %s, %s, %s, %s, %s)",
+        " from orbit.task_claim_v1(%s, %s, %s, %s, %b, %s)",
         (
             token_sha256,
             order.queue,

@@ -156,3 +156,29 @@ def seed_acknowledged(scene: Scene, one: str, count: int) -> None:
         scene.run(
             "update orbit.event_subscriptions set cursor_sequence = %s where subscription_id = %s", count + 1, one
         )
+
+
+@pytest.mark.req("orbit:GEN-11")
+def test_claim_and_ack_skip_the_versions_of_a_subscription_that_an_old_snapshot_keeps(
+    orbit_database: TestDatabase, orbit_scene: Scene
+) -> None:
+    """Both together read a few pages of the table, although the versions of its one row fill many."""
+    scene, one = orbit_scene, orbit_scene.subscribe()
+    scene.result()
+    with psycopg.connect(orbit_database.dsn) as holder, psycopg.connect(orbit_database.dsn, autocommit=True) as session:
+        holder.execute("set transaction isolation level repeatable read")
+        holder.execute("select from orbit.queues")
+        scene.run(
+            "do $$ begin for n in 1 .. 2000 loop update orbit.event_subscriptions set pending_count = 0; end loop;"
+            " end $$"
+        )
+        assert scene.value("select pg_relation_size('orbit.event_subscriptions') / 8192") > 50
+        watched, consumer = Watched(session), Consumer(session, scene.owner.sha256, one)
+        claim, acknowledge, *_ = consumer.calls()
+        scans = [
+            node
+            for node in watched.nodes(claim) + watched.nodes(acknowledge)
+            if node.get("Relation Name") == "event_subscriptions" and node["Node Type"].endswith("Scan")
+        ]
+    assert scene.rows("select state from orbit.event_deliveries") == [("ACKED",)]
+    assert 0 < sum(node["Shared Hit Blocks"] + node["Shared Read Blocks"] for node in scans) < 30

@@ -21,6 +21,13 @@ from orbit.tasks t join orbit.task_attempts a using (task_id) join orbit.executi
     left join orbit.permits p on p.attempt_id = a.attempt_id
 where t.namespace_id = %s order by t.input_json"""
 
+SUBMITTED = """
+select row(t, e, l, i.namespace_id, i.credential_id, i.action, i.request_sha256, i.response_status,
+    i.response_json)::text
+from orbit.tasks t join orbit.events e using (task_id) join orbit.audit_log l on l.resource_id = t.task_id
+    join orbit.idempotency_records i on strpos(i.response_json, t.task_id) > 0
+where t.namespace_id = %s order by t.available_at, t.task_id"""
+
 
 @pytest.fixture
 def worker(orbit_server, orbit_scene):
@@ -64,6 +71,52 @@ def test_a_batch_writes_what_single_confirmations_write(orbit_server, orbit_scen
         written.append([normalized(row) for row in scene.rows(WRITTEN, scene.namespace_id)])
     assert len(written[0]) == 32
     assert written[0] == written[1]
+    assert_invariants(orbit_scene.connection)
+
+
+def test_a_batch_writes_what_single_submissions_write(orbit_server, orbit_scene):
+    """Every column of every table, in the order of the items, and each kind of request replays the other."""
+    cases = list(enumerate(itertools.product((QUEUE, "other", QUEUE), ("safe", "unsafe"), (1, 100))))
+    written = []
+    for scene in (orbit_scene, Scene(orbit_scene.connection, namespace="single")):
+        scene.add_queue("other")
+        items = [
+            ((queue, {"n": n}), {"effect_policy": policy, "max_attempts": most, "idempotency_key": f"k{n}"})
+            for n, (queue, policy, most) in cases
+        ]
+        with Worker(orbit_server.base_url, scene.owner.token, worker_id="w") as client:
+            if scene is orbit_scene:
+                tasks = client.submit_many(NewTask(*args, **options) for args, options in items)
+                assert tasks == [client.submit(*args, **options) for args, options in items]
+            else:
+                tasks = [client.submit(*args, **options) for args, options in items]
+                assert tasks == client.submit_many(NewTask(*args, **options) for args, options in items)
+        written.append([normalized(row) for row in scene.rows(SUBMITTED, scene.namespace_id)])
+    assert len(written[0]) == len(cases)
+    assert written[0] == written[1]
+    writers = "select count(distinct xmin::text) from orbit.tasks where namespace_id = %s"
+    assert orbit_scene.value(writers, orbit_scene.namespace_id) == 1, "no subtransaction per item"
+    assert_invariants(orbit_scene.connection)
+
+
+def test_one_odd_task_among_new_ones_gets_the_outcome_it_would_have_alone(worker, orbit_scene):
+    """A key from earlier or from the same batch, an unknown or disabled queue, a quota: each in a batch of its own."""
+    orbit_scene.run("update orbit.queues set enabled = false where queue_id = %s", orbit_scene.add_queue("off"))
+    earlier = worker.submit(QUEUE, "old", idempotency_key="old")
+    for odd, code in [
+        (NewTask(QUEUE, "old", idempotency_key="old"), None),
+        (NewTask(QUEUE, "changed", idempotency_key="old"), "IDEMPOTENCY_CONFLICT"),
+        (NewTask("missing", "odd"), "QUEUE_NOT_FOUND"),
+        (NewTask("off", "odd"), "QUEUE_DISABLED"),
+    ]:
+        outcomes = worker.submit_many([NewTask(QUEUE, "new"), odd, NewTask(QUEUE, "new")])
+        assert codes(outcomes) == [None, code, None]
+        assert code or outcomes[1] == earlier
+    first, second = worker.submit_many([NewTask(QUEUE, "twice")] * 2)
+    assert first == second
+    orbit_scene.run("select orbit.quota_set(%s, %s, 11)", orbit_scene.namespace_id, orbit_scene.application_id)
+    assert codes(worker.submit_many(NewTask(QUEUE, "last") for _ in range(2))) == [None, "APPLICATION_QUOTA_EXCEEDED"]
+    assert [claim.input for claim in worker.claim(QUEUE, max=16)] == ["old", *["new"] * 8, "twice", "last"]
     assert_invariants(orbit_scene.connection)
 
 

@@ -13,6 +13,9 @@ as $$
 declare
     v_now constant timestamptz := clock_timestamp();
     v_now_text constant text := orbit.time_text(v_now);
+    v_event constant text := orbit.id_prefix('evt', v_now);
+    v_receipt constant text := orbit.id_prefix('rcpt', v_now);
+    v_audit constant text := orbit.id_prefix('audit', v_now);
     v_new record;
     v_sequence bigint;
 begin
@@ -34,7 +37,7 @@ begin
         returning array_position(p_task_ids, t.task_id::text) as i, t.queue_id, t.state, t.revision,
             orbit.task_snapshot(t) as snapshot)
     select array_agg(c.queue_id) as queue_ids, array_agg(c.state) as states, array_agg(c.revision) as revisions,
-        array_agg(c.snapshot) as snapshots, array_agg(orbit.id_new('evt')) as event_ids,
+        array_agg(c.snapshot) as snapshots, array_agg(orbit.id_nth(v_event, c.i)) as event_ids,
         array_agg(case c.state when 'queued' then 'task.requeued' else 'task.' || c.state end) as types,
         min(c.i) filter (where c.state <> 'queued') as first_result
     into v_new from (select * from changed order by changed.i) as c;
@@ -50,7 +53,7 @@ begin
             v_new.snapshots[v_new.first_result]);
     end if;
     with items as materialized (
-        select g.*, orbit.id_new('rcpt') as receipt_id, case when g.task_state <> 'queued' then
+        select g.*, orbit.id_nth(v_receipt, g.i) as receipt_id, case when g.task_state <> 'queued' then
             v_sequence - 1 + count(*) filter (where g.task_state <> 'queued') over (order by g.i) end as sequence
         from unnest(v_new.event_ids, v_new.queue_ids, p_task_ids, p_attempt_ids, v_new.types, v_new.revisions,
             v_new.states)
@@ -68,8 +71,8 @@ begin
         from items as g, lateral (select g.receipt_id, g.task_id, g.attempt_id, g.task_state, g.task_revision,
             g.event_id, g.event_type, g.sequence, v_now_text as confirmed_at) as b)
     insert into orbit.audit_log (audit_id, namespace_id, credential_id, action, resource_type, resource_id, detail_json)
-    select orbit.id_new('audit'), p_credential.namespace_id, p_credential.credential_id, 'task.result.confirmed',
-        'task', g.task_id, row_to_json(d)::text
+    select orbit.id_nth(v_audit, g.i), p_credential.namespace_id, p_credential.credential_id,
+        'task.result.confirmed', 'task', g.task_id, row_to_json(d)::text
     from items as g,
         lateral (select g.task_id, g.attempt_id, g.event_id, g.event_type, g.task_revision, g.sequence) as d;
 end $$;

@@ -24,15 +24,17 @@ declare
     v_subscription orbit.event_subscriptions;
     v_now timestamptz;
     v_audit text[];
+    v_blind constant bytea := uuid_send(gen_random_uuid());
+    v_version tid;
 begin
-    select * into v_subscription from orbit.event_subscriptions as s
-    where s.subscription_id = p_subscription_id for update;
+    v_subscription := orbit.subscription_lock(p_subscription_id);
     perform orbit.subscription_check(v_credential, v_subscription, p_subscription_id);
     v_now := clock_timestamp();
     v_audit := orbit.delivery_audit_texts(p_subscription_id, p_connection_id, v_now, v_now);
+    v_version := orbit.subscription_locate(p_subscription_id);
     return query
         with given as materialized (
-            select g.delivery_id, g.lease_epoch, g.digest, g.i, uuid_send(gen_random_uuid()) as blind
+            select g.delivery_id, g.lease_epoch, g.digest, g.i, v_blind as blind
             from unnest(p_delivery_ids, p_lease_epochs, p_secret_sha256)
                 with ordinality as g (delivery_id, lease_epoch, digest, i)),
         found as materialized (  -- by key alone, compared afterwards (GEN-11)
@@ -47,16 +49,16 @@ begin
             update orbit.event_deliveries as d
             set state = 'ACKED', acked_at = v_now, revision = d.revision + 1, updated_at = v_now
             from effective as f where d.delivery_id = f.delivery_id
-            returning d.delivery_id, d.event_id, d.event_sequence, d.lease_epoch, d.attempts, d.lease_connection_id,
-                d.lease_expires_at),
+            returning f.i, d.delivery_id, d.event_id, d.event_sequence, d.lease_epoch, d.attempts,
+                d.lease_connection_id, d.lease_expires_at),
         counted as (
             update orbit.event_subscriptions as s
             set pending_count = s.pending_count - (select count(*) from effective)
-            where s.subscription_id = p_subscription_id and exists (select from effective)),
+            where s.ctid = v_version and exists (select from effective)),
         audited as (
             insert into orbit.audit_log (audit_id, namespace_id, credential_id, action, resource_type, resource_id,
                 detail_json, created_at)
-            select v_audit[1] || substr(replace(gen_random_uuid()::text, '-', ''), 14), v_subscription.namespace_id,
+            select orbit.id_nth(v_audit[1], a.i), v_subscription.namespace_id,
                 v_credential.credential_id, 'event.delivery.acked', 'event_delivery', a.delivery_id,
                 v_audit[2] || a.delivery_id || '","event_id":"' || a.event_id
                 || '","event_sequence":' || a.event_sequence

@@ -9,7 +9,7 @@ create or replace function orbit.delivery_audit_texts(
 )
 returns text[]
 language plpgsql
-stable
+volatile
 as $$
 begin
     return array[orbit.id_prefix('audit', p_now),

@@ -38,8 +38,7 @@ begin
         raise exception using errcode = 'OB026',
             message = 'a claim must supply one secret digest per requested delivery';
     end if;
-    select * into v_subscription from orbit.event_subscriptions as s
-    where s.subscription_id = p_subscription_id for update;
+    v_subscription := orbit.subscription_lock(p_subscription_id);
     perform orbit.subscription_check(v_credential, v_subscription, p_subscription_id);
     v_now := clock_timestamp();
     if v_subscription.status = 'PAUSED' then

@@ -34,7 +34,7 @@ begin
         audited as (
             insert into orbit.audit_log (audit_id, namespace_id, credential_id, action, resource_type, resource_id,
                 detail_json, created_at)
-            select p_audit[1] || substr(replace(gen_random_uuid()::text, '-', ''), 14), p_subscription.namespace_id,
+            select orbit.id_nth(p_audit[1], l.i), p_subscription.namespace_id,
                 p_credential_id, 'event.delivery.authorized', 'event_delivery', l.delivery_id,
                 p_audit[2] || l.delivery_id || '","event_id":"' || l.event_id
                 || '","event_sequence":' || l.event_sequence

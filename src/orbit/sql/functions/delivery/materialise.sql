@@ -21,6 +21,7 @@ declare
     v_limit integer := case when v_room <= 0 then 0
                             when cardinality(p_subscription.types) = 4 then least(100, v_room + 1) else 100 end;
     v_id text := orbit.id_prefix('dlv', p_now);
+    v_version tid;
     r record;
 begin
     with stream as materialized (
@@ -41,7 +42,7 @@ begin
         insert into orbit.event_deliveries (delivery_id, namespace_id, subscription_id, event_id, state, attempts,
             lease_epoch, created_at, updated_at, legacy, event_sequence, attempt_budget, available_at, revision,
             lease_secret_sha256, lease_connection_id, lease_expires_at)
-        select v_id || substr(replace(gen_random_uuid()::text, '-', ''), 14), p_subscription.namespace_id,
+        select orbit.id_nth(v_id, p.place), p_subscription.namespace_id,
             p_subscription.subscription_id, p.event_id, case when f.fresh then 'LEASED' else 'PENDING' end,
             f.fresh::integer, f.fresh::integer, p_now, p_now, false, p.sequence, p_subscription.max_attempts, p_now,
             1 + f.fresh::integer, case when f.fresh then p_secret_sha256[p_first - 1 + p.place] end,
@@ -52,7 +53,7 @@ begin
     audited as (
         insert into orbit.audit_log (audit_id, namespace_id, credential_id, action, resource_type, resource_id,
             detail_json, created_at)
-        select p_audit[1] || substr(replace(gen_random_uuid()::text, '-', ''), 14), p_subscription.namespace_id,
+        select orbit.id_nth(p_audit[1], p_first - 1 + row_number() over ()), p_subscription.namespace_id,
             p_credential_id, 'event.delivery.authorized', 'event_delivery', c.delivery_id,
             p_audit[2] || c.delivery_id || '","event_id":"' || c.event_id || '","event_sequence":' || c.event_sequence
             || ',"lease_epoch":1,"attempts":1' || p_audit[3], p_now
@@ -73,8 +74,9 @@ begin
     last_sequence := r.last_sequence;
     leased := least(r.added, p_fresh);
     if cursor_sequence <> p_subscription.cursor_sequence then
+        v_version := orbit.subscription_locate(p_subscription.subscription_id);
         update orbit.event_subscriptions as s
         set cursor_sequence = delivery_materialise.cursor_sequence, pending_count = delivery_materialise.pending_count
-        where s.subscription_id = p_subscription.subscription_id;
+        where s.ctid = v_version;
     end if;
 end $$;

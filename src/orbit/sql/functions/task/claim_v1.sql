@@ -19,15 +19,20 @@ set enable_bitmapscan = off
 set enable_hashjoin = off
 set enable_mergejoin = off
 set plan_cache_mode = force_generic_plan
+set jit = off
 as $$
+#variable_conflict use_column
 declare
     v_credential orbit.credentials := orbit.access_check(p_token_sha256, 'tasks:work');
     v_queue orbit.queues := orbit.access_queue_named(v_credential, p_queue);
     v_free integer;
     v_ids text[];
     v_moment timestamptz;
-    v_task orbit.tasks;
-    v_attempt text;
+    v_until timestamptz;
+    v_attempt text;  -- these four are prefixes of identifiers
+    v_permit text;
+    v_event text;
+    v_audit text;
 begin
     if p_max is null or p_max not between 1 and 16 or coalesce(cardinality(p_secret_sha256), 0) < p_max
         or p_worker_id is null or char_length(p_worker_id) not between 1 and 128 then
@@ -44,29 +49,44 @@ begin
     v_moment := clock_timestamp();
     v_ids := orbit.task_choose(v_queue.queue_id, greatest(least(p_max, v_free), 0), p_available_from, v_moment);
     perform 1 from orbit.tasks as t where t.task_id = any(v_ids) order by t.task_id for update;
-    lease_expires_at := v_moment + make_interval(secs => v_queue.lease_seconds);
-    for v_line in 1 .. cardinality(v_ids) loop
-        v_attempt := orbit.id_new('att');
-        update orbit.tasks as t
-        set state = 'running', revision = t.revision + 1, attempt_count = t.attempt_count + 1,
-            current_attempt_id = v_attempt, updated_at = v_moment
-        where t.task_id = v_ids[v_line]
-        returning t.* into v_task;
-        insert into orbit.task_attempts (attempt_id, namespace_id, task_id, number, state, credential_id, worker_id,
-            lease_secret_sha256, lease_expires_at, started_at)
-        values (v_attempt, v_task.namespace_id, v_task.task_id, v_task.attempt_count, 'RUNNING',
-            v_credential.credential_id, p_worker_id, p_secret_sha256[v_line], lease_expires_at, v_moment);
-        insert into orbit.permits (permit_id, queue_id, attempt_id, created_at)
-        values (orbit.id_new('permit'), v_queue.queue_id, v_attempt, v_moment);
-        insert into orbit.events (
-            event_id, namespace_id, queue_id, task_id, attempt_id, type, task_revision, created_at)
-        values (orbit.id_new('evt'), v_task.namespace_id, v_task.queue_id, v_task.task_id, v_attempt, 'task.started',
-            v_task.revision, v_moment);
-        perform orbit.audit_write(
-            v_task.namespace_id, v_credential.credential_id, 'task.claimed', 'task', v_task.task_id,
-            (select row_to_json(d)
-             from (select v_task.task_id, v_attempt, v_task.queue_id) as d (task_id, attempt_id, queue_id)));
-        return query select v_line, v_task.task_id::text, v_attempt, v_task.attempt_count, lease_expires_at,
-            v_task.available_at, v_task.input_json;
-    end loop;
+    v_until := v_moment + make_interval(secs => v_queue.lease_seconds);
+    if cardinality(v_ids) = 0 then
+        return;
+    end if;
+    v_attempt := orbit.id_prefix('att', v_moment);
+    v_permit := orbit.id_prefix('permit', v_moment);
+    v_event := orbit.id_prefix('evt', v_moment);
+    v_audit := orbit.id_prefix('audit', v_moment);
+    return query
+        with started as (
+            update orbit.tasks as t
+            set state = 'running', revision = t.revision + 1, attempt_count = t.attempt_count + 1,
+                current_attempt_id = orbit.id_nth(v_attempt, array_position(v_ids, t.task_id::text)),
+                updated_at = v_moment
+            where t.task_id = any(v_ids)
+            returning array_position(v_ids, t.task_id::text) as i, t.task_id, t.current_attempt_id as attempt_id,
+                t.attempt_count, t.revision, t.available_at, t.input_json),
+        attempts as (
+            insert into orbit.task_attempts (attempt_id, namespace_id, task_id, number, state, credential_id,
+                worker_id, lease_secret_sha256, lease_expires_at, started_at)
+            select s.attempt_id, v_queue.namespace_id, s.task_id, s.attempt_count, 'RUNNING',
+                v_credential.credential_id, p_worker_id, p_secret_sha256[s.i], v_until, v_moment
+            from started as s),
+        permits as (
+            insert into orbit.permits (permit_id, queue_id, attempt_id, created_at)
+            select orbit.id_nth(v_permit, s.i), v_queue.queue_id, s.attempt_id, v_moment from started as s),
+        events as (
+            insert into orbit.events (
+                event_id, namespace_id, queue_id, task_id, attempt_id, type, task_revision, created_at)
+            select orbit.id_nth(v_event, s.i), v_queue.namespace_id, v_queue.queue_id, s.task_id, s.attempt_id,
+                'task.started', s.revision, v_moment
+            from started as s),
+        audited as (
+            insert into orbit.audit_log (
+                audit_id, namespace_id, credential_id, action, resource_type, resource_id, detail_json)
+            select orbit.id_nth(v_audit, s.i), v_queue.namespace_id, v_credential.credential_id, 'task.claimed',
+                'task', s.task_id, row_to_json(d)::text
+            from started as s, lateral (select s.task_id, s.attempt_id, v_queue.queue_id as queue_id) as d)
+        select s.i, s.task_id::text, s.attempt_id::text, s.attempt_count, v_until, s.available_at, s.input_json
+        from started as s order by s.i;
 end $$;

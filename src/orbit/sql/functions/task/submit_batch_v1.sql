@@ -1,6 +1,6 @@
--- Purpose: submits up to 64 tasks in one transaction and returns one row per item, in order (TSK-11). Each item runs in
---   a subtransaction, so a rejected one writes nothing and leaves its key unused. PostgreSQL caches 64 subtransaction
---   IDs per session.
+-- Purpose: submits up to 64 tasks in one transaction and returns one row per item, in order (TSK-11). A batch of new
+--   tasks is written as a whole. In any other, each item runs in a subtransaction, so a rejected one writes nothing and
+--   leaves its key unused. PostgreSQL caches 64 subtransaction IDs per session.
 -- Locks: as task_submit_v1, item by item. Requests that share keys in a different order can deadlock; the server
 --   repeats the aborted one (LCK-11).
 -- Errors: OB001..OB004, OB026 batch size; a refused item is a row with its SQLSTATE and message
@@ -14,10 +14,18 @@ security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 as $$
+declare
+    v_credential orbit.credentials := orbit.access_check(p_token_sha256, 'tasks:create');
+    v_bodies text[];
 begin
-    perform orbit.access_check(p_token_sha256, 'tasks:create');
     if coalesce(cardinality(p_queues), 0) not between 1 and 64 then
         raise exception using errcode = 'OB026', message = 'items must have 1 to 64 elements';
+    end if;
+    v_bodies := orbit.task_submit_new(v_credential, p_queues, p_inputs_json, p_effect_policies, p_max_attempts,
+        p_idempotency_keys, p_requests_sha256);
+    if v_bodies is not null then
+        return query select unnest(v_bodies), false, null::text, null::text;
+        return;
     end if;
     for v_item in 1 .. cardinality(p_queues) loop
         begin
