@@ -13,6 +13,7 @@ class LogEvent(StrEnum):
     SERVER_STOPPED = "orbit.server_stopped"
     REQUEST_SERVED = "orbit.request_served"
     REQUEST_FAILED = "orbit.request_failed"
+    REQUESTS_ABANDONED = "orbit.requests_abandoned"
     NOT_READY = "orbit.not_ready"
     READY = "orbit.ready"
     ATTEMPTS_RECOVERED = "orbit.attempts_recovered"

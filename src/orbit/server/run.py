@@ -67,7 +67,11 @@ class ServerSettings:
 
 
 class OrbitServer:
-    """A server that can be run once. `started` is set when it listens on `address`."""
+    """A server that can be run once. `started` is set when it listens on `address`.
+
+    Attributes:
+        abandoned: requests and event connections that were still running when the shutdown stopped waiting.
+    """
 
     def __init__(self, settings: ServerSettings) -> None:
         self._settings = settings
@@ -75,6 +79,7 @@ class OrbitServer:
         self._early_stops = 0
         self.started = asyncio.Event()
         self.address = ""
+        self.abandoned = 0
 
     def stop(self) -> None:
         """Start a graceful shutdown; a second call forces it. Call from the event loop's thread."""
@@ -84,6 +89,8 @@ class OrbitServer:
         server, services = self._serving
         if not services.stopping:
             _log.info(LogEvent.SERVER_STOPPING)
+            # An event connection ends itself at the deadline, before uvicorn gives up on it.
+            asyncio.get_running_loop().call_later(SHUTDOWN_SECONDS, self._count_abandoned, server)
         services.stopping = True
         server.stop()
 
@@ -119,6 +126,8 @@ class OrbitServer:
                     self.stop()
                 _log.info(LogEvent.SERVER_STARTED, address=self.address)
                 await self._serve(server, listening, services)
+        if self.abandoned:
+            _log.warning(LogEvent.REQUESTS_ABANDONED, count=self.abandoned)
         _log.info(LogEvent.SERVER_STOPPED, address=self.address)
 
     async def _serve(self, server: HttpServer, listening: socket.socket, services: Services) -> None:
@@ -131,10 +140,14 @@ class OrbitServer:
             loops.append(asyncio.create_task(retention))
         try:
             await server.serve(sockets=[listening])
+            self._count_abandoned(server)
         finally:
             for loop in loops:
                 loop.cancel()
             await asyncio.gather(*loops, return_exceptions=True)
+
+    def _count_abandoned(self, server: HttpServer) -> None:
+        self.abandoned = max(self.abandoned, sum(not task.done() for task in server.server_state.tasks))
 
 
 def open_listener(settings: ServerSettings) -> socket.socket:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import signal
+import socket
 from pathlib import Path
 
 import httpx
@@ -48,6 +49,26 @@ def test_serve_answers_is_seen_as_a_write_node_and_stops_in_order(
     assert (done.code, done.stdout) == (0, "stopped\n")
     assert all(json.loads(line)["event"] for line in done.stderr.splitlines())
     assert main.run(["migrate", "up", "--dsn", orbit_database.dsn]) is ExitCode.DONE
+
+
+@pytest.mark.req("orbit:OPS-03", "F85")
+def test_serve_fails_if_its_shutdown_cuts_a_request_short(orbit_database: TestDatabase, tmp_path: Path) -> None:
+    """The request still waits for its body when the second signal arrives."""
+    variables = {"ORBIT_DATABASE_URL": orbit_database.dsn}
+    with Running("serve", "--port", "0", folder=tmp_path, env=variables, program=ORBIT) as run:
+        address = run.logged("orbit.server_started")["address"]
+        with socket.create_connection(("127.0.0.1", int(address.rpartition(":")[2])), timeout=30) as client:
+            client.sendall(
+                b"POST /v1/tasks HTTP/1.1\r\nHost: orbit\r\nContent-Type: application/json\r\n"
+                b"Content-Length: 2\r\nExpect: 100-continue\r\n\r\n"
+            )
+            assert client.recv(100).startswith(b"HTTP/1.1 100")
+            run.signal(signal.SIGTERM)
+            run.logged("orbit.server_stopping")
+            run.signal(signal.SIGTERM)
+            assert run.logged("orbit.requests_abandoned")["count"] == 1
+            done = run.finish()
+    assert (done.code, done.stdout) == (ExitCode.FAILED, "stopped; requests cut short: 1\n")
 
 
 @pytest.mark.req("orbit:OPS-03", "F85")

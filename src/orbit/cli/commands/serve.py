@@ -77,7 +77,8 @@ def serve(
 
     SIGTERM or SIGINT starts a graceful shutdown: the server stops accepting requests, claims and connections, finishes
     running requests and tells consumers to reconnect. After 10 seconds or a second signal, it closes the remaining
-    connections; their transactions roll back and their leases expire. The exit code is 0.
+    connections; each of their transactions commits whole or rolls back, and their leases expire. The exit code is 1 if
+    that cut a request or an event connection short, and otherwise 0.
     """
     address = dsn_of(dsn)
     require("serve", "server", "fastapi", "uvicorn", "websockets")
@@ -99,13 +100,14 @@ def serve(
         metrics_names=metrics_names,
     )
 
-    async def run() -> str:
+    async def run() -> OrbitServer:
         server = OrbitServer(settings)
         with stop_signals() as orders:
             orders.passed_to(server.stop)
             await server.run()
-        return server.address
+        return server
 
-    served = asyncio.run(run())
-    Output(as_json=as_json).emit({"served": served}, "stopped")
-    return ExitCode.DONE
+    server = asyncio.run(run())
+    text = f"stopped; requests cut short: {server.abandoned}" if server.abandoned else "stopped"
+    Output(as_json=as_json).emit({"served": server.address, "abandoned": server.abandoned}, text)
+    return ExitCode.FAILED if server.abandoned else ExitCode.DONE
