@@ -87,6 +87,8 @@ def _decimal(text: str) -> Decimal | RawNumber:
 _ENDS: Final = json.JSONDecoder(parse_int=str, parse_float=str, parse_constant=_no_constant)
 """Finds the end of a value. The decoded value is discarded, so numbers are not converted."""
 _VALUES: Final = json.JSONDecoder(parse_int=_integer, parse_float=_decimal, parse_constant=_no_constant)
+_PLAIN: Final = json.JSONEncoder(allow_nan=False, separators=(",", ":"))
+"""For values without exact numbers or raw text, which need no placeholders."""
 
 
 def depth(text: str) -> int:
@@ -96,6 +98,11 @@ def depth(text: str) -> int:
     """
     brackets = _NOT_A_BRACKET.sub("", text)
     return max(accumulate(map(_STEPS.__getitem__, brackets)), default=0)
+
+
+def is_deeper(text: str, levels: int = JSON_DEPTH_MAX) -> bool:
+    """Whether `depth` exceeds `levels`; a text with fewer opening brackets is not scanned."""
+    return text.count("[") + text.count("{") > levels and depth(text) > levels
 
 
 def raw_members(text: str, *, around: int = DEPTH_AROUND_RESULT) -> dict[str, str]:
@@ -165,7 +172,10 @@ def text_of(value: object) -> str:
     Raises ValueError for NaN and Infinity, and TypeError for types that JSON cannot represent.
     """
     # Escaped where it fits: the text is part of a request's fingerprint, which must not change between versions.
-    text = _text_of(value, ensure_ascii=True)
+    try:
+        text = _PLAIN.encode(value)
+    except TypeError:
+        text = _text_of(value, ensure_ascii=True)
     if len(text) > RESULT_BYTES_MAX:
         return _text_of(value, ensure_ascii=False).encode(errors="backslashreplace").decode()  # for lone surrogates
     return text
@@ -192,8 +202,7 @@ def _text_of(value: object, *, ensure_ascii: bool) -> str:
 
 
 def _check_depth(text: str, around: int) -> None:
-    most = JSON_DEPTH_MAX + around
-    if text.count("[") + text.count("{") > most and depth(text) > most:
+    if is_deeper(text, JSON_DEPTH_MAX + around):
         raise ValueError("nested too deeply")
 
 

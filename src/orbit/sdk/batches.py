@@ -6,7 +6,7 @@ import secrets
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final, Literal
 
-from orbit.model.exact_json import RawJson, depth, text_of
+from orbit.model.exact_json import RawJson, is_deeper, text_of
 from orbit.model.limits import BATCH_ITEMS_MAX, JSON_DEPTH_MAX, RESULT_BYTES_MAX, TASK_ATTEMPTS_DEFAULT
 from orbit.sdk.answers import ModelT
 from orbit.sdk.errors import OrbitApiError, api_error
@@ -86,7 +86,7 @@ def _checked_text(name: str, value: object) -> str:
     text = text_of(value)
     if len(text.encode()) > RESULT_BYTES_MAX:
         raise ValueError(f"{name} must be at most {RESULT_BYTES_MAX} bytes")
-    if depth(text) > JSON_DEPTH_MAX:
+    if is_deeper(text):
         raise ValueError(f"{name} must be nested at most {JSON_DEPTH_MAX} levels deep")
     return text
 

@@ -2,37 +2,36 @@
 
 It acknowledges only after the handler has returned without an exception (SDK-09), so the handler commits its own
 inbox first. Delivery is at least once, and the handler deduplicates with its inbox (SDK-10).
-`Consumption` holds the protocol logic; this module has the asyncio and threaded I/O around it.
+`Consumption` holds the protocol logic; this module has the asyncio I/O around it.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import queue
-import threading
 import time
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, Final
 
 from websockets.asyncio.client import ClientConnection as AsyncSocket
 from websockets.exceptions import ConnectionClosed as SocketClosed
-from websockets.sync.client import ClientConnection as Socket
 
 from orbit.sdk.addresses import CertificateAuthority
-from orbit.sdk.callbacks import CANCEL_SECONDS, CallbackLoop, complete, is_pending
-from orbit.sdk.consumer_base import BaseConsumer
+from orbit.sdk.callbacks import CANCEL_SECONDS, complete, is_pending
+from orbit.sdk.consumer_base import OPEN_SECONDS, BaseConsumer
 from orbit.sdk.consuming import GRACE_SECONDS, ErrorReport
-from orbit.sdk.dialing import broken, closing, dial, dial_async, ended_by
+from orbit.sdk.dialing import broken, closing, dial_async, ended_by, send_together
 from orbit.sdk.errors import OrbitSdkError
 from orbit.sdk.frames import BadFrame
+from orbit.sdk.threaded_consumer import EventConsumer
 from orbit.sdk.values import ReceivedEvent
 
-OPEN_SECONDS: Final = 10.0
+__all__ = ["AsyncEventConsumer", "EventConsumer"]
+
 POLL_SECONDS: Final = 1.0
 """How often the asynchronous consumer checks that its connection is still responsive."""
-TICK_SECONDS: Final = 0.1
-"""How often the synchronous consumer interrupts its wait on the socket."""
+QUICK_SECONDS: Final = 0.005
+"""The ACK of a handler that took longer is sent before the next handler starts."""
 
 
 class AsyncEventConsumer(BaseConsumer):
@@ -68,6 +67,7 @@ class AsyncEventConsumer(BaseConsumer):
         self._ended = asyncio.Event()
         self._socket: AsyncSocket | None = None
         self._tasks: set[asyncio.Task[None]] = set()
+        self._acks: list[str] = []
 
     async def run(self) -> int:
         """Consume until `stop()`, and return the number of events abandoned without a confirmed ACK; normally 0.
@@ -146,6 +146,7 @@ class AsyncEventConsumer(BaseConsumer):
     async def _end(self, serving: asyncio.Task[None]) -> None:
         """Close with 1000, and raise the error that ended the connection."""
         if self._socket is not None:
+            self._send_acks()
             await self._socket.close()
         if not serving.done():
             serving.cancel()
@@ -169,7 +170,7 @@ class AsyncEventConsumer(BaseConsumer):
 
     async def _serve_connection(self, socket: AsyncSocket) -> None:
         """Serve one connection until it ends, which is always an error."""
-        puller = asyncio.create_task(self._keep_pulling(socket))
+        puller = asyncio.create_task(self._keep_pulling())
         self._socket = socket
         try:
             await socket.send(self._core.hello(socket.subprotocol))
@@ -188,25 +189,25 @@ class AsyncEventConsumer(BaseConsumer):
             raise broken(error) from error
         finally:
             self._socket = None
+            self._acks.clear()
             puller.cancel()
             await asyncio.wait({puller})
             await socket.close()
 
-    async def _keep_pulling(self, socket: AsyncSocket) -> None:
+    async def _keep_pulling(self) -> None:
         """Pull as soon as slots are free; slots that become free together are filled by one pull."""
-        with contextlib.suppress(SocketClosed):
-            while True:
-                await self._free_slots.wait()
-                self._free_slots.clear()
-                for request in self._core.requests():
-                    await socket.send(request)
-                if self._core.draining:
-                    self._nudge.set()
+        while True:
+            await self._free_slots.wait()
+            self._free_slots.clear()
+            self._send_acks(*self._core.requests())
+            if self._core.draining:
+                self._nudge.set()
 
     async def _work(self) -> None:
         """Run one handler after another."""
         while not self._is_closed:
             event = await self._events.get()
+            started = time.monotonic()
             try:
                 await self._handle(event)
             except BaseException as error:
@@ -215,7 +216,9 @@ class AsyncEventConsumer(BaseConsumer):
                 if isinstance(error, asyncio.CancelledError):
                     raise
             else:
-                await self._acknowledge(event)
+                self._acknowledge(event)
+            if time.monotonic() - started > QUICK_SECONDS:
+                self._send_acks()  # further handlers that block the event loop would hold them back
             self._free_slots.set()
             if self._core.draining:
                 self._nudge.set()
@@ -227,173 +230,13 @@ class AsyncEventConsumer(BaseConsumer):
         if self._is_closed:  # it suppressed its cancellation, so returning does not show that its work is done
             raise asyncio.CancelledError
 
-    async def _acknowledge(self, event: ReceivedEvent) -> None:
+    def _acknowledge(self, event: ReceivedEvent) -> None:
         ack = self._core.finished(event)
         if self._socket is not None and self._core.is_connected:
-            with contextlib.suppress(SocketClosed):  # it is sent again on the next connection
-                await self._socket.send(ack)
+            self._acks.append(ack)
 
-
-class EventConsumer(BaseConsumer):
-    """Synchronous version of `AsyncEventConsumer` that runs `handler` in a pool of `capacity` threads.
-
-    `run` blocks. The threads are daemons: a handler still running at process exit is aborted and its event is
-    redelivered. If `handler` or `on_error` is a coroutine function, it runs on one shared event loop.
-    """
-
-    def __init__(
-        self,
-        base_url: str,
-        token: str,
-        subscription_id: str,
-        handler: Callable[[ReceivedEvent], object],
-        *,
-        capacity: int = 8,
-        wait: float = 20.0,
-        on_error: ErrorReport | None = None,
-        ca: CertificateAuthority = None,
-    ) -> None:
-        super().__init__(
-            base_url, token, subscription_id, handler, capacity=capacity, wait=wait, on_error=on_error, ca=ca
-        )
-        self._events: queue.SimpleQueue[ReceivedEvent | None] = queue.SimpleQueue()
-        self._lock = threading.Lock()
-        self._ended = threading.Event()
-        self._socket: Socket | None = None
-        self._inside: set[int] = set()
-        self._errors: queue.SimpleQueue[Exception | None] = queue.SimpleQueue()
-        self._loop = CallbackLoop(self._exit_with)
-
-    def run(self) -> int:
-        """As `AsyncEventConsumer.run`; blocks."""
-        self._begin()
-        self._inside.add(threading.get_ident())
-        for number in range(self._capacity):
-            threading.Thread(target=self._work, name=f"orbit-handler-{number}", daemon=True).start()
-        threading.Thread(target=self._report_connection_errors, name="orbit-on-error", daemon=True).start()
-        try:
-            self._serve()
-            self._wait_for_handlers()
-        except OrbitSdkError:
-            self._core.wind_down()
-            self._wait_for_handlers()
-            raise
-        finally:
-            self._close()
-            for _ in range(self._capacity):
-                self._events.put(None)
-            self._errors.put(None)
-            self._core.ended()
-            self._loop.close()
-            self._ended.set()
-        return self._result()
-
-    def stop(self, *, grace: float = GRACE_SECONDS) -> None:
-        """As `AsyncEventConsumer.stop`. Does not wait when called from an event handler or a signal handler."""
-        self._core.stop(grace)
-        if self._has_run and threading.get_ident() not in self._inside and not self._loop.is_current:
-            self._ended.wait()
-
-    def _call_on_error(self, event: ReceivedEvent | None, error: Exception) -> None:
-        if event is None:  # the connection's thread holds the lock and must not wait for the application
-            self._reports.add(error)
-            self._errors.put(error)
-            return
-        with self._guarding_on_error():
-            self._loop.complete("on_error", self._on_error(event, error))
-
-    def _report_connection_errors(self) -> None:
-        self._inside.add(threading.get_ident())
-        while (error := self._errors.get()) is not None:
-            with self._guarding_on_error():
-                try:
-                    raise error  # so that `logging.exception` in the callback finds it
-                except Exception:  # noqa: BLE001
-                    self._loop.complete("on_error", self._on_error(None, error))
-            self._reports.discard(error)
-
-    def _wait_for_handlers(self) -> None:
-        while self._is_finishing:
-            time.sleep(TICK_SECONDS)
-
-    def _serve(self) -> None:
-        """Connect, serve the connection, and reconnect."""
-        while not self._core.finished_draining:
-            try:
-                self._serve_connection(dial(self._access, OPEN_SECONDS))
-            except OrbitSdkError as error:
-                with self._lock:
-                    until = time.monotonic() + self._core.lost(error)
-                while (left := until - time.monotonic()) > 0 and not self._core.finished_draining:
-                    time.sleep(min(left, TICK_SECONDS))
-
-    def _serve_connection(self, socket: Socket) -> None:
-        """Serve one connection until it ends or draining has finished."""
-        self._socket = socket
-        try:
-            with self._lock:
-                hello = self._core.hello(socket.subprotocol)
-            socket.send(hello)
-            while self._core.problem is None:
-                if self._core.finished_draining:
-                    return
-                self._take_frame(socket)
-            raise ended_by(self._core.problem)
-        except SocketClosed as error:
-            raise closing(error, self._core.problem) from error
-        except BadFrame as error:
-            raise broken(error) from error
-        finally:
-            self._socket = None
-            socket.close()
-
-    def _take_frame(self, socket: Socket) -> None:
-        try:
-            text = socket.recv(TICK_SECONDS)
-        except TimeoutError:
-            if (silent := self._core.silent) is not None:
-                raise silent from None
-            with self._lock:
-                self._core.log_slow_handlers()
-            self._pull(socket)  # the last one may not have been sent because a handler had yet to take its event
-            return
-        with self._lock:
-            event, replies = self._core.received(text)
-        if event is not None:
-            self._events.put(event)
-            return
-        for reply in replies:
-            socket.send(reply)
-        self._pull(socket)
-
-    def _pull(self, socket: Socket) -> None:
-        """Pull as soon as slots are free; slots that become free together are filled by one pull."""
-        if self._events.empty():
-            with self._lock:
-                requests = self._core.requests()
-            for request in requests:
-                socket.send(request)
-
-    def _work(self) -> None:
-        """Run one handler after another."""
-        self._inside.add(threading.get_ident())
-        while (event := self._events.get()) is not None:
-            try:
-                self._loop.complete("handler", self._start_handler(event))
-            except BaseException as error:  # noqa: BLE001 - the user's code
-                self._reports.add(threading.current_thread())
-                with self._lock:
-                    self._core.failed(event)
-                self._handler_raised(event, error)
-                self._reports.discard(threading.current_thread())
-                ack = None
-            else:
-                with self._lock:
-                    ack = self._core.finished(event)
-            socket = self._socket
-            if socket is None or not self._core.is_connected:
-                continue
-            with contextlib.suppress(SocketClosed):  # it is sent again on the next connection
-                if ack is not None:
-                    socket.send(ack)
-                self._pull(socket)
+    def _send_acks(self, *requests: str) -> None:
+        """ACKs written together share a transaction. One that is lost is sent again on the next connection."""
+        acks, self._acks = self._acks, []
+        if self._socket is not None:
+            send_together(self._socket, [*acks, *requests])

@@ -18,6 +18,7 @@ from orbit.sdk.consuming import Consumption, ErrorReport, log_failure
 from orbit.sdk.values import ConsumerStats, ReceivedEvent
 from orbit.sdk.waiting import Backoff
 
+OPEN_SECONDS: Final = 10.0
 REPORTS_MAX: Final = 1_000
 """Unfinished calls of `on_error`; further errors are logged instead."""
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 import ssl
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from http import HTTPStatus
 from typing import Any, Final, cast
 
@@ -16,6 +16,7 @@ from websockets.asyncio.client import ClientConnection as AsyncSocket
 from websockets.asyncio.client import connect as connect_async
 from websockets.exceptions import ConnectionClosed as SocketClosed
 from websockets.exceptions import InvalidHandshake, InvalidMessage, InvalidStatus
+from websockets.protocol import State
 from websockets.sync.client import ClientConnection as Socket
 from websockets.sync.client import connect
 from websockets.typing import Subprotocol
@@ -114,6 +115,14 @@ def dial(access: Access, timeout: float) -> Socket:
         socket.close()
         raise _wrong_protocol()
     return socket
+
+
+def send_together(socket: AsyncSocket, texts: Sequence[str]) -> None:
+    """Send text frames in one write, so that the server reads them at once. Drops them if the socket is closing."""
+    if texts and socket.state is State.OPEN and not socket.transport.is_closing():
+        for text in texts:
+            socket.protocol.send_text(text.encode())
+        socket.transport.write(b"".join(socket.protocol.data_to_send()))
 
 
 def _wrong_protocol() -> OrbitApiError:

@@ -36,7 +36,7 @@ class Reporter:
         self._client = client
         self._turn = asyncio.Lock()
         self._waiting: list[TaskResult] = []
-        self._outcomes: dict[TaskResult, Receipt | OrbitApiError | None] = {}
+        self._next_batch: asyncio.Task[dict[TaskResult, Receipt | OrbitApiError]] | None = None
 
     async def keep_lease(self, claim: TaskClaim) -> None:
         """Renew a lease three times per lease period. Returns only when the attempt has ended."""
@@ -63,12 +63,15 @@ class Reporter:
             return False
 
     async def confirm(self, result: TaskResult) -> Receipt:
-        """Confirm a result together with all that arrive while a request is in flight. Raises OrbitApiError."""
+        """Confirm a result together with all that arrive while a request is in flight. Raises OrbitApiError.
+
+        The callers of one batch resume in the same event loop iteration, so one claim refills all their slots.
+        Cancelling one of them cancels the batch.
+        """
         self._waiting.append(result)
-        async with self._turn:
-            if result not in self._outcomes:
-                await self._send_waiting()
-        outcome = self._outcomes.pop(result)
+        if self._next_batch is None:
+            self._next_batch = asyncio.create_task(self._send_waiting())
+        outcome = (await self._next_batch).get(result)
         if isinstance(outcome, OrbitApiError):
             raise outcome
         if outcome is not None:
@@ -81,15 +84,15 @@ class Reporter:
             _log.warning("the result of task %s exceeds a proxy's body limit", result.claim.task_id)
             return await self._confirm_alone(unknown_failure(result.claim, error))
 
-    async def _send_waiting(self) -> None:
+    async def _send_waiting(self) -> dict[TaskResult, Receipt | OrbitApiError]:
         """After a failed batch each result is sent alone, which finds a bad one and works with older servers."""
-        await asyncio.sleep(0)  # lets handlers that finished in the same event loop iteration join the batch
-        batch, self._waiting = self._waiting, []
-        self._outcomes.update(dict.fromkeys(batch))
-        try:
-            self._outcomes.update(zip(batch, await self._client.confirm_many(batch), strict=True))
-        except OrbitSdkError as error:
-            _log.info("a batch of %d results failed: %s", len(batch), error)
+        async with self._turn:
+            batch, self._waiting, self._next_batch = self._waiting, [], None
+            try:
+                return dict(zip(batch, await self._client.confirm_many(batch), strict=True))
+            except OrbitSdkError as error:
+                _log.info("a batch of %d results failed: %s", len(batch), error)
+                return {}
 
     async def _confirm_alone(self, result: TaskResult) -> Receipt:
         item, backoff, server_errors = result.item, Backoff(most=RETRY_SECONDS_MAX), 0

@@ -123,7 +123,7 @@ def request_options(call: Call[Any]) -> dict[str, Any]:
     return {
         "method": call.method,
         "url": call.path,
-        "params": call.query,
+        "params": call.query or None,
         "content": None if call.body is None else call.body.encode(),
         "headers": headers,
     }

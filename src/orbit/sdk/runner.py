@@ -247,7 +247,6 @@ class TaskRunner:
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 await self._wake.wait()
-                await asyncio.sleep(0.001)  # the rest of its batch frees their slots too, so one claim fills them all
 
     async def _attempt(self, reporter: Reporter, handler: TaskHandler, claim: TaskClaim) -> None:
         lease = asyncio.create_task(reporter.keep_lease(claim))

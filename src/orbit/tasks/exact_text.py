@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
-from orbit.model.exact_json import depth, raw_members
+from orbit.model.exact_json import is_deeper, raw_members
 from orbit.model.limits import JSON_DEPTH_MAX, RESULT_BYTES_MAX
 
 
@@ -21,7 +21,7 @@ def checked_text(text: str, too_large: ErrorCode) -> str:
         size = len(exact.encode())
     except ValueError:
         raise OrbitError(ErrorCode.MALFORMED_REQUEST, "the text must be a single JSON value in UTF-8") from None
-    if len(members) > 1 or depth(exact) > JSON_DEPTH_MAX:
+    if len(members) > 1 or is_deeper(exact):
         raise OrbitError(
             ErrorCode.MALFORMED_REQUEST,
             f"the text must be a single JSON value nested at most {JSON_DEPTH_MAX} levels deep",

@@ -8,7 +8,6 @@ servers can share a database.
 from __future__ import annotations
 
 import json
-from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from orbit.access.token import new_secret
@@ -120,22 +119,17 @@ class Tasks:
         return await self._settle(lambda connection: store.confirm(connection, token.sha256, order))
 
     async def submit_batch(self, token: TokenDigest, orders: Sequence[store.Submission]) -> list[Answer | OrbitError]:
-        """Submit tasks in one transaction; a refused one does not affect the others (TSK-11)."""
-        exact = [replace(one, input_json=checked_text(one.input_json, ErrorCode.REQUEST_TOO_LARGE)) for one in orders]
-        return await self._database.run(lambda connection: store.submit_batch(connection, token.sha256, exact))
+        """Submit tasks that `read_batch` has checked; a refused one does not affect the others (TSK-11)."""
+        return await self._database.run(lambda connection: store.submit_batch(connection, token.sha256, orders))
 
     async def confirm_batch(
         self, token: TokenDigest, orders: Sequence[store.Confirmation]
     ) -> list[Answer | OrbitError]:
-        """Confirm attempts in one transaction; a refused one does not affect the others (TSK-11)."""
-        exact = [
-            one
-            if one.result_json is None
-            else replace(one, result_json=checked_text(one.result_json, ErrorCode.RESULT_TOO_LARGE))
-            for one in orders
-        ]
+        """Confirm results that `read_batch` has checked; a refused one does not affect the others (TSK-11)."""
         try:
-            outcomes = await self._database.run(lambda connection: store.confirm_batch(connection, token.sha256, exact))
+            outcomes = await self._database.run(
+                lambda connection: store.confirm_batch(connection, token.sha256, orders)
+            )
             for queue_id in {one.wake_queue_id for one in outcomes if not isinstance(one, OrbitError)}:
                 self._wakes.wake_queue(queue_id)
             return [one if isinstance(one, OrbitError) else one.answer for one in outcomes]

@@ -18,7 +18,7 @@ from pydantic import ValidationError
 
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
-from orbit.model.exact_json import DEPTH_AROUND_RESULT, depth, raw_members
+from orbit.model.exact_json import DEPTH_AROUND_RESULT, is_deeper, raw_members
 from orbit.model.limits import JSON_DEPTH_MAX, RESULT_BYTES_MAX
 from orbit.wire.bodies import RAW_MEMBERS, RequestBody
 from orbit.wire.problems import ERRORS_MAX
@@ -26,6 +26,7 @@ from orbit.wire.problems import ERRORS_MAX
 BodyT_co = TypeVar("BodyT_co", bound=RequestBody, covariant=True)
 _INTEGER_DIGITS_MAX: Final = 4300
 _POINTER_LENGTH_MAX: Final = 100
+_CANONICAL: Final = json.JSONEncoder(sort_keys=True, separators=(",", ":"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,11 +49,11 @@ def read_request(model: type[BodyT_co], data: bytes) -> Given[BodyT_co]:
         OrbitError: MALFORMED_REQUEST if it is not UTF-8, not JSON or nested too deeply; RESULT_TOO_LARGE if a result or
             input exceeds 1 MiB; otherwise VALIDATION_FAILED, with `errors`.
     """
-    members = read_members(data)
-    errors = [_unknown(name) for name in members if name not in model.model_fields][:ERRORS_MAX]
+    members, fields = read_members(data), model.model_fields
+    errors = [_unknown(name) for name in members if name not in fields][:ERRORS_MAX]
     values: dict[str, Any] = {}
     marks: dict[str, Any] = {}
-    for name in model.model_fields.keys() & members.keys():
+    for name in fields.keys() & members.keys():
         member = members[name]
         if name in RAW_MEMBERS:
             marks[name] = _sha256(_exact(name, member).encode())
@@ -66,7 +67,7 @@ def read_request(model: type[BodyT_co], data: bytes) -> Given[BodyT_co]:
     if errors:
         raise invalid(errors)
     marks.pop("idempotency_key", None)  # a batch item has the fingerprint of the single request
-    return Given(body, _sha256(json.dumps(marks, sort_keys=True, separators=(",", ":")).encode()))
+    return Given(body, _sha256(_CANONICAL.encode(marks).encode()))
 
 
 def read_members(data: bytes, *, around: int = DEPTH_AROUND_RESULT) -> dict[str, str]:
@@ -94,14 +95,14 @@ def invalid_member(pointer: str, message: str) -> OrbitError:
 def _exact(name: str, member: str) -> str:
     if len(member.encode()) > RESULT_BYTES_MAX:
         raise OrbitError(ErrorCode.RESULT_TOO_LARGE, f"{name} must be at most {RESULT_BYTES_MAX} bytes.")
-    if depth(member) > JSON_DEPTH_MAX:
+    if is_deeper(member):
         raise OrbitError(ErrorCode.MALFORMED_REQUEST, f"{name} must be nested at most {JSON_DEPTH_MAX} levels deep.")
     return member
 
 
 def _decoded(member: str) -> Any:  # noqa: ANN401 - any JSON value
     try:
-        return json.loads(member, parse_int=_integer)
+        return _DECODER.raw_decode(member)[0]
     except RecursionError:
         raise OrbitError(ErrorCode.MALFORMED_REQUEST, "The body is nested too deeply.") from None
 
@@ -109,6 +110,9 @@ def _decoded(member: str) -> Any:  # noqa: ANN401 - any JSON value
 def _integer(digits: str) -> int | Decimal:
     """Parse an integer. One too long for `int` exceeds every range here, and as a Decimal fails the type check."""
     return int(digits) if len(digits) <= _INTEGER_DIGITS_MAX else Decimal(digits)
+
+
+_DECODER: Final = json.JSONDecoder(parse_int=_integer)
 
 
 def _sha256(data: bytes) -> str:
@@ -133,7 +137,7 @@ def _pointer(location: tuple[int | str, ...]) -> str:
 def _refuse(text: str) -> Never:
     """Determine why `raw_members` rejected the text, and raise the matching error."""
     malformed = OrbitError(ErrorCode.MALFORMED_REQUEST, "The body must be a single JSON value.")
-    if depth(text) > JSON_DEPTH_MAX + 2:
+    if is_deeper(text, JSON_DEPTH_MAX + 2):
         raise OrbitError(ErrorCode.MALFORMED_REQUEST, "The body is nested too deeply.")
     pairs: list[list[tuple[str, object]]] = []
 

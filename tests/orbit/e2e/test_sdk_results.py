@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+import asyncio
+from collections.abc import AsyncIterator, Sequence
 
 import pytest
+from websockets.asyncio.client import ClientConnection
 
-from orbit.sdk import ReceivedEvent
+from orbit.sdk import AsyncEventConsumer, ReceivedEvent
+from orbit.sdk.dialing import send_together
 from tests.kit.database import TestDatabase
 from tests.kit.eventually import eventually_async
 from tests.orbit.kit.events import EventServer, event_server
@@ -56,3 +59,29 @@ async def test_a_result_reaches_the_handler_with_its_exact_text_and_is_acknowled
     assert event.snapshot["task_id"] == task.task_id
     assert orbit_scene.value("select state from orbit.event_deliveries") == "ACKED"
     assert consuming.errors == []
+
+
+@pytest.mark.req("orbit:LSE-36", "orbit:SDK-09")
+@pytest.mark.parametrize(("quick_seconds", "writes"), [(60.0, [8]), (-1.0, [1] * 8)])
+async def test_the_acks_of_quick_handlers_share_a_write_and_those_of_slow_ones_do_not_wait(
+    server: EventServer, orbit_scene: Scene, monkeypatch: pytest.MonkeyPatch, quick_seconds: float, writes: list[int]
+) -> None:
+    """The handlers never yield to the event loop."""
+    orbit_scene.results(8)
+    sizes: list[int] = []
+
+    def counted(socket: ClientConnection, texts: Sequence[str]) -> None:
+        sizes.append(sum('"type":"ack"' in text for text in texts))
+        send_together(socket, texts)
+
+    async def handler(_: ReceivedEvent) -> None:
+        pass
+
+    monkeypatch.setattr("orbit.sdk.consumer.QUICK_SECONDS", quick_seconds)
+    monkeypatch.setattr("orbit.sdk.consumer.send_together", counted)
+    consumer = AsyncEventConsumer(base_url(server), orbit_scene.owner.token, orbit_scene.subscribe(), handler)
+    running = asyncio.create_task(consumer.run())
+    await eventually_async(lambda: consumer.stats.acked == 8)
+    await consumer.stop()
+    assert (await running, [size for size in sizes if size]) == (0, writes)
+    assert orbit_scene.value("select count(distinct acked_at) from orbit.event_deliveries") <= len(writes)

@@ -174,3 +174,17 @@ def test_ctrl_c_ends_a_consumer_without_acknowledging(start, orbit_scene):
     process.send_signal(signal.SIGINT)
     assert process.wait(30) == -signal.SIGINT
     assert orbit_scene.value("select state from orbit.event_deliveries") == "LEASED"
+
+
+async def test_one_claim_refills_all_slots_of_a_confirmed_batch(runner_for, orbit_scene):
+    """Quick tasks stay in batches of 16, which keeps the requests per task at their minimum."""
+
+    async def handler(claim):
+        return claim.input
+
+    assert await runner_for(handler, range(64), tasks_max=64).run_async() == 0
+    for query in (
+        "select count(*) from orbit.task_attempts group by started_at",
+        "select count(*) from orbit.task_attempts group by finished_at",
+    ):
+        assert orbit_scene.rows(query) == [(16,)] * 4

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator, Sequence
-from datetime import datetime
 
 from orbit.access.token import new_secret
 from orbit.model.codes import ErrorCode
@@ -22,7 +21,6 @@ from orbit.server.ws.settling import Settler
 from orbit.subscriptions.bounds import ConnectionBounds
 from orbit.subscriptions.deliveries import Claim, Deliveries
 from orbit.wire.frames import Pull
-from orbit.wire.times import time_text
 
 
 class Puller:
@@ -121,9 +119,7 @@ class Puller:
     def _frames(self, request_id: str, claim: Claim, proofs: Sequence[str]) -> Iterator[str]:
         """Lazily generate a claim's `delivery` frames and the final `pull_done`."""
         head = writing.delivery_head(request_id, self._connection.subscription_id)
-        texts: dict[datetime, str] = {}
         for leased, proof in zip(claim.deliveries, proofs, strict=False):
-            expires_at = leased.lease_expires_at
             yield writing.delivery(
                 head,
                 delivery_id=leased.delivery_id,
@@ -132,7 +128,7 @@ class Puller:
                 sequence=leased.event_sequence,
                 lease_epoch=leased.lease_epoch,
                 lease_secret=proof,
-                lease_expires_at=texts.get(expires_at) or texts.setdefault(expires_at, time_text(expires_at)),
+                lease_expires_at=writing.shared_time_text(leased.lease_expires_at),
                 attempts=leased.attempts,
                 attempt_budget=leased.attempt_budget,
                 snapshot_json=leased.snapshot_json,

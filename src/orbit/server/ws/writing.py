@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime
+from functools import lru_cache
+from typing import Final
 
 import orjson
 
@@ -15,6 +17,9 @@ from orbit.model.errors import OrbitError
 from orbit.model.limits import LEASE_SECONDS
 from orbit.wire.frames import PROTOCOL
 from orbit.wire.times import time_text
+
+shared_time_text: Final = lru_cache(maxsize=1)(time_text)
+"""For a time that consecutive frames share, because one transaction wrote it."""
 
 
 def hello_ok(
@@ -87,7 +92,7 @@ def acked(request_id: str, delivery_id: str, acked_at: datetime, *, duplicate: b
     """The `ack_result` of an accepted or duplicate ACK."""
     return (
         f'{{"type":"ack_result","request_id":"{request_id}","delivery_id":"{delivery_id}","outcome":"ACKED"'
-        f',"acked_at":"{time_text(acked_at)}","duplicate":{"true" if duplicate else "false"},"code":null}}'
+        f',"acked_at":"{shared_time_text(acked_at)}","duplicate":{"true" if duplicate else "false"},"code":null}}'
     )
 
 
