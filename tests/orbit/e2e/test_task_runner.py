@@ -5,6 +5,7 @@ import signal
 import subprocess
 import sys
 import threading
+import time
 from contextlib import ExitStack, asynccontextmanager
 
 import pytest
@@ -182,7 +183,8 @@ async def test_one_claim_refills_all_slots_of_a_confirmed_batch(runner_for, orbi
     async def handler(claim):
         return claim.input
 
-    assert await runner_for(handler, range(64), tasks_max=64).run_async() == 0
+    runner = runner_for(handler, range(64), tasks_max=64, on_receipt=lambda _: time.sleep(0.002))  # a busy event loop
+    assert await runner.run_async() == 0
     for query in (
         "select count(*) from orbit.task_attempts group by started_at",
         "select count(*) from orbit.task_attempts group by finished_at",
