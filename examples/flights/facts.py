@@ -86,7 +86,8 @@ from seapost.delivery_acknowledgement as a
 left join seapost.delivery_attempt_start as s on s.event_id = a.event_id and s.attempt_id = a.attempt_id
 where a.destination = %s"""
 _RECEIPTS: Final = (
-    "select event_id, receipt_ref, receipt_digest, committed_at from seapost.inbox_receipt where consumer = %s"
+    "select event_id, receipt_ref, decode(receipt_digest, 'hex'), committed_at from seapost.inbox_receipts"
+    " where consumer = %s"
 )
 
 

@@ -39,3 +39,18 @@ def test_a_setting_from_an_old_snapshot_fails(database):
     with refused("40001"):
         stale.run(LIMIT, BILLING)
     stale.connection.rollback()
+
+
+def test_fair_lanes_wait_for_routes_that_set_them_too(database, sessions):
+    """Applying routes activates them and then sets fair lanes. A call between the two steps causes no deadlock."""
+    kernel = Kernel(database.connect(autocommit=True))
+    kernel.route()
+    applying, operator = sessions(database)
+    applying.call(lambda connection: Kernel(connection).route("2", {PLACED: [BILLING]}))
+    waiting = operator.start(LANES.replace("4", "8"), (BILLING,))
+    operator.wait_until_blocked(by=applying)
+    applying.execute(LANES, (BILLING,))
+    applying.commit()
+    waiting.result()
+    operator.commit()
+    assert kernel.rows("select fair_lanes from seapost.append_route") == [([8],)]

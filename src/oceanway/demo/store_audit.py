@@ -17,7 +17,7 @@ _PLACES: Final = "select count(*) from seapost.audit_places"
 _ACKNOWLEDGED: Final = """
 select a.event_id, a.destination, a.receipt_ref, a.receipt_digest from seapost.delivery_acknowledgement as a"""
 _RECEIPTS: Final = """
-select event_id, receipt_ref, receipt_digest, split_part(consumer, '@', 1) from seapost.inbox_receipt"""
+select event_id, receipt_ref, decode(receipt_digest, 'hex'), split_part(consumer, '@', 1) from seapost.inbox_receipts"""
 _EVENTS: Final = """
 select e.event_id, e.event_type, e.envelope, e.aggregate_kind, e.aggregate_id, e.aggregate_revision
 from seapost.event as e"""

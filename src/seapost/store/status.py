@@ -329,10 +329,15 @@ async def receipt(connection: Connection, *, consumer: str, event_id: UUID) -> R
 
 
 async def audit(connection: Connection, *, limit: int) -> list[Defect]:
-    """The first rows of `audit_places`, which is empty in a healthy database. This query scans whole tables."""
-    return await records_async(
-        connection, Defect, "select defect, event_id, destination from seapost.audit_places limit %s", (limit,)
-    )
+    """The first rows of `audit_places`, which is empty in a healthy database.
+
+    This query scans whole tables, so it has no statement timeout.
+    """
+    async with connection.transaction():
+        _ = await connection.execute("set local statement_timeout = 0")
+        return await records_async(
+            connection, Defect, "select defect, event_id, destination from seapost.audit_places limit %s", (limit,)
+        )
 
 
 async def guards(connection: Connection) -> GuardRecord | None:

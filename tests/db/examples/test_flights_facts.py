@@ -133,15 +133,15 @@ def test_a_right_run_holds(finished: Finished) -> None:
             """
             insert into seapost.inbox_receipt
                 (event_id, committed_at, event_digest, consumer, receipt_ref, receipt_candidate)
-            select gen_random_uuid(), now(), event_digest, consumer, 'ghost', receipt_candidate
-            from seapost.inbox_receipt limit 1""",
+            select gen_random_uuid(), now(), decode(event_envelope_sha256, 'hex'), consumer, 'ghost', receipt_candidate
+            from seapost.inbox_receipts limit 1""",
             1,
             0,
         ),
         ("delete from seapost.inbox_receipt where ctid = (select ctid from seapost.inbox_receipt limit 1)", 0, 1),
         (
             """
-            update seapost.inbox_receipt set receipt_candidate = receipt_candidate || ' '
+            update seapost.inbox_receipt set event_type = event_type || ' '
             where ctid = (select ctid from seapost.inbox_receipt limit 1)""",
             0,
             1,

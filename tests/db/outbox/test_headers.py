@@ -124,3 +124,19 @@ def test_a_separator_in_an_unchecked_key_is_stored_whole(database, key):
     document["aggregate"]["id"] = key
     assert kernel.value("select seapost.outbox_append_prepared_v1(%s)", [json.dumps(document).encode()]) == 1
     assert kernel.rows("select aggregate_id from seapost.event") == [(key,)]
+
+
+@pytest.mark.req("APP-01")
+def test_the_audit_finds_routes_that_replication_left_behind(database):
+    """A replica fires no triggers. The statement in the finding repairs them."""
+    kernel = routed(database)
+    kernel.run("set session_replication_role = replica")
+    kernel.route("2", {TYPE: [SEARCH]})
+    kernel.run("reset session_replication_role")
+    with kernel.connection.transaction():
+        kernel.run("set local role seapost_auditor")
+        [(finding, _, _)] = kernel.defects()
+    kernel.run(finding.removeprefix("append_route is stale; repair it with: "))
+    events = weighed(1)
+    append(kernel, events)
+    assert (queued(kernel, events), kernel.defects()) == ([[SEARCH]], [])

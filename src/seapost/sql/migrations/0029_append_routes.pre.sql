@@ -24,12 +24,9 @@ create table seapost.append_route_refresh (
 );
 insert into seapost.append_route_refresh (refreshed_at) values (clock_timestamp());
 
-create function seapost.refresh_append_routes() returns trigger
-language plpgsql set search_path = pg_catalog, pg_temp as $$
-begin
-    update seapost.append_route_refresh set refreshed_at = clock_timestamp();
-    delete from seapost.append_route;
-    insert into seapost.append_route
+-- The rows that append_route must have. audit_places compares them, because replication and restores fire no triggers.
+create function seapost.derive_append_routes() returns setof seapost.append_route
+language sql stable security definer set search_path = pg_catalog, pg_temp as $$
     select s.definition_id, s.mandatory_count, g.level = 'strict', m.is_limited, m.is_fair,
         g.reserved_until <> '00000000-0000-0000-0000-000000000000', s.event_type, s.schema_version,
         m.member_ids, m.destinations, m.fair_lanes
@@ -48,7 +45,15 @@ begin
         left join seapost.backpressure_limit as b on b.destination = m.destination
         where m.definition_id = s.definition_id and m.event_type = s.event_type
           and m.schema_version = s.schema_version and m.mandatory) as m
-    where v.status = 'active' and m.member_count = s.mandatory_count and not m.is_ordered;
+    where v.status = 'active' and m.member_count = s.mandatory_count and not m.is_ordered
+$$;
+
+create function seapost.refresh_append_routes() returns trigger
+language plpgsql set search_path = pg_catalog, pg_temp as $$
+begin
+    update seapost.append_route_refresh set refreshed_at = clock_timestamp();
+    delete from seapost.append_route;
+    insert into seapost.append_route select * from seapost.derive_append_routes();
     return null;
 end $$;
 

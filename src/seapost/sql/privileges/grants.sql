@@ -51,7 +51,8 @@ grant select on seapost.delivery_set_versions, seapost.delivery_set_members, sea
 grant select on seapost.audit_places, seapost.guard_levels, seapost.inbox_receipts, seapost.projection_versions,
     seapost.projection_aggregates, seapost.projection_gaps, seapost.projection_rebuilds
     to seapost_operator, seapost_auditor;
-grant execute on function seapost.outbox_columns_match to seapost_operator, seapost_auditor;  -- for audit_places
+grant execute on function seapost.outbox_columns_match, seapost.derive_append_routes  -- for audit_places
+    to seapost_operator, seapost_auditor;
 grant select on seapost.projection_versions, seapost.projection_rebuilds to seapost_consumer;
 grant execute on function seapost.projection_count_gaps_v1 to seapost_consumer;
 

@@ -45,6 +45,10 @@ left join seapost.delivery_set_event as s on s.definition_id = e.definition_id a
     and s.schema_version = e.schema_version and s.mandatory_count = e.mandatory_count
 where s.definition_id is null
 union all
+select 'append_route is stale; repair it with: update seapost.guard_level set level = level',
+    '00000000-0000-0000-0000-000000000000', null
+where exists (select * from seapost.append_route except select * from seapost.derive_append_routes())
+union all
 select 'columns differ from the envelope', e.event_id, null
 from seapost.event as e
 where not seapost.outbox_columns_match(e.envelope, e.event_id, e.event_type, e.schema_version, e.aggregate_kind,

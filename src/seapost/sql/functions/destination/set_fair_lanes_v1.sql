@@ -1,7 +1,7 @@
 -- Purpose: sets the number of tenant shards (fair lanes) for a destination's new events; 1 is a single queue. Waiting
 -- deliveries keep their shard. Claims keep scanning every shard ever used, because a running append or an old snapshot
 -- can still write to them. The setting is audited and is not part of a delivery set (F23).
--- Locks: the destination_setting row.
+-- Locks: the append_route_refresh row, first as in a transaction that activates routes; the destination_setting row.
 -- Errors: SP013 invalid argument or unknown destination.
 create or replace function seapost.destination_set_fair_lanes_v1(p_destination text, p_fair_lanes int, p_actor text)
 returns void
@@ -18,6 +18,7 @@ begin
     if not exists (select from seapost.delivery_set_member as m where m.destination = p_destination) then
         raise exception using errcode = 'SP013', message = 'p_destination must be in a registered delivery set';
     end if;
+    perform from seapost.append_route_refresh for no key update;
     insert into seapost.destination_setting as s (destination, fair_lanes, lanes_claimed, changed_at)
     select p_destination, p_fair_lanes, p_fair_lanes, seapost.clock_now()
     where p_fair_lanes > 1 or exists (select from seapost.destination_setting as k where k.destination = p_destination)
