@@ -13,6 +13,8 @@ import psycopg
 
 AGE_SECONDS: Final = 86_400
 CHUNK: Final = 200_000
+HEADER_BYTES: Final = 210
+"""About the size of an envelope without padding, which is therefore the smallest."""
 
 _SOURCE: Final = """
     create temporary table if not exists filled (
@@ -21,13 +23,20 @@ _SOURCE: Final = """
 
 _ROWS: Final = """
     insert into filled
-    select (lpad(to_hex(m.milliseconds), 12, '0') || '7' || lpad(to_hex(n & 4095), 3, '0')
-            || 'b' || lpad(to_hex(n), 15, '0'))::uuid,
-        to_timestamp(m.milliseconds / 1000.0), e.envelope, sha256(e.envelope)
+    select i.event_id, i.moment, e.envelope, sha256(e.envelope)
     from generate_series(%(first)s::bigint, %(last)s::bigint) as n
+    join seapost.delivery_set_member as r on r.member_id = %(member)s
     cross join lateral (select (extract(epoch from now()) * 1000)::bigint - (%(until)s::bigint + %(age)s) * 1000
         + n * %(age)s * 1000 / (%(total)s + 1)) as m (milliseconds)
-    cross join lateral (select overlay(%(filler)s::bytea placing convert_to(n::text, 'UTF8') from 1)) as e (envelope)"""
+    cross join lateral (
+        select (lpad(to_hex(m.milliseconds), 12, '0') || '7' || lpad(to_hex(n & 4095), 3, '0')
+            || 'b' || lpad(to_hex(n), 15, '0'))::uuid, to_timestamp(m.milliseconds / 1000.0)
+        offset 0) as i (event_id, moment)
+    cross join lateral (  -- the header fields that the audit compares, and padding
+        select convert_to(concat('{"aggregate":{"id":"filled-1","kind":"filled","revision":1},"eventId":"', i.event_id,
+            '","eventSchemaVersion":"', r.schema_version, '","eventType":"', r.event_type, '","occurredAt":"',
+            to_char(i.moment at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '"}', %(filler)s::text), 'UTF8')
+        offset 0) as e (envelope)"""
 
 _EVENTS: Final = """
     insert into seapost.event (event_id, definition_id, mandatory_count, created_at, occurred_at, aggregate_revision,
@@ -99,8 +108,8 @@ def _fill(
     if row is None:
         message = f"no event of the active delivery set goes to {destination} alone"
         raise ValueError(message)
-    arguments = {"destination": destination, "member": row[0], "filler": b"x" * envelope_bytes, "total": count}
-    arguments |= {"age": AGE_SECONDS, "until": until_seconds}
+    arguments = {"destination": destination, "member": row[0], "filler": " " * (envelope_bytes - HEADER_BYTES)}
+    arguments |= {"total": count, "age": AGE_SECONDS, "until": until_seconds}
     for first in range(1, count + 1, CHUNK):
         with connection.transaction():
             _ = connection.execute("set local synchronous_commit = off")

@@ -80,7 +80,7 @@ def backlog(database_server: DatabaseServer) -> Iterator[Backlog]:
     late.run("set jit = off")
     yield Backlog(database, {"empty": Watched(early), "full": Watched(late)})
     if ROWS <= AUDITED_ROWS_MAX:
-        assert {row[0] for row in late.defects()} == {"columns differ from the envelope"}  # the filler is no JSON
+        database.assert_places()
     database_server.drop(database)
 
 
