@@ -15,6 +15,7 @@ from oceanway.billing.late_commands.command import LateCommand, apply_late_comma
 from oceanway.client import Conflict, InvalidRequest, UsageRecord
 from oceanway.installation.layout import Database
 from oceanway.operations import commands_late
+from tests.kit.sessions import wait_until_blocked
 from tests.oceanway.kit.billing_settlement_commands import grant_key
 
 pytestmark = pytest.mark.req("REF-59", "REF-50")
@@ -209,3 +210,69 @@ def test_random_corrections_keep_totals_and_a_cheaper_one_adds_no_debt(api, clie
             if len(usages) == 1 and cost <= before[name][0]:
                 assert debt <= before[name][1], name
             before[name] = cost, debt
+
+
+def test_money_that_was_advanced_pays_for_no_other_unit(api, client):
+    """The ledger still has the first amount, of which 6 are refunded and spent."""
+    bill(client, "run", {"a": 10}, own_run=True)
+    api.settle()
+    client.correct("run", {"a": 4, "free": 1})
+    client.refund("run", 6, reference="spent")
+    client.correct("run", {"a": 10})
+    client.correct("run", {"b": 10})
+    assert {available for _, available, _ in seen(api, client, ["run"])} == {0}
+    assert standing(client, "run") == (10, {"b": 10}, 0, 6)
+
+
+def test_a_refund_does_not_pay_the_debt_that_its_correction_cancels(api, client, monkeypatch):
+    """The refund comes from the window or from the run with the debt. A collector may have listed the case before."""
+    collect, names = partial(DebtCollector(api.pools[Database.BILLING]).step, 50), ["call", "run"]
+    for name in names:
+        bill(client, name, {"a": 10}, own_run=name == "run")
+        client.correct(name, {"a": 14, "free": 1})
+    settle(api)
+    cases = [case.id for case in client.cases()]
+    query = """select exposure_case_ref, exposure_case_ref, state_revision from billing.dimension_state
+    where exposure_case_ref = any (%s)"""
+    outdated = rows(api, query, cases)
+    for name in names:
+        client.correct(name, {"a": 5})
+    assert (len(outdated), collect()) == (2, 0)
+    with api.pipeline.connect(Database.BILLING) as connection:
+        assert store_settlement.covered_cases(connection, 50) == []
+    with monkeypatch.context() as patched:
+        patched.setattr(store_settlement, "covered_cases", lambda *_: outdated)
+        assert collect() == 0
+    assert {available for _, available, _ in seen(api, client, names)} == {5}
+    assert [standing(client, name) for name in names] == [(5, {"a": 5}, 5, 0)] * 2
+    assert rows(api, "select action from billing.late_command_result where case_ref = any (%s)", cases) == []
+
+
+def test_debt_that_a_correction_leaves_is_collected(api, client):
+    """It waits only until the ledger has the correction."""
+    bill(client, "call", {"a": 10})
+    client.correct("call", {"a": 14})
+    settle(api)
+    client.correct("call", {"a": 12})
+    client.top_up("call", 5, reference="more")
+    assert {available for _, available, _ in seen(api, client, ["call"])} == {5, 3}
+    assert standing(client, "call") == (12, {"a": 12}, 3, 0)
+
+
+def test_a_window_waits_for_its_run_without_holding_the_account(api, client, tenant):
+    """A forwarder that holds the run may be waiting for a correction, which needs the account."""
+    bill(client, "call", {"a": 10})
+    api.settle()
+    client.correct("call", {"a": 5})
+    [(run, account)] = rows(api, "select run_id, account from api.spending_window where tenant = %s", tenant)
+    connect = partial(api.pipeline.connect, Database.BILLING)
+    with connect() as poster, connect() as observer, ThreadPoolExecutor(1) as threads:
+        process_id = poster.info.backend_pid
+        with connect() as forwarder, forwarder.transaction():
+            forwarder.execute("select from api.run where run_id = %s for no key update", (run,))
+            posted = threads.submit(poster.execute, "select api.post_begin_v1(%s)", (run,))
+            wait_until_blocked(observer, process_id)
+            rows(api, "select from billing.account where billing_account_id = %s for no key update nowait", account)
+        posted.result()
+    api.settle()
+    assert standing(client, "call") == (5, {"a": 5}, 5, 0)

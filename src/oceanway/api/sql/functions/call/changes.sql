@@ -1,6 +1,7 @@
 -- Purpose: compares a correction with a call's latest usage, unit by unit. `kept` is the quantity that stays in the
 --   share, `rise` the quantity added, and `freed` what was paid for the quantity removed. Debt and waived amounts were
 --   not paid, so they free nothing. A run that is not finalized will be charged in full, so it counts as paid.
+--   What the ledger has above a run's latest report is refunded already, as an advance.
 -- Locks: none; the caller holds the account, so the ledger's amounts do not change.
 -- Errors: none.
 create or replace function api.call_changes(p_call api.call, p_usage jsonb)
@@ -19,8 +20,8 @@ as $$
         coalesce((p_call.reports -> -1 ->> u.unit)::numeric, 0), coalesce((p_usage ->> u.unit)::numeric, 0)
     )) as q (price, share, old, new)
     left join lateral (
-        select case r.state when 'open' then (a.reports -> -1 ->> u.unit)::numeric * q.price
-            else d.settled_amount end as paid, d.waived_amount as waived
+        select least(coalesce((a.reports -> -1 ->> u.unit)::numeric, 0) * q.price,
+            case when r.state <> 'open' then coalesce(d.settled_amount, 0) end) as paid, d.waived_amount as waived
         from api.run as a
         join billing.reservation as r using (run_id)
         left join billing.dimension_state as d

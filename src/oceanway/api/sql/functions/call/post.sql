@@ -1,6 +1,6 @@
 -- Purpose: creates or corrects a call's own runs. A run for usage above the call's share starts with no usage and gets
 --   it only after its finalization, so that billing treats it as a late correction and checks the cover.
--- Locks: the call, then its runs.
+-- Locks: the call, then its runs and their repaid advances.
 -- Errors: none.
 -- Returns: a new run and the held amount that it must reserve, or nulls if no run was created.
 create or replace function api.call_post(p_call text, out new_run text, out reserve numeric)
@@ -25,6 +25,7 @@ begin
     -- A new run has every unit that no other has, because a later correction may need debt in any of them.
     v_units := array(select jsonb_object_keys(v_book.prices) collate "C" order by 1);
     for v_run in select * from api.run as a where a.run_id = any (api.call_run_ids(p_call)) order by a.run_id loop
+        perform billing.advance_end(v_run.run_id);
         perform api.run_append(v_run.run_id, api.call_excess(v_call.reports -> -1, v_call.share, v_run.units));
         v_units := array(select unnest(v_units) collate "C" except select unnest(v_run.units) order by 1);
         v_count := v_count + 1;

@@ -1,7 +1,7 @@
 -- Purpose: reports a window's summed quantities and the digest of its calls: as a new run, or as a correction of that
 --   run. A quantity's key is the ordinal of a price book version, a dot and a unit; window_combine chooses the charges.
 --   A window without usage gets no run.
--- Locks: the account, the window, then its run.
+-- Locks: the window's run if it has one, the account, then the window.
 -- Errors: OW001 the calls do not add up to the window's amount.
 -- Returns: the held amount that a new run must reserve, or null if no run was created.
 create or replace function api.window_post(p_window api.spending_window)
@@ -15,10 +15,12 @@ declare
     v_charges jsonb;
     v_amount numeric;
 begin
+    perform from api.run as a where a.run_id = p_window.run_id for no key update;
     perform from billing.account as a where a.billing_account_id = p_window.account for no key update;
     select * into v_window from api.spending_window as w
     where w.window_id = p_window.window_id and w.due_at is not null for no key update;
-    if not found then
+    -- If another poster has just created the run, it is not locked. The window stays due.
+    if not found or (v_window.state = 'posted' and p_window.state <> 'posted') then
         return null;
     end if;
     select coalesce(jsonb_object_agg(b.ordinal || '.' || s.unit, trim_scale(s.quantity)::text), '{}'),

@@ -1,5 +1,6 @@
 -- Purpose: lets an account pay exactly p_paid for a run from now on, ahead of the ledger (REF-59). The caller has
 --   reported usage that brings the ledger to this amount, and reports no increase until the advance is repaid.
+--   A run with debt gets an advance even of 0, which keeps the debt from being collected until advance_end.
 -- Locks: none; the caller holds the account, so the ledger's amounts do not change.
 -- Errors: none; a run without a reservation is ignored.
 create or replace function billing.advance_set(p_run text, p_paid numeric)
@@ -20,7 +21,8 @@ begin
     delete from billing.advance as v where v.billing_reservation_id = v_row.billing_reservation_id
     returning v.amount into v_before;
     insert into billing.advance (billing_reservation_id, billing_account_id, amount)
-    select v_row.billing_reservation_id, v_row.billing_account_id, v_amount where v_amount > 0 or v_row.state = 'open';
+    select v_row.billing_reservation_id, v_row.billing_account_id, v_amount
+    where v_amount > 0 or v_row.state = 'open' or v_row.exposure_open > 0;
     update billing.account as a set available = a.available + v_amount - coalesce(v_before, 0)
     where a.billing_account_id = v_row.billing_account_id;
 end $$;
