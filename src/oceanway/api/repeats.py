@@ -61,7 +61,8 @@ def answer(session: Session, books: PriceBooks, one: UsageRecord, stored: Row) -
         return RecordResult(id=one.id, status="rejected", problem=problem, metered=metered)
     book = next((book for book in versions if _repeats(one, book, stored)), None)
     if book is None:
-        return rejected(one, OwnerConflict(runs.ID_REUSED))
+        version = stored["version"] if _has_names(session, one, stored) else None
+        return rejected(one, OwnerConflict(runs.ID_REUSED)).model_copy(update={"price_book_version": version})
     if one.price_book_version not in {None, stored["version"]} and not _costs_the_same(one, stored, versions):
         billed = f"version {stored['version']}" if stored["version"] else "other prices"
         return rejected(one, OwnerConflict(f"price_book_version: already billed at {billed}; undo that import first"))

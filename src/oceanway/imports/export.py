@@ -81,7 +81,7 @@ class Export:
         self._text = files.read_text(path, options.encoding)
         self._order = options.date_order
         self.ids: dict[str, tuple[int, int]] = {}
-        self._replaced: dict[int, Row] = {}
+        self._replaced: dict[int, Row | BadRow] = {}
         try:
             self.row_count, self._kept, self.sample = self._scan()
         except UnreadableFile:
@@ -101,11 +101,11 @@ class Export:
         rows = iter(self._kept) if len(self._kept) == self.row_count else self._parse()
         return (self._replaced.get(row.line, row) for row in rows) if self._replaced else rows
 
-    def substitute(self, rows: Collection[Row]) -> None:
-        """Send these rows in place of those with the same lines."""
+    def substitute(self, rows: Collection[Row | BadRow]) -> None:
+        """Send or reject these rows in place of those with the same lines."""
         self._replaced |= {row.line: row for row in rows}
-        self.ids |= {row.id: (row.line, 0) for row in rows}
-        self.sample = [self._replaced.get(row.line, row) for row in self.sample]
+        self.ids |= {row.id: (row.line, 0) for row in rows if isinstance(row, Row)}
+        self.sample = [new for row in self.sample if isinstance(new := self._replaced.get(row.line, row), Row)]
 
     def id_stem(self, account: str, book: str, time: datetime | None, identity: dict[str, str]) -> str:
         """A generated ID without its last part, which numbers the identical rows of a file."""

@@ -8,6 +8,8 @@ import pytest
 
 from oceanway.cli.main import run
 from oceanway.client import UsageRecord
+from oceanway.installation.settings import Settings
+from oceanway.upkeep.retention import RunPurge
 
 TIME = datetime(2026, 1, 16, 14, 30, tzinfo=UTC)
 TOKENS = {"input_tokens": "0.01", "output_tokens": "0.02"}
@@ -72,3 +74,37 @@ def test_a_call_without_the_count_does_not_hide_one_with_it(client, load):
     """Both are billed by a version that prices it."""
     client.publish_prices("web", TOKENS | {"searches": "0.1"}, version="2")
     assert load(as_csv([0])) == load(as_csv([2])) == (1, 0, 0)
+
+
+def test_an_id_made_from_the_units_of_several_versions_is_found(client, load):
+    """Timings need no price, and no version has all. The tier makes the importer leave the reading to the server."""
+    tokens = TOKENS | {"input_tokens__flex": "0.005", "output_tokens__flex": "0.01"}
+    usage = {"prompt_tokens": 3, "completion_tokens": 1, "service_tier": "flex"}
+    usage |= {"queue_time": 1, "prompt_time": 1, "total_time": 1}
+    text = json.dumps({"time": str(TIME), "usage": usage}) + "\n"
+    client.publish_prices("web", tokens | {"queue_time": "0.1"}, version="2")
+    client.publish_prices("web", tokens | {"prompt_time": "0.1"}, version="3")
+    assert load(text) == (1, 0, 0)
+    client.publish_prices("web", tokens | {"prompt_time": "0.1", "total_time": "0.1"}, version="4")
+    assert load(text) == (0, 1, 0)
+
+
+def test_a_call_with_other_tags_and_without_the_count_is_another_call(client, load):
+    """Its version prices the count, which the conflict reveals."""
+    client.publish_prices("web", TOKENS | {"searches": "0.1"}, version="2")
+    assert load(f"time,input_tokens,output_tokens,team\n{TIME},3,1,red\n", "--tag", "team=team") == (1, 0, 0)
+    assert load(as_csv([2])) == (1, 0, 0)
+
+
+def test_a_row_that_may_repeat_a_purged_call_is_rejected(api, client, tenant, load, tmp_path):
+    """Either version may have billed that call. A file that has both rows shows that they are two calls."""
+    client.publish_prices("web", TOKENS | {"searches": "0.1"}, version="2")
+    assert load(as_csv([0])) == (1, 0, 0)
+    api.settle()
+    api.sql("update api.spending_window set posted_at = posted_at - interval '1000 days' where tenant = %s", tenant)
+    dsns = {name: one.dsn for name, one in api.pipeline.databases.items()}
+    policy = {"keep_days": 30, "archive_to": str(tmp_path)}
+    RunPurge(Settings.model_validate({"databases": dsns, "retention": policy})).step(10)
+    assert load(as_csv([2])) == (0, 0, 1)
+    assert load(as_csv([2, 0])) == (1, 1, 0)
+    assert load(as_csv([2])) == (0, 1, 0)

@@ -51,7 +51,7 @@ class RecordResult(ResponseBody):
     amount: Number | None = None
     currency: str | None = None
     price_book_version: str | None = Field(
-        default=None, description="The version that billed a duplicate, unless its run is purged."
+        default=None, description="The version of this price book that billed the ID before, unless its run is purged."
     )
     problem: Problem | None = None
     is_settled: bool = Field(default=False, description="Whether the run is known to be settled.")
