@@ -67,12 +67,19 @@ class Export:
         sample: evenly spaced rows.
     """
 
-    def __init__(self, path: Path, options: Options, units: Collection[str] | Mapping[str, Collection[str]]) -> None:
+    def __init__(
+        self,
+        path: Path,
+        options: Options,
+        units: Collection[str] | Mapping[str, Collection[str]],
+        id_units: Mapping[str, Collection[str]] | None = None,
+    ) -> None:
         try:
             self._zone = UTC if options.timezone == "UTC" else ZoneInfo(options.timezone)
         except (KeyError, ValueError, OSError):
             raise UnreadableFile("--timezone: must be an IANA name, such as Europe/Berlin.") from None
         self._options = options
+        self._id_units = id_units or {}  # of all versions of each book, so that naming a version changes no ID
         self._book_units = cast("Mapping[str, Collection[str]]", units if isinstance(units, Mapping) else {})
         self._units = {unit for book in self._book_units.values() for unit in book} or set(
             cast("Collection[str]", units)
@@ -154,7 +161,8 @@ class Export:
         if "time" in cells or "id" not in cells:
             time = _cell(cells, "time", self._instant)
         units = self._book_units.get(book, self._units)
-        quantities, identity = _plain_counts(cells, units) or _read(self._usage(cells), units)
+        id_units = self._id_units.get(book, units)
+        quantities, identity = _plain_counts(cells, units) or _read(self._usage(cells), units, id_units)
         if "id" in cells:
             name = _cell(cells, "id", _given_id)
         else:
@@ -200,7 +208,9 @@ def _plain_counts(cells: dict[str, Any], units: Collection[str]) -> tuple[dict[s
     return (counts, {name: str(count) for name, count in sorted(counts.items()) if count}) if counts else None
 
 
-def _read(reported: dict[str, Any], units: Collection[str]) -> tuple[dict[str, Any], dict[str, str]]:
+def _read(
+    reported: dict[str, Any], units: Collection[str], id_units: Collection[str]
+) -> tuple[dict[str, Any], dict[str, str]]:
     """What to send for a row's usage, and its identity."""
     try:
         quantities = usage.parse(reported, units)
@@ -208,7 +218,7 @@ def _read(reported: dict[str, Any], units: Collection[str]) -> tuple[dict[str, A
         if not isinstance(error, UnpricedTier) and usage.billed_by_0_2(reported, units) is None:
             raise
         quantities = None  # the server knows the row's version, and whether the row is billed already
-    identity = usage.identity(reported, units)
+    identity = usage.identity(reported, id_units)
     if quantities is not None and usage.canonical(quantities) == identity:
         return quantities, identity
     text = json.dumps(reported, default=str, ensure_ascii=False)

@@ -81,7 +81,7 @@ def _formers(export: Export, versions: _Versions, *, is_book_given: bool) -> Ite
     """Identical rows are numbered after those whose present ID has the same stem."""
     readings: dict[str | None, set[frozenset[str]]] = defaultdict(set)
     for name, book in versions.items():
-        # An import reads the units of the version that it names, or else of all that are published.
+        # An ID covers the units of all published versions; in release 0.2.0, only those of a named one.
         units = list(book.values())
         unions = (frozenset[str]().union(*units[:end]) for end in range(2, len(units) + 1))
         readings[None if is_book_given else name].update(units, unions)

@@ -108,3 +108,17 @@ def test_a_row_that_may_repeat_a_purged_call_is_rejected(api, client, tenant, lo
     assert load(as_csv([2])) == (0, 0, 1)
     assert load(as_csv([2, 0])) == (1, 1, 0)
     assert load(as_csv([2])) == (0, 1, 0)
+
+
+def test_naming_an_older_version_does_not_make_a_row_new(client, load):
+    """That version does not price the timing, which the ID of the first import covers."""
+    text = json.dumps({"time": str(TIME), "usage": {"prompt_tokens": 3, "completion_tokens": 1, "queue_time": 1}})
+    client.publish_prices("web", TOKENS | {"queue_time": "0.1"}, version="2")
+    assert load(text) == (1, 0, 0)
+    assert load(text, "--price-version", "1") == (0, 0, 1)
+    assert str(client.account("acme").charged) == "0.15"
+    earlier = text.replace("14:30", "14:29")
+    assert load(earlier, "--price-version", "1") == (1, 0, 0)
+    assert load(earlier, "--price-version", "1") == (0, 1, 0)
+    assert load(earlier) == (0, 0, 1)
+    assert str(client.account("acme").charged) == "0.2"

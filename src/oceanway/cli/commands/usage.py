@@ -120,15 +120,17 @@ def _read(client: Client, file: Path, options: Options) -> Export:
     from oceanway.imports.export import Export
 
     units: dict[str, set[str]] = {}
+    id_units: dict[str, set[str]] = {}
     books = client.price_books()
     for book in books:
+        id_units.setdefault(book.name, set()).update(book.prices)
         if options.price_book in {None, book.name} and options.price_version in {None, book.version}:
             units.setdefault(book.name, set()).update(book.prices)
     if not units:
         raise typer.BadParameter("no such price book or version has been published", param_hint="--price-book")
     if options.account is not None:
         client.account(options.account)
-    export = Export(file, options, units)
+    export = Export(file, options, units, id_units)
     former_ids.restore(client, export, books, is_book_given=options.price_book is not None)
     return export
 
