@@ -180,7 +180,7 @@ bench-oceanway: venv ##bench Benchmark OceanWay (RUNS=n)
 bench-restore-detection: venv ##bench Measure the CPU cost of detecting a restored consumer; 75 s
 	@$(BIN)/python -m benchmarks.restore_detection
 
-bench-streams: venv ##bench Compare a stream producer's cost with one subscriber and ten; fail above 1.1 times; 3 min
+bench-streams: venv ##bench Compare a stream producer's cost with one subscriber and ten; fail above 1.1 times; 6 min
 	@$(BIN)/python -m benchmarks.streams
 
 bench-counters: venv ##bench Compare per-delivery WAL and round trips with benchmarks/baseline.json; fail if 10 % worse

@@ -214,7 +214,7 @@ def main() -> int:
     """Print the ratios, and the figures of the scaling page for one subscriber."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.streams")
     _ = parser.add_argument("--events", type=int, default=2_000, help=f"events per round, a multiple of {BATCH}")
-    _ = parser.add_argument("--rounds", type=int, default=5)
+    _ = parser.add_argument("--rounds", type=int, default=25, help="fewer cannot resolve 10%% of CPU time")
     _ = parser.add_argument("--together", action="store_true", help="add the cases with competing subscribers")
     options = parser.parse_args()
     if options.events < BATCH or options.events % BATCH or options.rounds < 1:
