@@ -118,7 +118,8 @@ class Settler:
         _add(settled, retried)
 
     async def _plan(self, outcomes: Sequence[tuple[Claim, Outcome]]) -> Plan:
-        plan = Plan(stalled=all(policy.is_consumer_failure(outcome) for _, outcome in outcomes))
+        is_running = not self._context.stopping.requested.is_set()  # a stop defers deliveries of a healthy consumer
+        plan = Plan(stalled=is_running and all(policy.is_consumer_failure(outcome) for _, outcome in outcomes))
         for position, (claim, outcome) in enumerate(outcomes, start=1):
             match outcome:
                 case Acknowledged() if local := self._local.verify(claim, outcome):

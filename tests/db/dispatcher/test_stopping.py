@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 
+from seapost.transport.deadline import NOT_SENT
 from tests.kit.builders import PLACED
 from tests.kit.database import TestDatabase
 from tests.kit.dispatching import (
@@ -43,6 +44,23 @@ async def test_calls_in_flight_may_finish(database: TestDatabase, lean_kernel: K
     assert lean_kernel.count("delivery_acknowledgement") == 4
     assert lean_kernel.count("delivery_lease") == 0
     assert lean_kernel.count("delivery_ready") == 6
+
+
+async def test_a_batch_deferred_by_the_stop_is_due_at_once(database: TestDatabase, lean_kernel: Kernel) -> None:
+    """An in-process inbox starts no handler after a stop. That is no outage, so the next dispatcher need not wait."""
+    lean_kernel.append_new(PLACED, 3)
+    waits = ("backoff_min_seconds", "backoff_base_seconds", "backoff_max_seconds", "retry_after_max_seconds")
+    patient = replace(QUICK, **dict.fromkeys(waits, 3_600))
+
+    async def defer(claims):
+        service.dispatcher.stop()
+        return [NOT_SENT] * len(claims)
+
+    async with serving(database, (patient, ScriptedTransport(defer)), settings=PATIENT) as service:
+        await _stopped(service.task)
+    assert lean_kernel.row(
+        "select count(*), sum(failure_count), bool_and(available_at <= seapost.clock_now()) from seapost.delivery_ready"
+    ) == (3, 0, True)
 
 
 @pytest.mark.parametrize("twice", [True, False], ids=["second stop", "drain is over"])
