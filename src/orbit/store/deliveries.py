@@ -19,6 +19,19 @@ EARLIEST: Final = datetime.min.replace(tzinfo=UTC)
 LATEST: Final = datetime.max.replace(tzinfo=UTC)
 """Later than every deadline; the held floor of a connection without leases."""
 
+_CLAIM: Final = "select * from orbit.delivery_claim_v1(%s, %s, %s, %s, %s, %b, %s, %s, %s)"
+_ACKS: Final = "orbit.delivery_acknowledge_v1(%s, %s, %s, %b::text[], %b::bigint[], %b)"
+_ACKNOWLEDGE: Final = f"select code, acked_at, duplicate from {_ACKS}"  # noqa: S608 - constants
+_ACKNOWLEDGE_AND_CLAIM: Final = f"""
+select c.*, case when c.i is null or c.i = 1 then a.codes end, case when c.i is null or c.i = 1 then a.times end,
+    case when c.i is null or c.i = 1 then a.duplicates end
+from (select array_agg(code order by i) as codes, array_agg(acked_at order by i) as times,
+          array_agg(duplicate order by i) as duplicates
+      from {_ACKS}) as a
+cross join lateral orbit.delivery_claim_v1(
+    case when a.codes is not null then %s end, %s, %s, %s, %s, %b, %s, %s, %s) as c"""  # noqa: S608 - constants
+"""The claim's first argument depends on the ACKs, so they run first. Their results are in the first row."""
+
 
 @dataclass(frozen=True, slots=True)
 class ClaimBounds:
@@ -87,6 +100,7 @@ class Claim:
         claimed_at: time of the claim by the database's clock.
         deliveries: what was leased, in ascending sequence.
         bounded: the claim used lower bounds (LSE-35).
+        answers: to the ACKs that shared its transaction.
     """
 
     reason: PullReason
@@ -96,6 +110,7 @@ class Claim:
     claimed_at: datetime
     deliveries: list[Leased]
     bounded: bool = False
+    answers: Sequence[AckAnswer] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,29 +131,22 @@ class AckAnswer:
     duplicate: bool
 
 
-async def claim(connection: AsyncConnection[Any], token_sha256: bytes, order: ClaimOrder) -> Claim:
-    """Recycle, materialise and lease for one connection (TX-11)."""
-    rows = await call(
-        connection,
-        "select reason, scan_again, pending_count, max_pending, claimed_at, i, delivery_id, event_id, event_type,"
-        " event_sequence, lease_epoch, lease_expires_at, attempts, attempt_budget, snapshot_json"
-        " from orbit.delivery_claim_v1(%s, %s, %s, %s, %s, %b, %s, %s, %s)",
-        (
-            token_sha256,
-            order.subscription_id,
-            order.connection_id,
-            order.capacity,
-            order.requested,
-            list(order.secrets_sha256),
-            order.bounds.lease_floor,
-            order.bounds.held_floor,
-            order.bounds.ready_floor,
-        ),
-    )
+async def claim(
+    connection: AsyncConnection[Any], token_sha256: bytes, order: ClaimOrder, acks: Sequence[Ack] = ()
+) -> Claim:
+    """Recycle, materialise and lease for one connection (TX-11), after processing `acks` in the same transaction."""
+    who = (token_sha256, order.subscription_id, order.connection_id)
+    floors = (order.bounds.lease_floor, order.bounds.held_floor, order.bounds.ready_floor)
+    arguments = (*who, order.capacity, order.requested, list(order.secrets_sha256), *floors)
+    if acks:
+        rows = await call(connection, _ACKNOWLEDGE_AND_CLAIM, (*who, *_columns(acks), *arguments))
+    else:
+        rows = await call(connection, _CLAIM, arguments)
     reason, scan_again, pending_count, max_pending, claimed_at, line, *_ = rows[0]
-    leased = [] if line is None else [Leased(*row[5:]) for row in rows]
+    leased = [] if line is None else [Leased(*row[5:15]) for row in rows]
+    answers = [AckAnswer(*one) for one in zip(*rows[0][15:], strict=True)]
     bounded = order.bounds != UNBOUNDED
-    return Claim(PullReason(reason), scan_again, pending_count, max_pending, claimed_at, leased, bounded)
+    return Claim(PullReason(reason), scan_again, pending_count, max_pending, claimed_at, leased, bounded, answers)
 
 
 async def acknowledge(
@@ -149,19 +157,12 @@ async def acknowledge(
     acks: Sequence[Ack],
 ) -> list[AckAnswer]:
     """Process a batch of ACKs (TX-12) and return their results in the same order."""
-    rows = await call(
-        connection,
-        "select code, acked_at, duplicate from orbit.delivery_acknowledge_v1(%s, %s, %s, %b::text[], %b::bigint[], %b)",
-        (
-            token_sha256,
-            subscription_id,
-            connection_id,
-            [ack.delivery_id for ack in acks],
-            [ack.lease_epoch for ack in acks],
-            [ack.secret_sha256 for ack in acks],
-        ),
-    )
+    rows = await call(connection, _ACKNOWLEDGE, (token_sha256, subscription_id, connection_id, *_columns(acks)))
     return [AckAnswer(*row) for row in rows]
+
+
+def _columns(acks: Sequence[Ack]) -> tuple[list[str], list[int], list[bytes]]:
+    return [ack.delivery_id for ack in acks], [ack.lease_epoch for ack in acks], [ack.secret_sha256 for ack in acks]
 
 
 async def release(

@@ -39,15 +39,18 @@ class Deliveries:
         requested: int,
         secrets_sha256: Sequence[bytes],
         bounds: ClaimBounds = UNBOUNDED,
+        acks: Sequence[Ack] = (),
     ) -> Claim:
         """Lease at most `requested` deliveries, as long as the connection holds at most `capacity` (LSE-26).
+
+        `acks` are processed first, in the same transaction (LSE-36).
 
         Raises:
             OrbitError: also `EVENT_HISTORY_EXPIRED`, with nothing changed (MIG-18). After any other error the claim may
                 have been committed, so the connection must close, because its bounds may be wrong.
         """
         order = ClaimOrder(subscription_id, connection_id, capacity, requested, secrets_sha256, bounds)
-        return await self._database.run(lambda connection: store.claim(connection, token.sha256, order))
+        return await self._database.run(lambda connection: store.claim(connection, token.sha256, order, acks))
 
     async def acknowledge(
         self, token: TokenDigest, *, subscription_id: str, connection_id: str, acks: Sequence[Ack]

@@ -7,6 +7,9 @@ from typing import Any
 
 import pytest
 
+from orbit.sdk import frames
+from orbit.sdk.dialing import send_together
+from orbit.sdk.values import Proof
 from orbit.server.ws.channel import Channel, Gone
 from tests.kit.database import TestDatabase
 from tests.orbit.conformance.client import EventClient, Frame
@@ -249,6 +252,53 @@ def set_history(scene: Scene, subscription_id: str, *, retained_from: int, curso
             cursor,
             subscription_id,
         )
+
+
+def ack_and_pull(client: EventClient, deliveries: Iterable[Frame]) -> None:
+    """Send ACKs and the pull `next` in one write, as the SDK does."""
+    acks = [
+        frames.ack(client.request_id(), Proof(one["delivery_id"], one["lease_epoch"], one["lease_secret"]))
+        for one in deliveries
+    ]
+    send_together(client.connection, [*acks, frames.pull("next", 32, 0)])
+
+
+@pytest.mark.req("orbit:LSE-36", "orbit:WSS-10")
+@pytest.mark.parametrize(("repeats", "results"), [(0, 6), (40, 6), (0, 3)])
+async def test_a_claim_shares_the_commit_of_the_last_acks(events, orbit_scene, repeats, results):
+    """Each ACK has its own answer, in order and before the deliveries, which use the window that the ACKs freed."""
+    scene = orbit_scene
+    subscription_id = scene.subscribe(max_pending=3)
+    scene.results(results)
+    async with events.greeted(scene, subscription_id) as client:
+        (first, second, third), _ = await client.pull()
+        sent = [first, *[first] * repeats, second | {"lease_epoch": 9}, third, third]
+        ack_and_pull(client, sent)
+        answers = [await client.expect("ack_result", delivery_id=one["delivery_id"]) for one in sent]
+        assert [(one["code"], one["duplicate"]) for one in answers] == [
+            (None, False),
+            *[(None, True)] * repeats,
+            ("DELIVERY_LEASE_LOST", False),
+            (None, False),
+            (None, True),
+        ]
+        assert [one["sequence"] for one in (await client.pulled("next"))[0]] == [4, 5][: results - 3]
+    assert scene.value("select count(distinct xmin::text) from orbit.event_deliveries where event_sequence >= 3") == 1
+
+
+@pytest.mark.req("orbit:LSE-36", "orbit:WSS-15")
+async def test_acks_take_effect_although_their_claim_fails(events, orbit_scene):
+    """Lost history rolls the shared transaction back, so the ACKs are repeated alone."""
+    scene = orbit_scene
+    subscription_id = scene.subscribe(max_pending=1)
+    scene.results(12)
+    async with events.greeted(scene, subscription_id) as client:
+        delivery = await one_leased(client)
+        set_history(scene, subscription_id, retained_from=11, cursor=8)
+        ack_and_pull(client, [delivery])
+        await client.expect("ack_result", outcome="ACKED", duplicate=False)
+        await client.expect("error", request_id="next", code="EVENT_HISTORY_EXPIRED", fatal=False)
+    assert (state_of(scene, delivery), pending(scene, subscription_id)) == ("ACKED", 0)
 
 
 @pytest.mark.req("orbit:T-N17", "orbit:WSS-15", "orbit:ERR-02", "orbit:MAT-18")

@@ -19,7 +19,7 @@ from orbit.server.ws.connection import Connection
 from orbit.server.ws.ending import Ended, ending_of
 from orbit.server.ws.settling import Settler
 from orbit.subscriptions.bounds import ConnectionBounds
-from orbit.subscriptions.deliveries import Claim, Deliveries
+from orbit.subscriptions.deliveries import Ack, Claim, Deliveries
 from orbit.wire.frames import Pull
 
 
@@ -78,9 +78,9 @@ class Puller:
         connection = self._connection
         wanted = min(most, connection.capacity)
         secrets = [new_secret() for _ in range(wanted)]
-        async with connection.turn:
-            await self._settler.settle_waiting()
-            claim = await self._deliveries.claim(
+
+        async def lease(acks: Sequence[Ack]) -> Claim:
+            return await self._deliveries.claim(
                 connection.token,
                 subscription_id=connection.subscription_id,
                 connection_id=connection.connection_id,
@@ -88,7 +88,11 @@ class Puller:
                 requested=wanted,
                 secrets_sha256=[digest for _, digest in secrets],
                 bounds=self._bounds.next(),
+                acks=acks,
             )
+
+        async with connection.turn:
+            claim = await self._settler.settle_and_claim(lease)
             self._bounds.claimed(claim)
             connection.confirmed()
         return claim, [proof for proof, _ in secrets]

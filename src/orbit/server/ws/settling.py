@@ -1,14 +1,16 @@
 """Processes the ACKs of a connection, batching those that arrive during a transaction (LSE-36).
 
 Responses are sent in the order of the frames. A batch is formed once the connection's lock is acquired, and has at most
-32 ACKs. A claim first processes earlier ACKs, so that it can use the capacity they free without a further claim.
-Received ACKs are processed even if the client has disconnected, so they need not be sent again.
+32 ACKs. A claim first processes earlier ACKs, so that it can use the capacity they free, and shares its commit with the
+last batch. Received ACKs are processed even if the client has disconnected, so they need not be sent again.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import deque
+from collections.abc import Awaitable, Callable, Sequence
+from itertools import islice
 from typing import Final
 
 from orbit.access.token import secret_digest
@@ -20,7 +22,7 @@ from orbit.server.ws.connection import Connection
 from orbit.server.ws.ending import LEFT, Ended, ending_of
 from orbit.server.ws.reading import AckWords
 from orbit.subscriptions.bounds import ConnectionBounds
-from orbit.subscriptions.deliveries import Ack, AckAnswer, Deliveries
+from orbit.subscriptions.deliveries import Ack, AckAnswer, Claim, Deliveries
 from orbit.wire.nack import Nack, NackResult
 
 ACKS_WAITING_MAX: Final = 256
@@ -48,43 +50,70 @@ class Settler:
             self._room.clear()
             await self._room.wait()
 
-    async def settle_waiting(self) -> None:
-        """Process and answer all queued frames; the caller must hold `Connection.turn`."""
-        connection = self._connection
-        while self._waiting:
-            first = self._waiting.popleft()
-            self._room.set()
-            try:
-                answers = await (self._release(first) if isinstance(first, Nack) else self._acknowledge(first))
-            except OrbitError as error:
-                self._waiting.clear()
-                raise Ended(ending_of(error, first.request_id if isinstance(first, Nack) else first[0])) from None
-            connection.confirmed()
-            connection.freed()
-            try:
-                await connection.channel.send(answers)
-            except Gone:
-                connection.end(LEFT)
+    async def settle_and_claim(self, claim: Callable[[Sequence[Ack]], Awaitable[Claim]]) -> Claim:
+        """Process all queued frames, the last batch in the claim's transaction; the caller holds `Connection.turn`."""
+        while len(group := self._next_acks()) < len(self._waiting):
+            await self._settle_next()
+        if not group:
+            return await claim(())
+        try:
+            claimed = await claim(_proofs(group))
+        except OrbitError:
+            await self._settle_next()  # an error of the claim alone must not reject the ACKs
+            raise
+        await self._send(self._acknowledged(group, claimed.answers))
+        return claimed
 
     async def _settle(self) -> None:
+        await asyncio.sleep(0)  # a pull that arrived with the ACKs takes the lock first
         while self._waiting:
             async with self._connection.turn:
-                await self.settle_waiting()
+                while self._waiting:
+                    await self._settle_next()
 
-    async def _acknowledge(self, first: AckWords) -> list[str]:
-        """Process this ACK and the ACKs that directly follow it in one transaction."""
-        connection, group = self._connection, [first]
-        while self._waiting and len(group) < ACKS_PER_TRANSACTION_MAX and isinstance(ack := self._waiting[0], tuple):
-            group.append(ack)
+    async def _settle_next(self) -> None:
+        first = self._waiting[0]
+        try:
+            answers = await (self._release(first) if isinstance(first, Nack) else self._acknowledge())
+        except OrbitError as error:
+            self._waiting.clear()
+            raise Ended(ending_of(error, first.request_id if isinstance(first, Nack) else first[0])) from None
+        await self._send(answers)
+
+    async def _send(self, answers: Sequence[str]) -> None:
+        """Answer the frames at the head of the queue, and remove them."""
+        connection = self._connection
+        for _ in answers:
             self._waiting.popleft()
-        acks = [Ack(delivery_id, epoch, secret_digest(proof)) for _, delivery_id, epoch, proof in group]
+        self._room.set()
+        connection.confirmed()
+        connection.freed()
+        try:
+            await connection.channel.send(answers)
+        except Gone:
+            connection.end(LEFT)
+
+    def _next_acks(self) -> list[AckWords]:
+        """The ACKs at the head of the queue that one transaction can take."""
+        group: list[AckWords] = []
+        for frame in islice(self._waiting, ACKS_PER_TRANSACTION_MAX):
+            if isinstance(frame, Nack):
+                break
+            group.append(frame)
+        return group
+
+    async def _acknowledge(self) -> list[str]:
+        connection, group = self._connection, self._next_acks()
         answers = await self._deliveries.acknowledge(
             connection.token,
             subscription_id=connection.subscription_id,
             connection_id=connection.connection_id,
-            acks=acks,
+            acks=_proofs(group),
         )
-        self._bounds.settled([ack.delivery_id for ack, answer in zip(acks, answers, strict=True) if not answer.code])
+        return self._acknowledged(group, answers)
+
+    def _acknowledged(self, group: Sequence[AckWords], answers: Sequence[AckAnswer]) -> list[str]:
+        self._bounds.settled([ack[1] for ack, answer in zip(group, answers, strict=True) if not answer.code])
         return [_answer(ack, answer) for ack, answer in zip(group, answers, strict=True)]
 
     async def _release(self, nack: Nack) -> list[str]:
@@ -95,6 +124,10 @@ class Settler:
             self._bounds.settled([nack.delivery_id])
         answer = NackResult(type="nack_result", request_id=nack.request_id, delivery_id=nack.delivery_id, code=code)
         return [answer.model_dump_json()]
+
+
+def _proofs(group: Sequence[AckWords]) -> list[Ack]:
+    return [Ack(delivery_id, epoch, secret_digest(secret)) for _, delivery_id, epoch, secret in group]
 
 
 def _answer(ack: AckWords, answer: AckAnswer) -> str:
