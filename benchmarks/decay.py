@@ -73,13 +73,16 @@ def _turns(dsn: str, size: int, *, churn: int = 0) -> Turns:
                 loop.run(_deliver(settling, size))
             if churn:  # only the dead rows that the snapshot protects remain
                 _ = loop.run(connection.execute("vacuum seapost.delivery_ready, seapost.delivery_lease"))
+            ended = perf_counter()
             while True:
                 loop.run(_append(connection, size))
                 settling.took.claim.clear()
                 meter.start()
                 started = perf_counter()
+                settling.discount(started - ended)
                 loop.run(_deliver(settling, size))
-                yield replace(meter.sample(size, perf_counter() - started), times_ms=tuple(settling.took.claim))
+                ended = perf_counter()
+                yield replace(meter.sample(size, ended - started), times_ms=tuple(settling.took.claim))
         finally:
             loop.run(connection.close())
 

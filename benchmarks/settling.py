@@ -31,7 +31,7 @@ class Took:
 class Settling:
     """One session that claims and settles for one destination; consumer and destination have the same name.
 
-    It keeps the dispatcher's low-water hint and sweeps as often as the dispatcher does.
+    It keeps the dispatcher's low-water hint and sweeps as often as a busy dispatcher does.
     """
 
     def __init__(self, connection: psycopg.AsyncConnection[Any], destination: str) -> None:
@@ -42,6 +42,10 @@ class Settling:
         self._low: datetime | None = None
         self._sweep_at = 0.0
         self.took = Took()
+
+    def discount(self, seconds: float) -> None:
+        """Postpone the next sweep by a pause that is not measured; otherwise every short turn would begin with one."""
+        self._sweep_at += seconds
 
     async def claim(self, limit: int) -> list[Claim]:
         """Lease up to `limit` due deliveries."""
