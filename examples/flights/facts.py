@@ -81,7 +81,7 @@ _PER_SECOND: Final = """
 select floor(extract(epoch from a.acknowledged_at - (select min(created_at) from seapost.event)))::int, count(*)
 from seapost.delivery_acknowledgement as a group by 1 order by 1"""
 _ACKNOWLEDGED: Final = """
-select a.event_id, a.receipt_ref, a.receipt_digest, s.started_at
+select a.event_id, coalesce(a.receipt_ref, a.destination || ':' || a.event_id), a.receipt_digest, s.started_at
 from seapost.delivery_acknowledgement as a
 left join seapost.delivery_attempt_start as s on s.event_id = a.event_id and s.attempt_id = a.attempt_id
 where a.destination = %s"""

@@ -112,7 +112,7 @@ async def test_a_receipt_of_the_applications_own_type_settles_its_delivery(share
                 what="both acknowledgements",
             )
             stored = kernel.rows(
-                "select a.receipt_ref, encode(a.receipt_digest, 'hex') from seapost.delivery_acknowledgement as a"
+                "select a.ack_receipt_key, a.ack_receipt_digest from seapost.outbox_deliveries as a"
                 " where a.event_id = %s order by a.destination",
                 event_id,
             )

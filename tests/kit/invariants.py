@@ -78,7 +78,8 @@ SINK_RULES: Final[dict[str, LiteralString]] = {
 }
 
 _ACKNOWLEDGED: Final = """
-select m.consumer_name, a.event_id, a.receipt_ref, a.receipt_digest, e.digest
+select m.consumer_name, a.event_id, coalesce(a.receipt_ref, a.destination || ':' || a.event_id),
+       a.receipt_digest, e.digest
 from seapost.delivery_acknowledgement as a
 join seapost.delivery as d on (d.event_id, d.destination) = (a.event_id, a.destination)
 join seapost.delivery_set_member as m on m.member_id = d.member_id

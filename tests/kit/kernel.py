@@ -139,6 +139,7 @@ class Kernel:
         *claims: Claim,
         destination: str | None = None,
         receipts: Sequence[bytes] | None = None,
+        references: Sequence[str | None] | None = None,
         receipt_type: str = "ConsumerReceipt",
         schema_version: str = "1",
         algorithm: str = "jcs-sha256-v1",
@@ -153,7 +154,7 @@ class Kernel:
             receipt_type,
             schema_version,
             algorithm,
-            [f"receipt-{claim.fence.event_id}" for claim in claims],
+            references or [f"receipt-{claim.fence.event_id}" for claim in claims],
             candidates,
         )
 

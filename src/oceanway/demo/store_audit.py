@@ -15,7 +15,8 @@ select (select count(*) from seapost.event), (select count(*) from seapost.deliv
        (select count(*) from seapost.delivery_acknowledgement), (select count(*) from seapost.delivery_quarantine)"""
 _PLACES: Final = "select count(*) from seapost.audit_places"
 _ACKNOWLEDGED: Final = """
-select a.event_id, a.destination, a.receipt_ref, a.receipt_digest from seapost.delivery_acknowledgement as a"""
+select a.event_id, a.destination, coalesce(a.receipt_ref, a.destination || ':' || a.event_id), a.receipt_digest
+from seapost.delivery_acknowledgement as a"""
 _RECEIPTS: Final = """
 select event_id, receipt_ref, decode(receipt_digest, 'hex'), split_part(consumer, '@', 1) from seapost.inbox_receipts"""
 _EVENTS: Final = """

@@ -23,7 +23,7 @@ from seapost.telemetry.metrics import PROCESS, Metrics
 
 def new_owner() -> str:
     """A new lease owner for each start, so that a restarted process is not mistaken for its predecessor (F15)."""
-    return f"dispatcher-{secrets.token_hex(12)}"
+    return f"dispatcher-{secrets.token_hex(6)}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -267,3 +267,22 @@ def test_the_arrays_of_a_call_are_parallel(shared_lean: Kernel) -> None:
     ):
         with refused("SP013", "same length"):
             shared_lean.run("select seapost.delivery_acknowledge_v1('billing', " + lists + ")")
+
+
+@pytest.mark.req("DLV-12")
+def test_the_default_reference_is_rebuilt_instead_of_stored(kernel):
+    """The view and the archive show every reference as given. A missing one is refused, not taken for the default."""
+    ids = kernel.append_new(PLACED, 3)
+    claims = sorted(kernel.claim(), key=lambda claim: claim.fence.event_id)
+    with pytest.raises(psycopg.errors.CheckViolation):
+        kernel.acknowledge(*claims, references=["a", None, "c"])
+    given = [f"billing:{ids[0]}", f"billing:{ids[0]}", f"search:{ids[2]}"]
+    assert kernel.acknowledge(*claims, references=given) == []
+    stored = kernel.rows("select receipt_ref from seapost.delivery_acknowledgement order by event_id")
+    assert [one for (one,) in stored] == [None, *given[1:]]
+    shown = kernel.rows("select ack_receipt_key from seapost.outbox_deliveries order by event_id")
+    archived = kernel.rows(
+        "select facts::json #>> '{deliveries,0,acknowledgement,receiptRef}' from seapost.archive_read_v1('event', %s)",
+        ids,
+    )
+    assert shown == archived == [(one,) for one in given]

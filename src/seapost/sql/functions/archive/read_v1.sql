@@ -55,7 +55,8 @@ begin
         left join lateral (
             select json_build_object('attemptId', k.attempt_id,
                 'acknowledgedAt', seapost.archive_moment(k.acknowledged_at),
-                'receiptRef', k.receipt_ref, 'receiptDigest', encode(k.receipt_digest, 'hex'),
+                'receiptRef', coalesce(k.receipt_ref, k.destination || ':' || k.event_id),
+                'receiptDigest', encode(k.receipt_digest, 'hex'),
                 'receipt', seapost.archive_receipt(o.member_id, e.event_id, e.digest, k.receipt_digest)) as document
             from seapost.delivery_acknowledgement as k
             where k.event_id = o.event_id and k.destination = o.destination offset 0) as a on true

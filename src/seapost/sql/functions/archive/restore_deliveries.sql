@@ -42,7 +42,8 @@ as $$
         insert into seapost.delivery_acknowledgement (event_id, attempt_id, acknowledged_at, destination,
             receipt_digest, receipt_ref)
         select o.event_id, o."attemptId", o."acknowledgedAt", o.destination, decode(o."receiptDigest", 'hex'),
-            o."receiptRef" from owed as o
+            seapost.delivery_stored_reference(o.destination, o.event_id, o."receiptRef")
+        from owed as o
         where o."attemptId" is not null),
     receipts as (
         insert into seapost.restored_receipt (event_id, destination, receipt_candidate)

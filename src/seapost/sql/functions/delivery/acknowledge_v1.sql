@@ -97,7 +97,8 @@ begin
     acknowledged as (
         insert into seapost.delivery_acknowledgement (event_id, attempt_id, acknowledged_at, destination,
             receipt_digest, receipt_ref)
-        select h.event_id, h.attempt_id, v_now, p_destination, h.receipt_digest, h.receipt_ref
+        select h.event_id, h.attempt_id, v_now, p_destination, h.receipt_digest,
+            seapost.delivery_stored_reference(p_destination, h.event_id, h.receipt_ref)
         from held as h where not h.is_again),
     latest as (  -- a first attempt if there is one, because its receipt is certainly new
         insert into seapost.latest_receipt (acknowledged_at, event_id, member_id, is_repeat, destination, event_digest,

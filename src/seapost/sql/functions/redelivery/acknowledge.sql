@@ -34,7 +34,9 @@ begin
     frozen as (
         insert into seapost.delivery_acknowledgement (event_id, attempt_id, acknowledged_at, destination,
             receipt_digest, receipt_ref)
-        select c.event_id, c.attempt_id, p_moment, p_destination, c.receipt_digest, c.receipt_ref from closed as c
+        select c.event_id, c.attempt_id, p_moment, p_destination, c.receipt_digest,
+            seapost.delivery_stored_reference(p_destination, c.event_id, c.receipt_ref)
+        from closed as c
         where exists (
             select from seapost.delivery as d where d.event_id = c.event_id and d.member_id = c.member_id offset 0)
         on conflict do nothing returning event_id)
