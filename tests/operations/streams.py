@@ -137,8 +137,11 @@ class Streams(Model):
         if self._read()[0] == "gap":
             assert done.code or self._was_restored, f"not repaired: {self._unapplied()}"
             self._feed.unordered |= self._feed.outbox.owed - self._feed.applied
-            self._query("select seapost.stream_dismiss_v1('orders', 'gaps', 'OPS-1', 'maria')")
-            assert self._read()[0] != "gap"
+            [(manifests,)] = self._query("select missing_manifests from seapost.stream_subscriptions")
+            for _ in range(2 if manifests else 1):  # the manifests behind a missing one may list missing events
+                self._query("select seapost.stream_dismiss_v1('orders', 'gaps', 'OPS-1', 'maria')")
+                state, _ = self._read()
+            assert state != "gap"
             self._feed.report(self._unapplied() if done.code else ())
         assert not self._unapplied(), f"lost: {self._unapplied()}"
 
