@@ -14,7 +14,7 @@ declare
 begin
     perform seapost.outbox_check_envelope(new.envelope, v_document);
     if not seapost.outbox_columns_match(new.envelope, new.event_id, new.event_type, new.schema_version,
-            new.aggregate_kind, new.aggregate_id, new.aggregate_revision, new.occurred_at, null) then
+            new.aggregate_kind, new.aggregate_id, new.aggregate_revision, new.occurred_at, null, v_document) then
         raise exception using errcode = 'SP006', message = 'the header fields must equal those of the envelope',
             detail = 'eventId ' || new.event_id;
     end if;
