@@ -7,6 +7,7 @@ variables and redirects are ignored, so only an explicit proxy can send the requ
 from __future__ import annotations
 
 import ssl
+import time
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -88,6 +89,7 @@ class CheckedTransport(httpx.AsyncBaseTransport):
     ) -> None:
         self._backend = CheckedBackend(policy, connections_max=connections_max)
         self._policy, self._is_proxied = policy, proxy is not None
+        self._answered_at = time.monotonic()
         pool = (
             partial(httpcore.AsyncConnectionPool, network_backend=self._backend) if proxy is None else _through(proxy)
         )
@@ -102,6 +104,7 @@ class CheckedTransport(httpx.AsyncBaseTransport):
         """Send one request; the response body is still to be read."""
         if self._is_proxied and (host := request.url.raw_host.decode()).rstrip(".") not in self._policy.hosts:
             _ = await self._backend.resolve(host, 0)  # best effort: the proxy resolves the name again
+        await self._close_doubtful(request.extensions.get("timeout", {}).get("read"))
         answer = await self._pool.handle_async_request(
             httpcore.Request(
                 method=request.method,
@@ -116,8 +119,16 @@ class CheckedTransport(httpx.AsyncBaseTransport):
                 extensions=request.extensions,
             )
         )
+        self._answered_at = time.monotonic()
         stream = cast("AsyncIterator[bytes]", answer.stream)
         return httpx.Response(status_code=answer.status, headers=answer.headers, stream=_Body(stream))
+
+    async def _close_doubtful(self, timeout_seconds: float | None) -> None:
+        """Close idle connections after half a timeout without a response; a dead one would cost another timeout."""
+        if timeout_seconds is not None and time.monotonic() - self._answered_at > timeout_seconds / 2:
+            for connection in self._pool.connections:
+                if connection.is_idle():
+                    await connection.aclose()
 
     async def aclose(self) -> None:
         """Close every connection."""

@@ -141,7 +141,7 @@ class WebhookTransport:
                             return
                         self._throttle.started(time.monotonic())
                     position, claim = waiting.popleft()
-                    await self._send(claim, outcomes, position)
+                    await self._send(claim, outcomes, position, timeout_seconds)
 
         with suppress(TimeoutError):
             async with asyncio.timeout_at(deadline.at), asyncio.TaskGroup() as group:
@@ -149,7 +149,7 @@ class WebhookTransport:
                     _ = group.create_task(work())
         return outcomes
 
-    async def _send(self, claim: Claim, outcomes: list[Outcome], position: int) -> None:
+    async def _send(self, claim: Claim, outcomes: list[Outcome], position: int, timeout_seconds: float) -> None:
         """Store the outcome before reading the body, so that a timeout there cannot undo a 2xx."""
         if claim.member.receipt_type != WEBHOOK_RECEIPT.name:
             reference = "route_not_webhook-" + _report(claim, _NOT_A_WEBHOOK)
@@ -157,7 +157,7 @@ class WebhookTransport:
             return
         started_at = time.monotonic()
         try:
-            response = await self._transport.handle_async_request(self._request(claim))
+            response = await self._transport.handle_async_request(self._request(claim, timeout_seconds))
         except asyncio.CancelledError:
             outcomes[position] = Retryable(ErrorCode.TIMEOUT, _report(claim, "no response in time"))
             raise
@@ -178,10 +178,10 @@ class WebhookTransport:
         finally:
             await response.aclose()
 
-    def _request(self, claim: Claim) -> httpx.Request:
+    def _request(self, claim: Claim, timeout_seconds: float) -> httpx.Request:
         body = body_of(claim.envelope, self._format)
         headers = self._headers | self._signer.headers(str(claim.fence.event_id), int(time.time()), body)
-        extensions = {"timeout": {"connect": CONNECT_SECONDS_MAX}}
+        extensions = {"timeout": {"connect": CONNECT_SECONDS_MAX, "read": timeout_seconds}}
         return httpx.Request("POST", self._url, content=body, headers=headers, extensions=extensions)
 
     def _refused(self, claim: Claim, response: httpx.Response, started_at: float) -> Retryable:
