@@ -13,10 +13,11 @@ from seapost.transport.connection import CheckedTransport
 
 async def test_an_outage_costs_one_timeout_however_many_connections_it_broke():
     """Three idle connections never answer again. They are reused while fresh, and all replaced after one timeout."""
-    connections, dead, together = [], set(), asyncio.Barrier(3)
+    connections, handlers, dead, together = [], [], set(), asyncio.Barrier(3)
 
     async def serve(reader, writer):
         connections.append(writer)
+        handlers.append(asyncio.current_task())
         if not dead:
             await together.wait()
         with suppress(asyncio.IncompleteReadError, ConnectionError):
@@ -24,6 +25,8 @@ async def test_an_outage_costs_one_timeout_however_many_connections_it_broke():
                 if writer not in dead:
                     writer.write(b"HTTP/1.1 204 No Content\r\n\r\n")
         writer.close()
+        with suppress(ConnectionError):
+            await writer.wait_closed()
 
     async def get(seconds):
         response = await transport.handle_async_request(
@@ -43,3 +46,4 @@ async def test_an_outage_costs_one_timeout_however_many_connections_it_broke():
         with pytest.raises(httpcore.ReadTimeout):
             await get(2)
         assert (await get(2), len(connections)) == (204, 4)
+    await asyncio.gather(*handlers)
