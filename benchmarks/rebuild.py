@@ -1,22 +1,26 @@
 """`make bench-rebuild`: how fast a new version of a view is folded from events that are there, few or many.
 
-Two workers, as by default, on whatever cores there are. The events are written straight into the tables; the folds are
-real. Beside it, on the same server, the package `eventsourcing` builds an equal view from its own store.
+The events are written straight into the tables; the folds are real. Beside it, on the same server, the package
+`eventsourcing` builds an equal view from its own store. `--against` adds another checkout, in alternating rounds.
 """
 
 from __future__ import annotations
 
 import argparse
+import os
+import subprocess
 import sys
 import time
 from dataclasses import dataclass
+from pathlib import Path
+from statistics import median
 from typing import Final
 
 import psycopg
 
 from benchmarks import meters
 from benchmarks.accounts import fill, install, rebuild
-from benchmarks.entrants import Entrant, Kind
+from benchmarks.entrants import ROOT, Entrant, Kind
 from benchmarks.hosting import Hosted
 from benchmarks.server import fresh_database, measured_server
 from benchmarks.settings import Settings
@@ -61,7 +65,7 @@ class Rebuilt:
         return self.events / self.seconds
 
 
-def measure(dsn: str, events: int) -> Rebuilt:
+def measure(dsn: str, events: int, workers: int = 1) -> Rebuilt:
     """A rebuild of that many events, in a database of their own."""
     with fresh_database(dsn) as database:
         _ = migrate(database)
@@ -69,7 +73,7 @@ def measure(dsn: str, events: int) -> Rebuilt:
             install(connection, "1", "2")
             fill(connection, events, revisions=REVISIONS)
             worker, server = time.process_time(), meters.ended_cpu_seconds(connection)
-            report = rebuild(database, "2")
+            report = rebuild(database, "2", workers=workers)
             worker = time.process_time() - worker
             time.sleep(ENDING_SECONDS)
             ended = meters.ended_cpu_seconds(connection)
@@ -78,6 +82,32 @@ def measure(dsn: str, events: int) -> Rebuilt:
             raise AssertionError(message)
         used = None if server is None or ended is None else (ended - server) * 1_000_000 / events
         return Rebuilt(events, report.seconds, worker * 1_000_000 / events, used)
+
+
+def measure_checkout(dsn: str, checkout: Path, *arguments: int) -> float:
+    """Events a second of a checkout's own `measure`, in a new process."""
+    program = (
+        "import os, sys; from benchmarks.rebuild import logging, measure; logging.configure('error');"
+        " print(measure(os.environ['REBUILD_DSN'], *map(int, sys.argv[1:])).per_second)"
+    )
+    environment = os.environ | {"PYTHONPATH": str(checkout.absolute() / "src"), "REBUILD_DSN": dsn}
+    command = [sys.executable, "-c", program, *map(str, arguments)]
+    return float(subprocess.check_output(command, cwd=checkout, env=environment))
+
+
+def compare(dsn: str, other: Path, events: int, rounds: int) -> float:
+    """Print this checkout, with one worker and with two, beside another's default; return one worker's median."""
+    entrants = {"other": (other, ()), "one worker": (ROOT, (1,)), "two workers": (ROOT, (2,))}
+    rates: dict[str, list[float]] = {name: [] for name in entrants}
+    for number in range(rounds):
+        for name in sorted(entrants, reverse=bool(number % 2)):
+            checkout, workers = entrants[name]
+            rates[name].append(measure_checkout(dsn, checkout, events, *workers))
+        print(f"{events:,} events:", ", ".join(f"{name} {one[-1]:,.0f}/s" for name, one in rates.items()), flush=True)
+    for name in ("one worker", "two workers"):
+        ratios = [mine / theirs for mine, theirs in zip(rates[name], rates["other"], strict=True)]
+        print(f"{name}: {median(ratios):.2f} times {other.name} ({min(ratios):.2f} to {max(ratios):.2f})", flush=True)
+    return median(rates["one worker"])
 
 
 def measure_rival(dsn: str, rival: Entrant, events: int) -> float:
@@ -96,12 +126,18 @@ def main(arguments: list[str] | None = None) -> int:
     _ = parser.add_argument(
         "--rival-events", type=int, default=RIVAL_EVENTS, help="of the rival's history; 0: no rival"
     )
+    _ = parser.add_argument("--against", type=Path, metavar="CHECKOUT", help="another checkout to compare with")
+    _ = parser.add_argument("--rounds", type=int, default=3, choices=range(1, 21), metavar="N", help="with --against")
     options = parser.parse_args(arguments)
     logging.configure("error")
     best = 0.0
     with measured_server(Settings.from_environment(quick=True).dsn) as dsn:
-        print(f"{'events':>10}{'a second':>10}   µs of CPU for each: worker, server", flush=True)
+        if options.against is None:
+            print(f"{'events':>10}{'a second':>10}   µs of CPU for each: worker, server", flush=True)
         for events in options.events:
+            if options.against is not None:
+                best = max(best, compare(dsn, options.against, events, options.rounds))
+                continue
             found = measure(dsn, events)
             best = max(best, found.per_second)
             server = "not seen" if found.server is None else f"{found.server:.0f}"

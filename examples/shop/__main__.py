@@ -1,6 +1,6 @@
 """`python -m examples.shop`: both services, the dispatcher between them, some orders, and their invoices.
 
-Both services run under uvicorn, on the embedded PostgreSQL server that `seapost init` sets up.
+Both services run under uvicorn, on an embedded PostgreSQL server.
 """
 
 from __future__ import annotations
@@ -16,23 +16,17 @@ from pathlib import Path
 from typing import Final
 
 import httpx
+import psycopg
 
-from examples.shop import billing, migrations, orders
+from examples.shop import billing, migrations
 from seapost.database import EmbeddedServer
 from seapost.harness import free_port
+from seapost.runtime import migrate
 
 ORDERS: Final = 20
 CANCELLED: Final = 5
 SECONDS_MAX: Final = 60.0
 POLL_SECONDS: Final = 0.1
-SEAPOST: Final = str(Path(sys.executable).with_name("seapost"))
-APPLICATION: Final = "examples.shop.contracts:application"
-
-DESTINATION: Final = """
-[destinations.billing]
-url = "http://127.0.0.1:{port}{mount}/seapost/v1/deliveries"
-allow_networks = ["127.0.0.0/8"]
-"""
 
 
 def main() -> int:
@@ -40,23 +34,25 @@ def main() -> int:
     with tempfile.TemporaryDirectory(prefix="seapost-shop-") as name, ExitStack() as stack:
         folder = Path(name)
         folder.chmod(0o755)  # as root, the server runs as a user of its own and must get in
-        seapost(folder, "init")
-        server = EmbeddedServer(folder / ".seapost" / "postgres")
-        server.start()
-        stack.callback(server.stop)
-        orders_port, billing_port = free_port(), free_port()
-        with (folder / "seapost.toml").open("a", encoding="utf-8") as settings:
-            settings.write(DESTINATION.format(port=billing_port, mount=billing.MOUNT))
-        seapost(folder, "routes", "apply", APPLICATION, "--consumer")
-        migrations.upgrade(server.dsn("outbox"))
+        server = stack.enter_context(EmbeddedServer(folder / "postgres"))
+        with psycopg.connect(server.dsn(), autocommit=True) as admin:
+            admin.execute("create database orders")
+            admin.execute("create database billing")
+        migrations.upgrade(server.dsn("orders"))
+        migrate(server.dsn("billing"))
 
-        environment = {
-            orders.DSN_VARIABLE: server.dsn("outbox"),
-            billing.DSN_VARIABLE: server.dsn("consumer"),
-            "SEAPOST_CONFIG": str(folder / "seapost.toml"),
+        init = [Path(sys.executable).with_name("seapost"), "init", "--keys"]
+        private, public = (line.partition("=")[2] for line in subprocess.check_output(init, text=True).split())
+        orders_port, billing_port = free_port(), free_port()
+        of_orders = {
+            "DATABASE_URL": server.dsn("orders"),
+            "SEAPOST_WORKLOAD_PRIVATE_KEY": private,
+            "SEAPOST_DESTINATIONS_BILLING_URL": f"http://127.0.0.1:{billing_port}{billing.MOUNT}/seapost/v1/deliveries",
+            "SEAPOST_DESTINATIONS_BILLING_ALLOW_NETWORKS": "127.0.0.1",
         }
-        stack.enter_context(service("examples.shop.orders", orders_port, environment))
-        stack.enter_context(service("examples.shop.billing", billing_port, environment))
+        of_billing = {"DATABASE_URL": server.dsn("billing"), "SEAPOST_RECEIVER_PUBLIC_KEYS": public}
+        stack.enter_context(service("examples.shop.billing", billing_port, of_billing))
+        stack.enter_context(service("examples.shop.orders", orders_port, of_orders))
         wrong = trade(f"http://127.0.0.1:{orders_port}", f"http://127.0.0.1:{billing_port}")
     print(f"orders={ORDERS} cancelled={CANCELLED} wrong_invoices={wrong}")
     return int(wrong > 0)
@@ -99,12 +95,6 @@ def until(what: str, condition: Callable[[], bool]) -> None:
             message = f"timed out after {SECONDS_MAX:g} s waiting for {what}"
             raise TimeoutError(message)
         time.sleep(POLL_SECONDS)
-
-
-def seapost(folder: Path, *arguments: str) -> None:
-    """Run a command of Seapost's in the folder that holds its settings."""
-    command = [SEAPOST, *arguments]
-    subprocess.run(command, cwd=folder, env=with_path({}), check=True, stdout=subprocess.DEVNULL)
 
 
 def service(module: str, port: int, environment: dict[str, str]) -> AbstractContextManager[None]:

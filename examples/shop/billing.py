@@ -23,7 +23,6 @@ from examples.shop.contracts import OrderCancelled, OrderPlaced
 from seapost.adapters.sqlalchemy import SessionTransactions
 from seapost.runtime import Receiver
 
-DSN_VARIABLE: Final = "BILLING_DSN"
 MOUNT: Final = "/events"
 
 
@@ -70,7 +69,7 @@ def create_inbox(sessions: sessionmaker[Session]) -> seapost.Inbox:
 
 
 def create_app(dsn: str) -> FastAPI:
-    """The service on its own database. Deliveries arrive below `/events`, signed with the key in `seapost.toml`."""
+    """The service on its own database. Deliveries arrive below `/events`, signed by the orders service."""
     engine = create_engine("postgresql+psycopg://", connect_args=conninfo_to_dict(dsn))
     sessions = sessionmaker(engine)
     receiver = Receiver(create_inbox(sessions), dsn=dsn)
@@ -98,5 +97,5 @@ def create_app(dsn: str) -> FastAPI:
 
 
 def from_environment() -> FastAPI:
-    """The service on the database that `BILLING_DSN` names."""
-    return create_app(os.environ[DSN_VARIABLE])
+    """The service on the database that `DATABASE_URL` names."""
+    return create_app(os.environ["DATABASE_URL"])

@@ -6,7 +6,7 @@ import os
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, nullcontext
 from http import HTTPStatus
-from typing import Annotated, Final
+from typing import Annotated
 
 from fastapi import FastAPI, HTTPException
 from psycopg.conninfo import conninfo_to_dict
@@ -15,11 +15,9 @@ from sqlalchemy.exc import IntegrityError
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column
 
-from examples.shop.contracts import OrderCancelled, OrderPlaced
+from examples.shop.contracts import OrderCancelled, OrderPlaced, application
 from seapost.adapters.sqlalchemy import append_async
 from seapost.runtime import Worker
-
-DSN_VARIABLE: Final = "ORDERS_DSN"
 
 
 class Base(DeclarativeBase):
@@ -59,6 +57,12 @@ def create_app(dsn: str, worker: Worker | None = None) -> FastAPI:
 
     app = FastAPI(title="Orders", lifespan=lifespan)
 
+    @app.get("/readyz")
+    async def ready() -> None:
+        """Fail while the worker cannot deliver."""
+        if worker is not None and (problems := worker.problems()):
+            raise HTTPException(HTTPStatus.SERVICE_UNAVAILABLE, problems)
+
     @app.post("/orders", status_code=HTTPStatus.CREATED)
     async def place(order: NewOrder) -> dict[str, str]:
         """Place an order; the answer comes after the commit."""
@@ -87,6 +91,5 @@ def create_app(dsn: str, worker: Worker | None = None) -> FastAPI:
 
 
 def from_environment() -> FastAPI:
-    """The service on the database that `ORDERS_DSN` names."""
-    dsn = os.environ[DSN_VARIABLE]
-    return create_app(dsn, Worker(dsn=dsn))
+    """The service on the database that `DATABASE_URL` names."""
+    return create_app(os.environ["DATABASE_URL"], Worker(application))

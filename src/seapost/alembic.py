@@ -1,11 +1,12 @@
-"""Installs Seapost from an Alembic revision. Importing this module makes autogenerate ignore Seapost's schema."""
+"""Installs Seapost from Alembic. Importing this module makes autogenerate ignore Seapost's schema."""
 
 from __future__ import annotations
 
-import os
-from pathlib import Path
+from collections.abc import Generator
+from contextlib import contextmanager
 from typing import Any, Final
 
+from alembic import context as environment
 from alembic import op, util
 from alembic.autogenerate import comparators
 from alembic.autogenerate.api import AutogenContext
@@ -15,12 +16,41 @@ from sqlalchemy import Connection
 from seapost import runtime
 from seapost.database.borrowed import SEARCH_PATH, dsn_from_parameters
 from seapost.database.installer import GuardLevel, MigrationReport, RoleMode, migrate
-from seapost.model.errors import SeapostError
+from seapost.database.installer.install import LOCK_TIMEOUT_SECONDS
+from seapost.model.errors import SeapostError, UnsupportedDatabase
 from seapost.outbox.application import Application
+from seapost.runtime.deploy import apply_after_migration, migrator_settings
 
-__all__ = ["include_name", "upgrade_seapost"]
+__all__ = ["include_name", "run_migrations", "upgrade_seapost"]
 
+_GIVE_DSN: Final = "Pass that connection string as dsn=... to run_migrations() or upgrade_seapost()."
 _SET_SEARCH_PATH: Final = "Remove it for this login, for example with ALTER ROLE ... SET search_path = public."
+
+
+def run_migrations(*applications: Application, dsn: str | None = None) -> None:
+    """For `env.py`, in place of `context.begin_transaction()` and `context.run_migrations()`.
+
+    Every `alembic upgrade` then migrates Seapost's schema, runs the revisions, and activates the applications' routes,
+    also if there is no new revision. Other commands, such as `downgrade` and `revision`, leave Seapost alone.
+
+    Args:
+        dsn: as for `upgrade_seapost`.
+    """
+    migration = environment.get_context()
+    is_upgrade = getattr(migration.opts.get("fn"), "__name__", "") == "upgrade"
+    if is_upgrade and migration.as_sql:
+        raise util.CommandError("Seapost needs a database connection; use context.run_migrations() in offline mode.")
+    address = None
+    with environment.begin_transaction():
+        if is_upgrade and migration.bind is not None:
+            address = _checked_dsn(migration.bind, dsn)
+            with _command_errors():
+                migrate(address)
+        environment.run_migrations()
+    if address is not None:
+        with _command_errors():
+            for application in applications:
+                apply_after_migration(application, address, LOCK_TIMEOUT_SECONDS)
 
 
 def upgrade_seapost(
@@ -41,21 +71,31 @@ def upgrade_seapost(
     """
     if op.get_context().as_sql:
         raise util.CommandError("upgrade_seapost() needs a database connection and cannot run in offline mode.")
-    dsn = dsn or _dsn_of(op.get_bind())
-    if _search_path(op.get_bind())[:1] == ["seapost"]:
+    dsn = _checked_dsn(op.get_bind(), dsn)
+    with _command_errors():
+        report = migrate(dsn, post=post, guards=guards, roles=roles)
+        for application in applications:
+            runtime.apply_routes(application, settings=migrator_settings(dsn, LOCK_TIMEOUT_SECONDS))
+    return report
+
+
+def _checked_dsn(bind: Connection, dsn: str | None) -> str:
+    dsn = dsn or _dsn_of(bind)
+    if _search_path(bind)[:1] == ["seapost"]:
         raise util.CommandError(
             "The schema seapost would be first on the search_path, as it is for a login of that name, so your new "
             f"tables would be created in it. {_SET_SEARCH_PATH}"
         )
+    return dsn
+
+
+@contextmanager
+def _command_errors() -> Generator[None]:
     try:
-        report = migrate(dsn, post=post, guards=guards, roles=roles)
-        # A settings file or variable could name other databases than the one being migrated.
-        settings = runtime.load_settings({"database": {"dsn": dsn}}, file=Path(os.devnull), environment={})
-        for application in applications:
-            runtime.apply_routes(application, settings=settings)
+        yield
     except SeapostError as error:
-        raise util.CommandError(str(error)) from error
-    return report
+        is_pooled = isinstance(error, UnsupportedDatabase) and "pooler" in str(error)
+        raise util.CommandError(f"{error} {_GIVE_DSN}" if is_pooled else str(error)) from error
 
 
 def include_name(name: str | None, type_: str, _parent_names: object) -> bool:
@@ -82,7 +122,7 @@ def _dsn_of(bind: Connection) -> str:
         url = bind.engine.url
         parameters = {**url.translate_connect_args(), "sslmode": url.query.get("ssl"), **url.query}
         if "host" not in parameters:
-            raise util.CommandError("upgrade_seapost() needs dsn=..., because the engine's URL has no host.")
+            raise util.CommandError("Seapost needs dsn=..., because the engine's URL has no host.")
     return dsn_from_parameters(parameters | {"dbname": database, "user": login}, role=None if role == login else role)
 
 

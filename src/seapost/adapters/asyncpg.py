@@ -24,6 +24,7 @@ from seapost.inbox.drivers import AsyncTransactions, Known
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction
+from seapost.outbox import route_check
 from seapost.outbox.append import EventOptions, Key, Revision, batch_of, prepare
 from seapost.outbox.ingest import MessageId, ingestion_of
 from seapost.outbox.spans import appending, appending_one
@@ -56,7 +57,11 @@ async def append_many_async(connection: AsyncpgConnection, events: Iterable[Prep
     batch = batch_of(events)
     with appending(batch.envelopes):
         _require_transaction(connection)
-        return await store.append(connection, batch) if batch.envelopes else 0
+        if not batch.envelopes:
+            return 0
+        stored = await store.append(connection, batch)
+        await _compare_routes(connection)
+        return stored
 
 
 async def ingest_async(
@@ -65,15 +70,25 @@ async def ingest_async(
     *,
     source: str,
     message_id: MessageId,
+    compare_content: bool = True,
     key: Key | None = None,
     revision: Revision | None = None,
     **options: Unpack[EventOptions],
 ) -> UUID | None:
     """`seapost.ingest` in the connection's open transaction."""
     with appending_one(event):
-        arguments = ingestion_of(event, source, message_id, key, revision, options)
+        arguments = ingestion_of(event, source, message_id, key, revision, options, compare_content=compare_content)
         _require_transaction(connection)
-        return await store.ingest(connection, arguments)
+        event_id = await store.ingest(connection, arguments)
+        await _compare_routes(connection)
+        return event_id
+
+
+async def _compare_routes(connection: AsyncpgConnection) -> None:
+    if route_check.is_due(None):  # asyncpg does not tell a connection's database
+        await route_check.compare_async(
+            None, lambda query, arguments: connection.fetchval(query.replace("%s", "$1"), *arguments)
+        )
 
 
 def _require_transaction(connection: AsyncpgConnection) -> None:
@@ -82,6 +97,13 @@ def _require_transaction(connection: AsyncpgConnection) -> None:
             "Append needs an open transaction: use `async with connection.transaction():` "
             "around the business change and the append"
         )
+
+
+def _running_loop() -> asyncio.AbstractEventLoop | None:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        return None
 
 
 class Pool(Protocol):
@@ -126,6 +148,14 @@ class AsyncpgTransactions(AsyncTransactions):
 
     def __init__(self, pool: Pool) -> None:
         self._pool = pool
+        self._loop = _running_loop()
+
+    def needs_another_loop(self) -> bool:
+        """For the testing kit: whether the pool is known to belong to an event loop other than the running one."""
+        if type(self._pool).__module__ != "asyncpg.pool":  # a wrapper may open its connections on demand
+            return False
+        running = _running_loop()
+        return running is None or self._loop not in {None, running}
 
     @override
     def open(self) -> AbstractAsyncContextManager[AsyncpgTransaction]:

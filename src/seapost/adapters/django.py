@@ -19,6 +19,8 @@ from django.db import transaction
 from psycopg.pq import TransactionStatus
 from typing_extensions import override
 
+from seapost.adapters._django import guard, routing
+from seapost.adapters._django.lending import Lender
 from seapost.contracts.envelope import PreparedEvent
 from seapost.contracts.events import Event
 from seapost.database.statement_monitor import Scope, StatementMonitor
@@ -26,6 +28,7 @@ from seapost.inbox.drivers import CONCURRENCY, Known, Transactions
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
+from seapost.outbox import route_check
 from seapost.outbox.append import EventOptions, Key, Revision, batch_of, prepare
 from seapost.outbox.ingest import MessageId, ingestion_of
 from seapost.outbox.spans import appending, appending_one
@@ -42,17 +45,18 @@ def append(
     *,
     key: Key | None = None,
     revision: Revision | None = None,
-    using: str = db.DEFAULT_DB_ALIAS,
+    using: str | None = None,
     **options: Unpack[EventOptions],
 ) -> UUID:
     """Append one event in Django's open transaction and return its ID.
 
     Args:
         event: see `seapost.append`, also for `key`, `revision` and `options`.
-        using: alias of the database that holds the business change.
+        using: alias of the database that holds the business change. By default `default`, or `SEAPOST["DATABASE"]` if
+            the routers send every model there, or only that database has an open transaction.
 
     Raises:
-        AppendOutsideTransaction: no transaction is open; the event would commit alone.
+        AppendOutsideTransaction: no transaction is open, or `using` is omitted and the change went to another database.
         InvalidSetting: the database is not PostgreSQL.
     """
     with appending_one(event):
@@ -61,16 +65,19 @@ def append(
     return prepared.event_id
 
 
-def append_many(events: Iterable[PreparedEvent], *, using: str = db.DEFAULT_DB_ALIAS) -> int:
+def append_many(events: Iterable[PreparedEvent], *, using: str | None = None) -> int:
     """Append up to 10,000 prepared events in one round trip; return how many were new. See `append` for errors."""
     batch = batch_of(events)
     with appending(batch.envelopes):
         connection = _in_transaction(using)
         if not batch.envelopes:
             return 0
+        guard.refuse_write(connection)
         with translated_cause(), connection.cursor() as cursor:
             cursor.execute(APPEND_FORMAT, list(batch))
-            return int(cursor.fetchone()[0])
+            stored = int(cursor.fetchone()[0])
+        _compare_routes(connection)
+        return stored
 
 
 def ingest(
@@ -78,26 +85,38 @@ def ingest(
     *,
     source: str,
     message_id: MessageId,
+    compare_content: bool = True,
     key: Key | None = None,
     revision: Revision | None = None,
-    using: str = db.DEFAULT_DB_ALIAS,
+    using: str | None = None,
     **options: Unpack[EventOptions],
 ) -> UUID | None:
     """`seapost.ingest` in Django's open transaction."""
     with appending_one(event):
-        arguments = ingestion_of(event, source, message_id, key, revision, options)
-        with translated_cause(), _in_transaction(using).cursor() as cursor:
+        arguments = ingestion_of(event, source, message_id, key, revision, options, compare_content=compare_content)
+        connection = _in_transaction(using)
+        with translated_cause(), connection.cursor() as cursor:
             cursor.execute(INGEST, list(arguments))
-            return cursor.fetchone()[0]
+            event_id = cursor.fetchone()[0]
+        _compare_routes(connection)
+        return event_id
 
 
-def _in_transaction(using: str) -> Any:  # noqa: ANN401 - Django's connection wrapper
-    connection = _connection(using)
+def _compare_routes(connection: Any) -> None:  # noqa: ANN401 - Django's connection wrapper
+    if route_check.is_due(connection.alias):
+        with connection.wrap_database_errors:
+            route_check.compare_on_driver(connection.alias, connection.connection)
+
+
+def _in_transaction(using: str | None) -> Any:  # noqa: ANN401 - Django's connection wrapper
+    connection = _connection(using or routing.append_alias())
     if connection.get_autocommit():
         raise AppendOutsideTransaction(
-            "Append needs an open transaction: use `with transaction.atomic(using=...):` "
+            f"Append needs an open transaction: use `with transaction.atomic(using={connection.alias!r}):` "
             "around the business change and the append"
         )
+    if using is None:
+        routing.refuse_stray_change(connection)
     return connection
 
 
@@ -107,18 +126,22 @@ class DjangoTransaction:
 
     Attributes:
         handed: the connection passed to handlers, `django.db.connections[using]`.
+        refusals: the errors for writes on other connections, which the handler may have caught.
     """
 
     handed: Any
     link: Link | None = None
+    refusals: Sequence[Exception] = ()
 
     def receive(self, consumer: str, receipts: Sequence[NewReceipt]) -> Known:
         """Write receipts for new events; return the existing receipts by event, and `committed_at`."""
         return store.receive_at(self._driver(), consumer=consumer, receipts=receipts)
 
     def flush(self) -> None:
-        """Check that the handler did not mark the transaction for rollback."""
+        """Check that the handler did not mark the transaction for rollback, and lost no write."""
         self.note_unsent()
+        if self.refusals:
+            raise self.refusals[0]
         self.handed.validate_no_broken_transaction()
         if self._driver().info.transaction_status != TransactionStatus.INTRANS:
             raise TransactionLost
@@ -142,18 +165,33 @@ class DjangoTransactions(Transactions):
 
     Handlers run inside `transaction.atomic(using=..., durable=True)`, so their changes commit with the receipt. A
     nested `transaction.atomic` creates a savepoint, and Django rejects `transaction.commit`. Each thread keeps its own
-    connections while it is busy, and applies `CONN_MAX_AGE` when it becomes idle.
+    connections while it is busy, and applies `CONN_MAX_AGE` when it becomes idle. Effects and `prepare` functions
+    share connections, and hold one only during a query or transaction.
 
     Args:
-        using: alias of the database that handlers query. It must use psycopg 3.
-        threads: maximum number of concurrent transactions.
+        using: alias of the database that handlers write to. It must use psycopg 3. By default `default`, or
+            `SEAPOST["DATABASE"]` if the routers send every model there.
+        threads: maximum number of concurrent transactions, and of the connections that effects share.
+        also_writes: aliases of other databases that handlers may write to. Those writes commit on their own and can
+            repeat. A write to any other database fails the handler.
     """
 
-    def __init__(self, using: str = db.DEFAULT_DB_ALIAS, *, threads: int = THREADS) -> None:
+    def __init__(self, using: str | None = None, *, threads: int = THREADS, also_writes: Iterable[str] = ()) -> None:
         if threads < 1:
             raise InvalidSetting(f"threads: must be at least 1, not {threads}.")
+        if isinstance(also_writes, str):
+            raise InvalidSetting(f"also_writes: must be a list of aliases, such as [{also_writes!r}].")
         self._using = using
         self._threads = threads
+        self._lender = Lender(threads)
+        self.also_writes = frozenset(also_writes)
+
+    @property
+    def using(self) -> str:
+        """Alias of the database that has the receipts. It is chosen on first use, when the models are loaded."""
+        if self._using is None:
+            self._using = routing.default_alias()
+        return self._using
 
     @property
     @override
@@ -166,19 +204,26 @@ class DjangoTransactions(Transactions):
         """Open a transaction that commits when the block ends, or rolls back if it raises."""
         return self._open()
 
+    @override
+    def outside(self) -> AbstractContextManager[None]:
+        """Let the thread of an effect borrow connections instead of keeping its own."""
+        return self._lender.lending()
+
     def database_names(self) -> set[str]:
         """The database that the settings name, without connecting."""
-        return {_connection(self._using).settings_dict["NAME"]} - {"", None}
+        return {_connection(self.using).settings_dict["NAME"]} - {"", None}
 
     @override
     def idle(self) -> None:
         """Clean up connections as Django does between requests."""
+        self._lender.close_free()
         for connection in _connections():
             connection.close_if_unusable_or_obsolete()
 
     @override
     def retire(self) -> None:
         """Close the connections that `CONN_MAX_AGE` has kept open."""
+        self._lender.close_free()
         for connection in _connections():
             connection.close()
 
@@ -188,7 +233,7 @@ class DjangoTransactions(Transactions):
 
     @contextmanager
     def _open(self) -> Generator[DjangoTransaction]:
-        connection = _connection(self._using)
+        connection = _connection(self.using)
         with ExitStack() as stack:
             stack.callback(_close_if_broken, connection)
             connection.close_if_health_check_failed()
@@ -199,12 +244,13 @@ class DjangoTransactions(Transactions):
             driver = cast("psycopg.Connection[Any]", driver)
             link = Link(driver)
             stack.callback(lambda: link.release() or driver.close())
+            refusals = stack.enter_context(guard.guarding(connection, link, self.also_writes))
             for alias in cast("Iterable[str]", db.connections):
-                if alias != self._using:
+                if alias != self.using:
                     stack.enter_context(_other_connection(cast("Any", db.connections)[alias], link))
-            with link.committing() as committed, _atomic(self._using), link.monitor.attached(driver):
+            with link.committing() as committed, _atomic(self.using), link.monitor.attached(driver):
                 connection.on_commit(committed)
-                yield DjangoTransaction(connection, link)
+                yield DjangoTransaction(connection, link, refusals)
             if not link.is_committed:  # `atomic` rolls back silently if the transaction was marked for rollback
                 raise TransactionLost
 

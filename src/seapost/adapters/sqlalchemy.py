@@ -2,7 +2,8 @@
 
 Arguments, results and errors match `seapost.append`. `DBAPIError` and its subclasses propagate unchanged. Statements go
 through SQLAlchemy, so its pool detects lost connections and its event hooks fire.
-Unless autoflush is off, the Session is flushed first, so that the append holds its delivery set lock for less time.
+Unless autoflush is off or the call comes from a flush hook, the Session is flushed first, so that the append holds its
+delivery set lock for less time.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from collections.abc import AsyncGenerator, Callable, Generator, Iterable, Seque
 from contextlib import (
     AbstractAsyncContextManager,
     AbstractContextManager,
+    AsyncExitStack,
     ExitStack,
     asynccontextmanager,
     contextmanager,
@@ -25,9 +27,9 @@ import psycopg
 from sqlalchemy import Connection, text
 from sqlalchemy import event as events
 from sqlalchemy.engine import AdaptedConnection, TwoPhaseTransaction
-from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession, async_scoped_session
+from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, AsyncSession, async_scoped_session
 from sqlalchemy.orm import Session, scoped_session
-from sqlalchemy.pool import ConnectionPoolEntry, Pool
+from sqlalchemy.pool import ConnectionPoolEntry, Pool, QueuePool
 from typing_extensions import override
 
 from seapost.adapters import sqlalchemy_calls as calls
@@ -115,13 +117,16 @@ def ingest(
     *,
     source: str,
     message_id: MessageId,
+    compare_content: bool = True,
     key: Key | None = None,
     revision: Revision | None = None,
     **options: Unpack[EventOptions],
 ) -> UUID | None:
     """`seapost.ingest` in the transaction of a Session or Connection."""
     with appending_one(event):
-        return calls.ingest(target, ingestion_of(event, source, message_id, key, revision, options))
+        return calls.ingest(
+            target, ingestion_of(event, source, message_id, key, revision, options, compare_content=compare_content)
+        )
 
 
 async def ingest_async(
@@ -130,13 +135,14 @@ async def ingest_async(
     *,
     source: str,
     message_id: MessageId,
+    compare_content: bool = True,
     key: Key | None = None,
     revision: Revision | None = None,
     **options: Unpack[EventOptions],
 ) -> UUID | None:
     """The same as `ingest`, on an AsyncSession or AsyncConnection."""
     with appending_one(event):
-        arguments = ingestion_of(event, source, message_id, key, revision, options)
+        arguments = ingestion_of(event, source, message_id, key, revision, options, compare_content=compare_content)
         return await _resolved(target).run_sync(calls.ingest, arguments)
 
 
@@ -271,6 +277,19 @@ class AsyncSessionTransactions(AsyncTransactions):
     def database_names(self) -> set[str]:
         """The databases in the URLs of the sessions' engines, without connecting."""
         return _database_names(self._sessions().sync_session)
+
+    @asynccontextmanager
+    async def own_connections(self) -> AsyncGenerator[None]:
+        """For the testing kit: an asyncpg connection works only in its own event loop, so set the pools aside."""
+        session = self._sessions()
+        binds = {getattr(session, "bind", None), *getattr(session, "binds", {}).values()}
+        async with AsyncExitStack() as stack:
+            for engine in (one for one in binds if isinstance(one, AsyncEngine)):
+                if engine.dialect.driver == "asyncpg" and isinstance(engine.pool, QueuePool):
+                    stack.callback(setattr, engine.sync_engine, "pool", engine.pool)
+                    await engine.dispose(close=False)  # gives it a new pool
+                    stack.push_async_callback(engine.dispose)
+            yield
 
     @asynccontextmanager
     async def _open(self) -> AsyncGenerator[AsyncSessionTransaction]:

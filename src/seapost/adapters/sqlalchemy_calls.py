@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from inspect import unwrap
+from traceback import walk_tb
 from typing import Any, Final
 from uuid import UUID
 
 from sqlalchemy import Connection, bindparam, text
 from sqlalchemy.engine import TwoPhaseTransaction
+from sqlalchemy.exc import InvalidRequestError
 from sqlalchemy.orm import Session, scoped_session
 from sqlalchemy.types import UserDefinedType
 
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
+from seapost.outbox import route_check
 from seapost.outbox.ingest import Ingestion
 from seapost.store.arrays import ByteaArray
 from seapost.store.other_drivers import APPEND_NAMED, INGEST_NAMED, translated_cause
@@ -33,6 +37,7 @@ class _Envelopes(UserDefinedType[list[bytes]]):
 
 _APPEND: Final = text(APPEND_NAMED).bindparams(bindparam("envelopes", type_=_Envelopes()))
 _INGEST: Final = text(INGEST_NAMED)
+_FLUSH: Final = unwrap(Session.flush).__code__
 
 
 def append(target: Target, batch: Batch) -> int:
@@ -42,14 +47,24 @@ def append(target: Target, batch: Batch) -> int:
         return 0
     with translated_cause():
         parameters = batch._asdict() | {"envelopes": ByteaArray(batch.envelopes)}
-        return int(connection.execute(_APPEND, parameters).scalar_one())
+        stored = int(connection.execute(_APPEND, parameters).scalar_one())
+    _compare_routes(connection)
+    return stored
 
 
 def ingest(target: Target, arguments: Ingestion) -> UUID | None:
     """Ingest a message, and return its event's ID; None for a repeat."""
     connection = _connection(target)
     with translated_cause():
-        return connection.execute(_INGEST, arguments._asdict()).scalar_one()
+        event_id = connection.execute(_INGEST, arguments._asdict()).scalar_one()
+    _compare_routes(connection)
+    return event_id
+
+
+def _compare_routes(connection: Connection) -> None:
+    if route_check.is_due(database := connection.engine.url.database):
+        placeholder = "$1" if connection.dialect.driver == "asyncpg" else "%s"
+        route_check.compare_on_driver(database, connection.connection, placeholder)
 
 
 def _connection(target: Target) -> Connection:
@@ -76,8 +91,21 @@ def _flushed(session: Session) -> Connection:
             "around the business change and the append"
         )
     if session.autoflush:
-        session.flush()
+        try:
+            session.flush()
+        except InvalidRequestError as error:
+            if not _is_from_a_flush_hook(error):
+                raise
     return session.connection()
+
+
+def _is_from_a_flush_hook(error: InvalidRequestError) -> bool:
+    """Whether our own flush was refused because one is running; a Session has no public way to ask.
+
+    If our flush did start, and a hook of the application tried another, the traceback has two calls of it.
+    """
+    calls = sum(frame.f_code is _FLUSH for frame, _ in walk_tb(error.__traceback__))
+    return calls == 1 and "already flushing" in str(error)
 
 
 def require_driver(connection: Connection) -> None:

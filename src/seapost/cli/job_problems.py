@@ -12,7 +12,8 @@ _DIFFERENCES: Final = {
     "out_of_order": "applied while a lower revision of the key was missing; check the consumer's state of these keys",
     "unknown_receipt": (
         "the consumer has applied these events, but the outbox does not have them, as after its restore. "
-        'The job moves revision="next" ahead. If they came from another database, pass --shared-consumer'
+        'The job moves revision="next" ahead, except for types routed to a projection. '
+        "If they came from another database, pass --shared-consumer"
     ),
 }
 _LEFT_OUT: Final = {

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from importlib.util import find_spec
 from typing import Annotated, Final
 
 import typer
 
-from seapost.model.errors import InvalidSetting
+from seapost.model.extras import require_extras
 
 PORT: Final = 8470
 
@@ -26,5 +25,4 @@ PayloadsOption = Annotated[bool, typer.Option("--allow-payloads", help="Let the 
 
 def require_extra() -> None:
     """Raise `InvalidSetting` unless the console's libraries are installed."""
-    if missing := [name for name in ("jinja2", "starlette", "uvicorn") if find_spec(name) is None]:
-        raise InvalidSetting(f"The console needs {', '.join(missing)}: run pip install '.[console]' in the checkout.")
+    require_extras("The console", "console")

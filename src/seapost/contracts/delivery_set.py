@@ -217,6 +217,20 @@ def derive(
     return definition
 
 
+def next_version(used: Iterable[str]) -> str:
+    """The version for a database's next delivery set."""
+    return str(max((int(one) for one in used if one.isdecimal()), default=0) + 1)
+
+
+def projection_versions(members: Iterable[DeliverySetMember]) -> dict[str, set[str]]:
+    """The versions of each projection that these routes name."""
+    found: dict[str, set[str]] = {}
+    for member in members:
+        if isinstance(target := member.projection_target, RequiredProjectionTarget):
+            found.setdefault(target.projection_name, set()).add(target.projection_version)
+    return found
+
+
 def _require_count(stated: int, items: Sequence[Contract], name: str) -> None:
     if stated != len(items):
         message = f"The count must equal the number of items, {len(items)}, not {stated}"

@@ -15,17 +15,54 @@ from seapost.contracts.identifiers import (
     check_name,
     check_version,
 )
-from seapost.contracts.strictness import keeps_extra_fields
+from seapost.contracts.partial import warn_of_patch, warn_of_question
+from seapost.contracts.strictness import keeps_extra_fields, models_in
 from seapost.model.errors import ContractError, UnknownContract
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
     from seapost.contracts.examination import JSONValue
 
 
+def _asking(dump: Callable[..., object]) -> Callable[..., object]:
+    """Wrap a method of pydantic that takes `exclude_unset`."""
+
+    def checked(self: EventPart, **options: object) -> object:
+        if options.get("exclude_unset") and self.__event_partial__ is None:
+            warn_of_question(type(self))
+        return getattr(super(EventPart, self), dump.__name__)(**options)
+
+    checked.__name__, checked.__doc__ = dump.__name__, dump.__doc__
+    return checked
+
+
 class EventPart(StrictModel):
-    """Base class for nested structures in a payload, validated as strictly as `Event`."""
+    """Base class for nested structures in a payload, validated as strictly as `Event`.
+
+    Args:
+        partial: as for `Event`, which must then be partial too.
+    """
+
+    __event_partial__: ClassVar[bool | None] = None
+
+    def __init_subclass__(cls, *, partial: bool | None = None, **kwargs: Any) -> None:
+        """Record `partial` before pydantic builds the schema."""
+        super().__init_subclass__(**kwargs)
+        if partial is not None:
+            cls.__event_partial__ = partial
+
+    if not TYPE_CHECKING:  # type checkers keep pydantic's signatures
+
+        @property
+        def model_fields_set(self) -> set[str]:
+            """The fields that were set. A consumer gets the producer's only from a partial update."""
+            if self.__event_partial__ is None:
+                warn_of_question(type(self))
+            return self.__pydantic_fields_set__
+
+        model_dump = _asking(BaseModel.model_dump)
+        model_dump_json = _asking(BaseModel.model_dump_json)
 
     @classmethod
     def _nested_base(cls) -> type[BaseModel]:
@@ -47,10 +84,12 @@ class Event(EventPart):
         producer: the producing application. Defaults to the `Application` that routes the class.
         aggregate: the aggregate kind. Defaults to the part of `type` before its last dot.
         closed: whether consumers reject unknown fields instead of ignoring them. Subclasses inherit it.
+        partial: whether the event is a partial update. Only the fields that were set are then written, None as `null`,
+            so a consumer gets the same `model_fields_set`, at every depth. Subclasses inherit it.
 
     Raises:
         ContractError: a class keyword is invalid.
-        TypeError: a nested structure is neither an `EventPart` nor a pydantic model.
+        TypeError: a nested structure is neither an `EventPart` nor a pydantic model, or only it is partial.
     """
 
     event_type: ClassVar[str]
@@ -89,6 +128,28 @@ class Event(EventPart):
         cls.aggregate_kind = check_name(kind, "/aggregate", AGGREGATE_KIND_LENGTH_MAX)
 
     @classmethod
+    def ensure_strict(cls) -> None:
+        """Complete the class's schema, and raise `TypeError` if it contains a structure that it cannot carry."""
+        super().ensure_strict()
+        if cls.__event_partial__:
+            return
+        for nested in models_in(cls.__pydantic_core_schema__):
+            if getattr(nested, "__event_partial__", None):
+                raise TypeError(f"{cls.__name__} contains the partial {nested.__name__}, so it needs partial=True too")
+            if cls.__event_partial__ is None and not issubclass(nested, StrictModel):
+                warn_of_patch(cls, nested)
+
+    def to_json(self) -> dict[str, JSONValue]:
+        """The payload with its JSON field names. A partial update has only the fields that were set."""
+        kind = type(self)
+        partial = bool(kind.__event_partial__)
+        if _has_own_dump(kind):
+            options: dict[str, Any] = {"exclude_unset": True} if partial else {}
+            return self.model_dump(mode="json", by_alias=True, warnings=False, **options)
+        write = kind.__pydantic_serializer__.to_python
+        return write(self, mode="json", by_alias=True, warnings=False, exclude_unset=partial)
+
+    @classmethod
     def decode_canonical(cls, payload: dict[str, JSONValue], text: bytes) -> Self:
         """Like `decode`, but reuse the payload's canonical JSON instead of serializing it again.
 
@@ -109,6 +170,12 @@ class Event(EventPart):
             return cls.__pydantic_validator__.validate_json(text, extra=_extra(cls), by_alias=True, by_name=False)
         except ValidationError as error:
             raise refusal(error, payload) from None
+
+
+@lru_cache(maxsize=1_024)
+def _has_own_dump(event: type[Event]) -> bool:
+    """Whether the application overrides `model_dump`. If not, append saves its two calls."""
+    return any("model_dump" in vars(kind) for kind in event.__mro__ if kind not in {EventPart, BaseModel})
 
 
 @lru_cache(maxsize=1_024)

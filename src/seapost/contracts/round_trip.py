@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta
 from enum import Enum
@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 from pydantic import BaseModel
 
+from seapost.contracts.exactness import Comparison
 from seapost.contracts.examination import JSONValue, escape, printable
 from seapost.model.errors import ContractError
 
@@ -37,7 +38,7 @@ def payload_of(event: Event) -> dict[str, JSONValue]:
 
 
 def check_round_trip(event: Event, reader: type[Event], payload: dict[str, JSONValue], text: bytes) -> None:
-    """Decode the canonical text of a payload as a consumer does; raise `ContractError` unless each field is equal."""
+    """Decode the canonical text of a payload as a consumer does; raise `ContractError` if any field differs."""
     try:
         read = reader.decode_canonical(payload, text)
     except ContractError as error:
@@ -48,6 +49,9 @@ def check_round_trip(event: Event, reader: type[Event], payload: dict[str, JSONV
         raise _refusal(message, "/payload") from error
     if event.__pydantic_extra__ or not _equal(event.__dict__, read.__dict__):
         _compare(_fields(event), _fields(read), "/payload")
+    comparison = _PARTIAL if event.__event_partial__ else _ORDINARY
+    if difference := comparison.of_models(event, read):
+        raise _refusal(difference[1], f"/payload{difference[0]}")
 
 
 def _compare(sent: Any, read: Any, pointer: str) -> None:  # noqa: ANN401 - the values of any field
@@ -56,6 +60,8 @@ def _compare(sent: Any, read: Any, pointer: str) -> None:  # noqa: ANN401 - the 
         return
     ours, theirs = _members(sent), _members(read)
     if ours is not None and theirs is not None and type(sent) is type(read):
+        if isinstance(sent, OrderedDict) and ours == theirs:
+            raise _refusal("A consumer would get these keys sorted; use a list of pairs", pointer)
         for name, value in ours.items():
             place = f"{pointer}/{escape(name)}"
             _compare(value, theirs.pop(_matching(name, theirs), _UNSET), place)
@@ -98,6 +104,10 @@ def _matching(item: object, candidates: Collection[object]) -> object:
     return _UNSET
 
 
+_ORDINARY: Final = Comparison(_matching, partial=False)
+_PARTIAL: Final = Comparison(_matching, partial=True)
+
+
 def _members(value: object) -> dict[object, object] | None:
     """The components of a value that is compared component by component."""
     if isinstance(value, BaseModel):
@@ -116,7 +126,7 @@ def _fields(model: BaseModel) -> dict[object, object]:
     """Values by JSON field name. Private attributes and cached properties are local to a process and left out."""
     declared = type(model).model_fields
     values = {**model.__dict__, **(model.__pydantic_extra__ or {})}
-    fields: dict[object, object] = {name: values.get(name) for name in model.model_fields_set - declared.keys()}
+    fields: dict[object, object] = {name: values.get(name) for name in model.__pydantic_fields_set__ - declared.keys()}
     for name, field in declared.items():
         written = field.serialization_alias or name
         fields[f"{written} ({name})" if written in fields else written] = values.get(name, _UNSET)

@@ -4,7 +4,8 @@ Pydantic's strict mode still accepts `"1700000000"` as a datetime, `" 1"` as a d
 time zone. The rules below reject such JSON input. They are applied to the core schema that pydantic builds
 for a class, so they also cover nested types, such as a list of optional datetimes.
 
-- An absent optional field is omitted, on input and output; `null` in its place is rejected (REF-02).
+- An absent optional field is omitted, on input and output; `null` in its place is rejected (REF-02). In a
+  partial update, `null` is a cleared field.
 - A datetime is an RFC 3339 string with an offset; dates, times, durations and decimals are strings in one format.
 - A nested dataclass, typed dict or named tuple is rejected at class definition. A plain pydantic model keeps its
   own, laxer rules, so only events may contain one.
@@ -22,7 +23,7 @@ from seapost.contracts.wire_form import adjusted
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from pydantic import GetJsonSchemaHandler
+    from pydantic import BaseModel, GetJsonSchemaHandler
 
 _Node: TypeAlias = "dict[str, Any]"
 
@@ -61,7 +62,17 @@ _DESCENDED: Final = frozenset(
 
 def tighten(schema: CoreSchema) -> CoreSchema:
     """Apply the rules above to the schema of one class."""
-    return _tightened(schema)
+    return _tightened(schema, keeps_null=False)
+
+
+def models_in(schema: CoreSchema) -> set[type[BaseModel]]:
+    """The classes in a complete schema, including its own."""
+    return {node["cls"] for node in _nodes(schema) if node["type"] == "model"}
+
+
+def has_union(schema: CoreSchema) -> bool:
+    """Whether a complete schema has a union, other than with None."""
+    return any(node["type"] in {"union", "tagged-union"} for node in _nodes(schema))
 
 
 def foreign_structures(schema: CoreSchema, strict: type) -> Iterator[str]:
@@ -80,7 +91,7 @@ def computed_names(schema: CoreSchema) -> set[str]:
 
 def keeps_extra_fields(schema: CoreSchema) -> bool:
     """Whether a model in a complete schema is configured with `extra="allow"`."""
-    return any(node["type"] == "model" and node["cls"].model_config.get("extra") == "allow" for node in _nodes(schema))
+    return any(model.model_config.get("extra") == "allow" for model in models_in(schema))
 
 
 def is_absent(value: object) -> bool:
@@ -88,20 +99,25 @@ def is_absent(value: object) -> bool:
     return value is None
 
 
-def _tightened(part: Any) -> Any:  # noqa: ANN401 - core schemas are untyped trees of dicts, lists and tuples
+def _tightened(part: Any, *, keeps_null: bool) -> Any:  # noqa: ANN401 - core schemas are untyped trees
     if isinstance(part, (list, tuple)):
         parts = cast("list[Any]", part)
-        return type(parts)(_tightened(item) for item in parts)
+        return type(parts)(_tightened(item, keeps_null=keeps_null) for item in parts)
     if not isinstance(part, dict):
         return part
     node = cast("_Node", part)
     if not isinstance(node.get("type"), str):  # the fields of a model, the choices of a tagged union: names to nodes
-        return {name: _tightened(item) for name, item in node.items()}
-    node = {name: _tightened(item) if name in _DESCENDED else item for name, item in node.items()}
+        return {name: _tightened(item, keeps_null=keeps_null) for name, item in node.items()}
+    if node["type"] == "model":  # a plain pydantic model follows the class around it
+        keeps_null = bool(getattr(node["cls"], "__event_partial__", keeps_null))
+    node = {
+        name: _tightened(item, keeps_null=keeps_null) if name in _DESCENDED else item for name, item in node.items()
+    }
     if "schema" in node.get("serialization", ()):  # the serializer of a Sequence has its own copy of the item schema
-        node["serialization"] = {**node["serialization"], "schema": _tightened(node["serialization"]["schema"])}
+        copy = _tightened(node["serialization"]["schema"], keeps_null=keeps_null)
+        node["serialization"] = {**node["serialization"], "schema": copy}
     if node["type"] == "model-field":
-        return _omittable(node)
+        return node if keeps_null else _omittable(node)
     return _single_format(node) if node["type"] in _FORMS else adjusted(node)
 
 

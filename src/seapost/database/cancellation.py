@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import Coroutine, Generator
+from collections.abc import Callable, Coroutine, Generator
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import Any, TypeVar
 
 import psycopg
@@ -28,8 +29,8 @@ def abort_connection(connection: BaseConnection[Any]) -> None:
 def keeping_cancellation() -> Generator[None]:
     """Raise `CancelledError` after a block that ended normally although its task was cancelled.
 
-    psycopg and its pool wait with `asyncio.wait_for`. Before Python 3.12, that drops a cancellation which arrives
-    together with the awaited result.
+    psycopg, its pool and the NATS client wait with `asyncio.wait_for`. Before Python 3.12, that drops a
+    cancellation which arrives together with the awaited result.
     """
     task = asyncio.current_task()
     requested = task.cancelling() if task else 0
@@ -40,12 +41,19 @@ def keeping_cancellation() -> Generator[None]:
 
 async def abort_on_cancel(connection: AsyncConnection[Any], statements: Coroutine[Any, Any, ResultT]) -> ResultT:
     """Run statements on an unshared connection, and shut its socket down if the caller is cancelled."""
-    running = asyncio.ensure_future(statements)
+    return await to_completion(statements, partial(abort_connection, connection))
+
+
+async def to_completion(work: Coroutine[Any, Any, ResultT], hurry: Callable[[], None] = lambda: None) -> ResultT:
+    """Run work that must not be interrupted. A cancellation calls `hurry`, and is raised when the work has ended."""
+    running = asyncio.ensure_future(work)
     try:
         return await asyncio.shield(running)
     except asyncio.CancelledError:
         if not running.done():
-            abort_connection(connection)
-        with suppress(Exception):
-            _ = await running  # it fails at once
+            hurry()
+        while not running.done():
+            with suppress(asyncio.CancelledError):
+                _ = await asyncio.wait([running])
+        _ = running.cancelled() or running.exception()
         raise

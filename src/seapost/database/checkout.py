@@ -16,9 +16,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 import psycopg
 from psycopg import AsyncConnection, AsyncCursor, BaseConnection, Connection, Cursor
+from psycopg.pq import TransactionStatus
 from psycopg_pool import AsyncConnectionPool, ConnectionPool
 
-from seapost.database.cancellation import abort_on_cancel, keeping_cancellation
+from seapost.database.cancellation import abort_on_cancel, keeping_cancellation, to_completion
 from seapost.database.parameters import FROZEN, is_read_only
 from seapost.database.sessions import AsyncSession, Session, SessionOptions, SessionState, connect, connect_async
 from seapost.database.slots import ConnectionLimitReached, Slots
@@ -155,6 +156,9 @@ class _Supervised:
 class AsyncPool(AsyncConnectionPool[AsyncConnection], _Supervised):
     """An asynchronous pool that drops unusable connections, grows in parallel, and refuses use after a fork."""
 
+    _callers = 0
+    """Tasks in `getconn`. Only for them does psycopg wait while it holds the pool's lock."""
+
     async def open(self, wait: bool = False, timeout: float = 30.0) -> None:  # noqa: ASYNC109, FBT001, FBT002 - psycopg's
         """Open the pool in this process."""
         self._opened_by = os.getpid()
@@ -163,14 +167,25 @@ class AsyncPool(AsyncConnectionPool[AsyncConnection], _Supervised):
     async def getconn(self, timeout: float | None = None) -> AsyncConnection:  # noqa: ASYNC109 - psycopg's signature
         """Take a usable connection, in the process that opened the pool."""
         _refuse_fork(self._opened_by)
-        deadline = time.monotonic() + (self.timeout if timeout is None else timeout)
+        self._callers += 1
+        try:
+            return await self._take(time.monotonic() + (self.timeout if timeout is None else timeout))
+        finally:
+            self._callers -= 1
+
+    async def _grow(self) -> None:
+        size_min = self.min_size
+        try:
+            await self.resize(size_min + 1, self.max_size)
+            await self.resize(size_min, self.max_size)
+        except asyncio.CancelledError:
+            await to_completion(self.resize(size_min, self.max_size))
+            raise
+
+    async def _take(self, deadline: float) -> AsyncConnection:
         with self._growth(self.get_stats) as wanted:
             if wanted:
-                size_min = self.min_size
-                try:
-                    await self.resize(size_min + 1, self.max_size)
-                finally:
-                    await self.resize(size_min, self.max_size)
+                await self._grow()
         while True:  # psycopg's own `check` sleeps between connections, for seconds after a restart
             connection, is_usable = None, False
             try:
@@ -200,10 +215,15 @@ class AsyncPool(AsyncConnectionPool[AsyncConnection], _Supervised):
         return self._passed_freeze_check(connection, result)
 
     async def putconn(self, conn: AsyncConnection) -> None:
-        """Return a connection."""
+        """Return a connection. psycopg would lose it if cancelled while it hands it to the next caller."""
         if not self._check_in(conn):
             await conn.close()
-        await super().putconn(conn)
+        if conn.pgconn.transaction_status not in (TransactionStatus.IDLE, TransactionStatus.UNKNOWN):
+            await abort_on_cancel(conn, super().putconn(conn))  # it rolls back first
+        elif self._callers:
+            await to_completion(super().putconn(conn))
+        else:
+            await super().putconn(conn)
 
 
 class SyncPool(ConnectionPool[Connection], _Supervised):

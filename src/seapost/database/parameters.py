@@ -18,6 +18,7 @@ TIMEOUT_SECONDS_MAX: Final = 86_400
 ISOLATION: Final = "default_transaction_isolation"
 READ_ONLY: Final = "default_transaction_read_only"
 """Never overridden: administrators set it to freeze writes or to fence a demoted primary."""
+PINNED_SEARCH_PATH: Final = "pg_catalog, pg_temp"
 
 _TRANSACTION_TIMEOUT_SINCE: Final = 170_000
 _REQUIRED: Final = {
@@ -82,45 +83,45 @@ NO_TIMEOUTS: Final = RoleTimeouts(0, 0, 0)
 def session_setup(
     info: ConnectionInfo, timeouts: RoleTimeouts, role: str | None, *, pin_search_path: bool = False
 ) -> Iterator[sql.Composed]:
-    """Two scripts that configure a session, each to be run in its own transaction.
+    """Two scripts that configure a direct session, each to be run in its own transaction.
 
     The first takes no snapshot: under a serializable default, a query can block or, on a standby, fail.
     """
-    values = {
-        **({"transaction_timeout": "0"} if info.server_version >= _TRANSACTION_TIMEOUT_SINCE else {}),
-        "statement_timeout": _milliseconds(timeouts.statement_seconds),
-        "lock_timeout": _milliseconds(timeouts.lock_seconds),
-        "idle_in_transaction_session_timeout": _milliseconds(timeouts.idle_in_transaction_seconds),
-        "idle_session_timeout": "0",
-        "client_encoding": "UTF8",
-        "TimeZone": "UTC",
-        "jit": "off",  # compiling would cost more than our statements take
-        **_REQUIRED,
-    }
+    values = {**preferred(info, timeouts), "idle_session_timeout": "0", "client_encoding": "UTF8", **_REQUIRED}
     if ISOLATION in info.options:
         del values[ISOLATION]  # an explicit choice in the connection string, for instance for handlers
     yield _set(values)
 
-    set_if = sql.SQL("select pg_catalog.set_config({}, {}, false) {}")
-    has_value = sql.SQL("where pg_catalog.current_setting({}) = {}")
-    script = [set_if.format(name, strong, has_value.format(name, weak)) for name, (weak, strong) in _RAISED.items()]
-    if pin_search_path:  # through an undeclared pooler, it would break the next client of the server connection
-        is_direct = sql.SQL("where pg_catalog.pg_backend_pid() = {}").format(info.backend_pid)
-        script.append(set_if.format("search_path", "pg_catalog, pg_temp", is_direct))
+    set_if = sql.SQL("select pg_catalog.set_config({0}, {1}, false) where pg_catalog.current_setting({0}) = {2}")
+    script: list[sql.Composable] = [set_if.format(name, strong, weak) for name, (weak, strong) in _RAISED.items()]
+    if pin_search_path:
+        script.append(sql.SQL(f"set search_path = {PINNED_SEARCH_PATH}"))
     if role is not None:
         script.append(_set({"role": role}))
     yield sql.SQL("; ").join(script)
 
 
-def pooler_setup(defaults: Mapping[str, str]) -> tuple[sql.Composed | None, sql.Composed | None]:
-    """SQL that corrects the rows of `READ_DEFAULTS` behind a transaction pooler: to run once, and per transaction.
+def preferred(info: ConnectionInfo, timeouts: RoleTimeouts) -> dict[str, str]:
+    """The parameters that `behind_pooler` leaves to the login role's defaults."""
+    return {
+        **({"transaction_timeout": "0"} if info.server_version >= _TRANSACTION_TIMEOUT_SINCE else {}),
+        "statement_timeout": _milliseconds(timeouts.statement_seconds),
+        "lock_timeout": _milliseconds(timeouts.lock_seconds),
+        "idle_in_transaction_session_timeout": _milliseconds(timeouts.idle_in_transaction_seconds),
+        "TimeZone": "UTC",
+        "jit": "off",  # compiling would cost more than our statements take
+    }
 
-    Both are None under PostgreSQL's own defaults.
+
+def pooler_setup(defaults: Mapping[str, str]) -> tuple[sql.Composed | None, dict[str, str]]:
+    """What corrects the rows of `READ_DEFAULTS` behind a pooler: SQL to run once, and values for each transaction.
+
+    There is neither under PostgreSQL's own defaults.
     """
     wrong = {name: value for name, value in _REQUIRED.items() if defaults[name].partition(",")[0] != value}
     wrong |= {name: strong for name, (weak, strong) in _RAISED.items() if defaults[name] == weak}
     tracked = {name: wrong.pop(name) for name in _TRACKED_BY_POOLER if name in wrong}
-    return _set(tracked) if tracked else None, _set(wrong, local=True) if wrong else None
+    return _set(tracked) if tracked else None, wrong
 
 
 def is_standby(connection: BaseConnection[Any]) -> bool:
@@ -133,8 +134,8 @@ def is_read_only(connection: BaseConnection[Any]) -> bool:
     return is_standby(connection) or connection.pgconn.parameter_status(READ_ONLY.encode()) == b"on"
 
 
-def _set(values: Mapping[str, str], *, local: bool = False) -> sql.Composed:
-    statement = sql.SQL("set local {} = {}" if local else "set {} = {}")
+def _set(values: Mapping[str, str]) -> sql.Composed:
+    statement = sql.SQL("set {} = {}")
     return sql.SQL("; ").join(statement.format(sql.Identifier(name), value) for name, value in values.items())
 
 

@@ -8,13 +8,14 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 import psycopg
-from psycopg import AsyncConnection, AsyncTransaction, BaseConnection, IsolationLevel, Transaction, conninfo, sql
+from psycopg import AsyncConnection, AsyncTransaction, IsolationLevel, Transaction, conninfo, sql
 from psycopg.pq import TransactionStatus
 
 from seapost.database import parameters
 from seapost.database.cancellation import abort_on_cancel
 from seapost.database.durability import AsyncDurableConnection, DurableConnection
 from seapost.database.parameters import NO_TIMEOUTS, RoleTimeouts
+from seapost.database.pooled import AsyncPooledCursor, PooledCursor, TransactionSetup
 from seapost.model.errors import InvalidSetting
 
 if TYPE_CHECKING:
@@ -23,13 +24,11 @@ if TYPE_CHECKING:
     from seapost.database.slots import Slots
 
 PREPARE_THRESHOLD: Final = 5
-_SHOW_ISOLATION: Final = "show default_transaction_isolation"
-_STRICTER: Final[dict[object, IsolationLevel]] = {
-    ("repeatable read",): IsolationLevel.REPEATABLE_READ,
-    ("serializable",): IsolationLevel.SERIALIZABLE,
-}
-_PROCESS_ID: Final = """
-set transaction isolation level read committed; set local statement_timeout = 0; select pg_catalog.pg_backend_pid()"""
+_STRICTER: Final = {"repeatable read": IsolationLevel.REPEATABLE_READ, "serializable": IsolationLevel.SERIALIZABLE}
+_PROBE: Final = """
+set transaction isolation level read committed; set local statement_timeout = 0;
+select pg_catalog.pg_backend_pid(), pg_catalog.current_setting('default_transaction_isolation')"""
+"""Changes nothing. A pooler reveals itself by announcing another process ID than that of the server's session."""
 
 
 def refuse_role(role: str | None) -> None:
@@ -46,10 +45,12 @@ class SessionOptions:
     """How a connection is configured.
 
     Attributes:
-        behind_pooler: a transaction pooler is in between, so nothing is prepared and no session state is left behind.
+        behind_pooler: leave the timeouts, time zone and JIT to the login role, which saves round trips through a
+            pooler. Every pooler is detected without it; nothing is then prepared or set beyond a transaction.
         pin_search_path: False where application SQL runs on the connection.
         check_process: called with the announced and the actual backend process id before anything is set.
         setup_seconds: how long `connect_async` waits for a server that accepted the connection; then TimeoutError.
+        read_only: refuse writes.
     """
 
     timeouts: RoleTimeouts = NO_TIMEOUTS
@@ -58,6 +59,7 @@ class SessionOptions:
     pin_search_path: bool = True
     check_process: Callable[[int, int], None] | None = None
     setup_seconds: float | None = None
+    read_only: bool = False
 
     def __post_init__(self) -> None:
         if self.behind_pooler:
@@ -71,13 +73,15 @@ class SessionState:
     """What both connection classes add to psycopg's.
 
     Attributes:
-        transaction_setup: behind a pooler, the `SET LOCAL` statements that correct the login's defaults.
+        is_pooled: a pooler was declared or detected.
+        transaction_setup: behind a pooler, what each transaction starts with.
         default_isolation: the login's own default, which application code may rely on; None for read committed.
         slots: those of the connection's pool.
     """
 
     opened_at: float = 0.0
-    transaction_setup: sql.Composed | None = None
+    is_pooled: bool = False
+    transaction_setup: TransactionSetup | None = None
     default_isolation: IsolationLevel | None = None
     slots: Slots | None = None
 
@@ -91,7 +95,8 @@ class Session(DurableConnection, SessionState):
         is_outermost = self.pgconn.transaction_status == TransactionStatus.IDLE
         with super().transaction(savepoint_name, force_rollback) as block:
             if is_outermost and self.transaction_setup is not None:
-                _ = self.execute(self.transaction_setup)
+                for script in self.transaction_setup.scripts(self):
+                    _ = self.execute(script)
             yield block
 
     def close(self) -> None:
@@ -114,7 +119,8 @@ class AsyncSession(AsyncDurableConnection, SessionState):
         is_outermost = self.pgconn.transaction_status == TransactionStatus.IDLE
         async with super().transaction(savepoint_name, force_rollback) as block:
             if is_outermost and self.transaction_setup is not None:
-                _ = await self.execute(self.transaction_setup)
+                for script in self.transaction_setup.scripts(self):
+                    _ = await self.execute(script)
             yield block
 
     async def close(self) -> None:
@@ -133,7 +139,7 @@ def with_parameters(connection: AsyncConnection[Any]) -> AbstractAsyncContextMan
 def connect(dsn: str, options: SessionOptions = _DEFAULT, *, autocommit: bool = False) -> Session:
     """Open a configured connection. It is read-only only if no host of `dsn` accepts writes, or `dsn` asks for that."""
     first = _open(dsn, options, autocommit=autocommit)
-    for other in _other_hosts(first, dsn, options):
+    for other in _other_hosts(first, dsn):
         with suppress(psycopg.OperationalError):
             better = _open(other, options, autocommit=autocommit)
             first.close()
@@ -145,7 +151,7 @@ async def connect_async(dsn: str, options: SessionOptions = _DEFAULT, *, autocom
     """The asynchronous form of `connect`."""
     chosen, first = None, await _open_async(dsn, options, autocommit=autocommit)
     try:
-        for other in _other_hosts(first, dsn, options):
+        for other in _other_hosts(first, dsn):
             with suppress(psycopg.OperationalError):
                 return await _open_async(other, options, autocommit=autocommit)
         chosen = first
@@ -155,12 +161,12 @@ async def connect_async(dsn: str, options: SessionOptions = _DEFAULT, *, autocom
             await first.close()
 
 
-def _other_hosts(connection: BaseConnection[Any], dsn: str, options: SessionOptions) -> list[str]:
+def _other_hosts(connection: Session | AsyncSession, dsn: str) -> list[str]:
     """Connection strings that may find a writable host, if this one is not.
 
     A frozen primary is still better than a standby: its reads are current, and writes will resume there.
     """
-    if options.behind_pooler or not parameters.is_read_only(connection) or "target_session_attrs" in dsn:
+    if connection.is_pooled or not parameters.is_read_only(connection) or "target_session_attrs" in dsn:
         return []
     targets = ("read-write", "primary") if parameters.is_standby(connection) else ("read-write",)
     return [conninfo.make_conninfo(dsn, target_session_attrs=target) for target in targets]
@@ -169,18 +175,16 @@ def _other_hosts(connection: BaseConnection[Any], dsn: str, options: SessionOpti
 def _open(dsn: str, options: SessionOptions, *, autocommit: bool) -> Session:
     session = Session.connect(dsn, autocommit=True, prepare_threshold=None, client_encoding="UTF8")
     try:
-        if options.check_process is not None:
-            options.check_process(session.info.backend_pid, _last_integer(session.execute(_PROCESS_ID)))
-        if not options.pin_search_path:
-            session.default_isolation = _STRICTER.get(session.execute(_SHOW_ISOLATION).fetchone())
-        if options.behind_pooler:
+        _probed(session, options, session.execute(_PROBE))
+        if session.is_pooled:
             session.isolation_level = IsolationLevel.READ_COMMITTED
             with session.transaction():
                 defaults = dict(session.execute(parameters.READ_DEFAULTS).fetchall())
+            for script in _pooled_setup(session, options, defaults):
+                _ = session.execute(script)
+            session.cursor_factory = PooledCursor
         else:
-            defaults = None
-        for script in _setup(session, options, defaults):
-            _ = session.execute(script)
+            _ = session.execute(_direct_setup(session, options), prepare=False)
         session.autocommit = autocommit
     except BaseException:
         session.close()
@@ -192,18 +196,16 @@ async def _open_async(dsn: str, options: SessionOptions, *, autocommit: bool) ->
     session = await AsyncSession.connect(dsn, autocommit=True, prepare_threshold=None, client_encoding="UTF8")
 
     async def configure() -> None:
-        if options.check_process is not None:
-            options.check_process(session.info.backend_pid, _last_integer(await session.execute(_PROCESS_ID)))
-        if not options.pin_search_path:
-            session.default_isolation = _STRICTER.get(await (await session.execute(_SHOW_ISOLATION)).fetchone())
-        if options.behind_pooler:
+        _probed(session, options, await session.execute(_PROBE))
+        if session.is_pooled:
             await session.set_isolation_level(IsolationLevel.READ_COMMITTED)
             async with session.transaction():
                 defaults = dict(await (await session.execute(parameters.READ_DEFAULTS)).fetchall())
+            for script in _pooled_setup(session, options, defaults):
+                _ = await session.execute(script)
+            session.cursor_factory = AsyncPooledCursor
         else:
-            defaults = None
-        for script in _setup(session, options, defaults):
-            _ = await session.execute(script)
+            _ = await session.execute(_direct_setup(session, options), prepare=False)
         await session.set_autocommit(autocommit)
 
     try:
@@ -215,20 +217,44 @@ async def _open_async(dsn: str, options: SessionOptions, *, autocommit: bool) ->
     return session
 
 
-def _last_integer(cursor: psycopg.Cursor | psycopg.AsyncCursor) -> int:
+def _probed(
+    session: Session | AsyncSession, options: SessionOptions, cursor: psycopg.Cursor | psycopg.AsyncCursor
+) -> None:
+    """Evaluate the result of `_PROBE`."""
     while cursor.nextset():
         pass
-    return -1 if cursor.pgresult is None else int(cursor.pgresult.get_value(0, 0) or -1)
+    assert cursor.pgresult is not None  # noqa: S101 - the script ends with a query
+    process_id, isolation = (bytes(cursor.pgresult.get_value(0, column) or b"").decode() for column in (0, 1))
+    if options.check_process is not None:
+        options.check_process(session.info.backend_pid, int(process_id))
+    session.is_pooled = options.behind_pooler or session.info.backend_pid != int(process_id)
+    if not options.pin_search_path:
+        session.default_isolation = _STRICTER.get(isolation)
 
 
-def _setup(
-    session: Session | AsyncSession, options: SessionOptions, pooler_defaults: dict[str, str] | None
-) -> list[sql.Composed]:
-    """Initialize the client side of a session, and return the scripts for the server side."""
-    if pooler_defaults is not None:
-        once, session.transaction_setup = parameters.pooler_setup(pooler_defaults)
-        return [] if once is None else [once]
+def _direct_setup(session: Session | AsyncSession, options: SessionOptions) -> sql.Composed:
+    """Initialize the client side of a direct session, and return the script for the server side."""
     session.prepare_threshold = PREPARE_THRESHOLD
-    return list(
-        parameters.session_setup(session.info, options.timeouts, options.role, pin_search_path=options.pin_search_path)
+    first, second = parameters.session_setup(
+        session.info, options.timeouts, options.role, pin_search_path=options.pin_search_path
     )
+    last = sql.SQL("; set default_transaction_read_only = on" if options.read_only else "")
+    return sql.SQL("begin; {}; commit; {}{}").format(first, second, last)
+
+
+def _pooled_setup(
+    session: Session | AsyncSession, options: SessionOptions, defaults: dict[str, str]
+) -> list[sql.Composed | bytes]:
+    """Choose the setup of each transaction, and return the scripts to run once."""
+    once, values = parameters.pooler_setup(defaults)
+    scripts: list[sql.Composed | bytes] = [] if once is None else [once]
+    if not options.behind_pooler:
+        values |= parameters.preferred(session.info, options.timeouts)
+        values |= {"search_path": parameters.PINNED_SEARCH_PATH} if options.pin_search_path else {}
+    values |= {"transaction_read_only": "on"} if options.read_only else {}
+    values |= {} if options.role is None else {"role": options.role}
+    if values:
+        session.transaction_setup = TransactionSetup.of(values)
+        if options.role is not None:  # refused now, as on a direct connection
+            scripts += session.transaction_setup.scripts(session)
+    return scripts

@@ -35,6 +35,7 @@ class Batch:
         lease_seconds: duration of the lease.
         renew_at: when the next renewal is due.
         epoch: the circuit breaker's epoch when the call started.
+        settled: events whose outcomes are stored before the call ends.
     """
 
     claims: Sequence[Claim]
@@ -47,6 +48,7 @@ class Batch:
     expires_at: float = field(init=False)
     renew_at: float = field(init=False)
     lost: set[UUID] = field(init=False, default_factory=set[UUID])
+    settled: set[UUID] = field(init=False, default_factory=set[UUID])
     cancelled: Cancelled | None = field(init=False, default=None)
     call: asyncio.Future[Sequence[Outcome]] | None = field(init=False, default=None)
     cancelling: asyncio.Event = field(init=False, default_factory=asyncio.Event)
@@ -61,18 +63,18 @@ class Batch:
         return now < self.expires_at - MARGIN * self.lease_seconds
 
     def held(self) -> list[Claim]:
-        """The claims whose leases are not known to be lost."""
-        if not self.lost:
+        """The claims whose leases are neither settled nor known to be lost."""
+        if not (ended := self.lost | self.settled):
             return list(self.claims)
-        return [claim for claim in self.claims if claim.fence.event_id not in self.lost]
+        return [claim for claim in self.claims if claim.fence.event_id not in ended]
 
     def renewed(self, sent_at: float, event_ids: set[UUID]) -> int:
         """Record the result of a renewal sent at `sent_at`; return how many leases it showed to be lost."""
         before = len(self.lost)
-        self.lost.update(claim.fence.event_id for claim in self.claims if claim.fence.event_id not in event_ids)
+        self.lost.update(claim.fence.event_id for claim in self.held() if claim.fence.event_id not in event_ids)
         self.expires_at = sent_at + self.lease_seconds
         self.renew_at = sent_at + self.renew_every_seconds
-        if len(self.lost) == len(self.claims):
+        if self.lost and not self.held():
             self.cancel(Cancelled.LEASE_LOST)
         return len(self.lost) - before
 

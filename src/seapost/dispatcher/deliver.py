@@ -17,13 +17,18 @@ from typing import Final
 from seapost.dispatcher import policy
 from seapost.dispatcher.batch import Batch, Cancelled
 from seapost.dispatcher.context import Context
+from seapost.dispatcher.definitions import Definitions, SupplyingTransport
 from seapost.dispatcher.renew import Leases
+from seapost.dispatcher.revisions import UnroutedRevisions
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.dispatcher.sizing import mark_stragglers
+from seapost.model.causes import STALLED
 from seapost.model.delivery import Claim
 from seapost.model.outcome import OUTCOMES, ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
+from seapost.transport.causes import is_exhaustion
+from seapost.transport.progress import OnProgress, deliver_with_progress
 from seapost.transport.protocol import Transport
 
 CANCEL_SECONDS_MAX: Final = 1.0
@@ -55,11 +60,12 @@ class Deliverer:
     def __init__(self, context: Context, settings: DestinationSettings, transport: Transport, leases: Leases) -> None:
         self._context = context
         self._settings = settings
-        self._transport = transport
+        with_definitions = SupplyingTransport(context, transport, Definitions(context))
+        self._transport = SupplyingTransport(context, with_definitions, UnroutedRevisions(context))
         self._leases = leases
         self._left_behind: set[asyncio.Future[Sequence[Outcome]]] = set()
 
-    async def run_once(self, batch: Batch) -> Delivered:
+    async def run_once(self, batch: Batch, on_progress: OnProgress | None = None) -> Delivered:
         """Check the claims and make the call."""
         if self._context.stopping.requested.is_set() or not batch.may_call(self._context.clock()):
             # Release the batch. If another dispatcher already holds it, the fencing token rejects the release (F14).
@@ -75,7 +81,7 @@ class Deliverer:
         if not callable_claims:
             return Delivered(outcomes)
         started_at = self._context.clock()
-        answers = await self._call(batch, callable_claims)
+        answers = await self._call(batch, callable_claims, on_progress)
         seconds = self._context.clock() - started_at
         if batch.cancelled is Cancelled.LEASE_LOST:
             return Delivered(outcomes)
@@ -94,10 +100,12 @@ class Deliverer:
             return NonRetryable(ErrorCode.ENVELOPE_INVARIANT_BROKEN)
         return None
 
-    async def _call(self, batch: Batch, claims: list[Claim]) -> Sequence[Outcome]:
+    async def _call(self, batch: Batch, claims: list[Claim], on_progress: OnProgress | None) -> Sequence[Outcome]:
         """One call, with the leases renewed while it runs."""
         started_at = self._context.clock()
-        call = asyncio.ensure_future(self._transport.deliver(claims, timeout_seconds=self._settings.timeout_seconds))
+        call = asyncio.ensure_future(
+            deliver_with_progress(self._transport, claims, self._settings.timeout_seconds, on_progress)
+        )
         cancelling = asyncio.ensure_future(batch.cancelling.wait())
         batch.call = call
         try:
@@ -132,7 +140,7 @@ class Deliverer:
         """The outcomes of a finished call, with invalid results replaced by retries."""
         if not call.done() or call.cancelled():
             if batch.cancelled is Cancelled.STOPPED:
-                self._context.stopping.abandoned += len(claims)
+                self._context.stopping.abandoned += len(claims) - len(batch.settled)
             if batch.cancelled is not None:
                 return [policy.RELEASED] * len(claims)
             return self._unanswered(claims, ErrorCode.TIMEOUT, None)
@@ -150,7 +158,8 @@ class Deliverer:
 
     def _unanswered(self, claims: list[Claim], code: ErrorCode, error: BaseException | None) -> list[Outcome]:
         """Retries for a call that returned no outcomes, all with the reference of one log record."""
-        reference = new_reference()
+        is_network = isinstance(error, OSError) and not is_exhaustion(error)
+        reference = new_reference("" if is_network or code is ErrorCode.ACK_INVALID else STALLED)
         _LOG.warning(
             LogEvent.TRANSPORT_FAILED,
             destination=self._settings.name,

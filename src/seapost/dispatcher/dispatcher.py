@@ -21,6 +21,7 @@ from seapost.dispatcher.context import Context, new_owner
 from seapost.dispatcher.destination import Destination, DestinationLoops
 from seapost.dispatcher.heartbeat import Heartbeat
 from seapost.dispatcher.liveness import SLACK_SECONDS, LoopStatus
+from seapost.dispatcher.poll import Poller
 from seapost.dispatcher.recover import Recoverer
 from seapost.dispatcher.renew import Leases, Renewer
 from seapost.dispatcher.session import Pool, backoff_seconds, is_transient
@@ -48,7 +49,7 @@ class Dispatcher:
     """Delivers due events to the given destinations until stopped.
 
     Args:
-        pool: at least `pool_size(...)` connections to the producer's database, with `settings.role_timeouts`.
+        pool: up to `pool_size(...)` connections to the producer's database, with `settings.role_timeouts`.
         destinations: the destinations to serve. Names must be unique.
         listen_dsn: a direct connection for LISTEN. Without it the dispatcher only polls.
         listen_role: the role to set on that connection.
@@ -101,10 +102,10 @@ class Dispatcher:
             self._context, self._leases, min(loops.settings.renew_every_seconds for loops in self._loops.values())
         )
         self._recoverer = Recoverer(self._context, self._nudge)
+        self._poller = Poller(self._context, self._loops)
         self._drained: asyncio.TimerHandle | None = None
         self._is_busy = is_busy
         self._was_forced = False
-        self._unfit: UnsupportedDatabase | None = None
 
     @property
     def owner(self) -> str:
@@ -123,14 +124,16 @@ class Dispatcher:
 
     def progress(self) -> list[LoopStatus]:
         """The last heartbeat of each loop. An `overdue` heartbeat means that the loop is stuck."""
-        lanes = [lane.heartbeat for loops in self._loops.values() for lane in loops.lanes]
-        return [heartbeat.status() for heartbeat in (*lanes, self._renewer.heartbeat, self._recoverer.heartbeat)]
+        lanes = [status for loops in self._loops.values() for status in loops.progress()]
+        shared = (self._renewer.heartbeat, self._recoverer.heartbeat, self._poller.heartbeat)
+        return lanes + [heartbeat.status() for heartbeat in shared]
 
     def obstacles(self) -> list[str]:
-        """Return the database problems that make the dispatcher unready, if any. Call it in the event loop."""
+        """Return the problems that make the dispatcher unready, if any. Call it in the event loop."""
         if self._stopping.requested.is_set():
             return ["stopping"]
-        return self._context.readiness.obstacles(self._context.clock())
+        stuck = [f"{status.name}: stalled" for status in self.progress() if status.overdue]
+        return self._context.readiness.obstacles(self._context.clock()) + stuck
 
     def stop(self) -> None:
         """Start no new work and let running calls finish. A second call stops waiting for them.
@@ -151,7 +154,6 @@ class Dispatcher:
 
         Raises:
             InvalidSetting: the active delivery set is not `expected_delivery_set_version`.
-            UnsupportedDatabase: `listen_dsn` points to a connection pooler.
         """
         await self.check_delivery_set()
         _LOG.info(LogEvent.DISPATCHER_STARTED, owner=self.owner, destinations=sorted(self._loops))
@@ -162,6 +164,8 @@ class Dispatcher:
                 tasks = [
                     background.create_task(self._renewer.run()),
                     background.create_task(self._recoverer.run()),
+                    background.create_task(self._poller.run()),
+                    background.create_task(self._poller.check_receipts()),
                     background.create_task(self._watch()),
                     background.create_task(heartbeat.run()),
                 ]
@@ -176,18 +180,17 @@ class Dispatcher:
                     task.cancel()
         finally:
             IS_STOPPING.reset(token)
+            await asyncio.gather(*(loops.watch.aclose() for loops in self._loops.values()))
             if not self.is_drained:
                 _LOG.error(LogEvent.DISPATCHER_ABANDONED, owner=self.owner, deliveries=self._stopping.abandoned or None)
             if self._drained is not None:
                 self._drained.cancel()
             _LOG.info(LogEvent.DISPATCHER_STOPPED, owner=self.owner)
-        if self._unfit is not None:
-            raise self._unfit
 
     async def _run_lanes(self) -> None:
         """Run the lanes of all destinations. After the drain period they have `give_back_seconds` to finish."""
         async with asyncio.TaskGroup() as group:
-            lanes = [group.create_task(lane.run()) for loops in self._loops.values() for lane in loops.lanes]
+            lanes = [group.create_task(loops.lanes.run()) for loops in self._loops.values()]
             enforcer = group.create_task(self._enforce(lanes))
             await asyncio.wait(lanes)
             enforcer.cancel()
@@ -215,7 +218,7 @@ class Dispatcher:
                 gauges = Gauges()
                 for loops in self._loops.values():
                     gauges.breaker(loops.settings.name, loops.breaker.state)
-                gauges.healthy("dispatcher", not self.obstacles() and not any(turn.overdue for turn in self.progress()))
+                gauges.healthy("dispatcher", not self.obstacles())
                 if self._listener is not None:
                     was_connected, connected = connected, self._listener.connected
                     gauges.listener(connected)
@@ -239,9 +242,9 @@ class Dispatcher:
     async def _listen(self, listener: Listener) -> None:
         try:
             await listener.run()
-        except UnsupportedDatabase as error:
-            self._unfit = error
-            self.stop()
+        except UnsupportedDatabase:
+            reason = "polling, because LISTEN cannot pass a connection pooler; set database.direct_dsn to listen"
+            _LOG.warning(LogEvent.LISTENER_LOST, reason=reason)
 
     def _listening(self) -> None:
         """Sweep every destination, because earlier notifications were lost (F72)."""

@@ -59,7 +59,7 @@ class Heartbeat:
         name = loops.settings.name
         obstacles = self._context.readiness.obstacles(self._context.clock())
         is_blocked = any(one.startswith((f"claim {name}:", f"settle {name}/")) for one in obstacles)
-        if is_blocked or any(lane.heartbeat.status().overdue for lane in loops.lanes):
+        if is_blocked or any(status.overdue for status in loops.progress()):
             return "stuck"
         if loops.breaker.state is not BreakerState.CLOSED:
             return "breaker_open"
@@ -68,29 +68,22 @@ class Heartbeat:
         return "call_failed" if loops.breaker.last_call_failed else "running"
 
     async def _report(self, states: list[str]) -> None:
+        if self._finished.is_set():  # too late: cancelling a new statement would wait for a silent server
+            return
         try:
-            for loops, state in zip(self._destinations, states, strict=True):
-                if self._finished.is_set():  # too late: cancelling a new statement would wait for a silent server
-                    return
-                async with self._context.session() as connection:
-                    tally = self._context.tallies.pop(loops.settings.name, Tally())
-                    await health.report(
-                        connection,
-                        destination=loops.settings.name,
-                        owner=self._context.owner,
-                        lanes=loops.settings.lanes,
-                        state=state,
-                        acknowledged=tally.acknowledged,
-                        failed=tally.failed,
-                        sample=tally.sample,
-                        failed_event_id=tally.failed_event_id,
-                    )
+            async with self._context.session() as connection:
+                await health.report(connection, self._context.owner, map(self._take, self._destinations, states))
         except Exception as error:  # noqa: BLE001 - delivery continues without reports
             if not self._is_failing:
                 _LOG.warning(LogEvent.HEARTBEAT_FAILED, exc_info=error)
             self._is_failing = True
         else:
             self._is_failing = False
+
+    def _take(self, loops: DestinationLoops, state: str) -> health.Report:
+        name, lanes = loops.settings.name, loops.settings.lanes
+        tally = self._context.tallies.pop(name, Tally())
+        return health.Report(name, lanes, state, tally.acknowledged, tally.failed, tally.sample, tally.failed_event_id)
 
 
 async def _wait(event: asyncio.Event, seconds: float) -> None:

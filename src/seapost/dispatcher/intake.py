@@ -18,7 +18,6 @@ from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.rate import TokenBucket
-from seapost.dispatcher.receipt_check import CheckedDelivery
 from seapost.dispatcher.session import backoff_seconds
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.dispatcher.sizing import ClaimSize
@@ -42,14 +41,12 @@ class Intake:
         claimer: Claimer,
         wake: Wake,
         breaker: Breaker,
-        checked: CheckedDelivery | None = None,
     ) -> None:
         self._context = context
         self._settings = settings
         self._claimer = claimer
         self._wake = wake
         self._breaker = breaker
-        self._checked = checked
         self.size = ClaimSize(settings)
         self._bucket = (
             None
@@ -63,12 +60,12 @@ class Intake:
         self._was_partial = False
 
     async def next_batch(self, heartbeat: LoopHeartbeat) -> Batch | None:
-        """The next claimed batch; None when the dispatcher stops. Call `finished` when it is settled."""
+        """The next claimed batch; None when the dispatcher stops. Call `lane_freed` and `finished` for it."""
         heartbeat.rest()
         async with self._lock:
             while not self._context.stopping.requested.is_set():
                 heartbeat.expect(self._context.settings.database_seconds_max + PAUSE_SECONDS_MAX)
-                batch = await self._try()
+                batch = await self._try(heartbeat)
                 if batch is not None:
                     self._working += 1
                     await self._wake.claimed(lanes_left=self._working < self._settings.lanes)
@@ -77,14 +74,17 @@ class Intake:
             await self._wake.withdraw()
             return None
 
-    def finished(self, batch: Batch) -> None:
-        """Record that a batch is settled and its lane is free."""
+    def lane_freed(self) -> None:
+        """Record that a lane has settled its batch, or has been replaced."""
         self._working -= 1
+
+    def finished(self, batch: Batch) -> None:
+        """Record that a batch is settled."""
         self._claimer.finished(batch)
         if batch.suspects:
             self._wake.nudge()  # more suspects can be claimed now, and the lane with the lock may be asleep
 
-    async def _try(self) -> Batch | None:
+    async def _try(self, heartbeat: LoopHeartbeat) -> Batch | None:
         """Claim once, or wait until a claim may succeed."""
         if self._was_partial:
             self._was_partial = False
@@ -109,8 +109,7 @@ class Intake:
         self._failures = 0
         if batch is None:
             self._breaker.abandoned(epoch)
-            if self._checked is not None:
-                await self._checked.idle()
+            heartbeat.rest()  # the poller has a heartbeat of its own
             await self._wake.rest()
             return None
         batch.epoch = epoch

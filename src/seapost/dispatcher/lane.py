@@ -7,6 +7,9 @@ a backoff.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 from seapost.dispatcher import policy, spans
@@ -14,14 +17,17 @@ from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.breaker import Breaker, BreakerState
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.deliver import CANCEL_SECONDS_MAX, Delivered, Deliverer
+from seapost.dispatcher.early import EarlyOutcomes, Outcomes
 from seapost.dispatcher.intake import Intake
 from seapost.dispatcher.liveness import LoopHeartbeat
+from seapost.dispatcher.receipt_check import CheckedDelivery
 from seapost.dispatcher.session import backoff_seconds
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.dispatcher.settle import Settled, Settler
+from seapost.dispatcher.stall import StallWatch
 from seapost.dispatcher.wake import Wake
 from seapost.model.delivery import Claim
-from seapost.model.outcome import ErrorCode, Retryable
+from seapost.model.outcome import Acknowledged, ErrorCode, Retryable
 from seapost.store.destination import pause_gone
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
@@ -29,34 +35,41 @@ from seapost.transport.deadline import NOT_SENT
 
 _LOG: Final = get_logger("seapost.dispatcher")
 
+OnSlow = Callable[["Lane", Batch | None], None]
+"""Called with a lane's batch when its call only waits for slow events, and with None when that call has ended."""
+
+
+@dataclass(frozen=True, slots=True)
+class Parts:
+    """What the lanes of one destination share."""
+
+    intake: Intake
+    deliverer: Deliverer
+    breaker: Breaker
+    wake: Wake
+    watch: StallWatch
+    checked: CheckedDelivery | None
+
 
 class Lane:
     """Processes the batches of one destination in sequence."""
 
     def __init__(
-        self,
-        context: Context,
-        settings: DestinationSettings,
-        number: int,
-        *,
-        intake: Intake,
-        deliverer: Deliverer,
-        breaker: Breaker,
-        wake: Wake,
+        self, context: Context, settings: DestinationSettings, parts: Parts, number: int, on_slow: OnSlow
     ) -> None:
         self.heartbeat = LoopHeartbeat(f"{settings.name}/{number}", context.clock)
         self._context = context
         self._settings = settings
-        self._intake = intake
-        self._deliverer = deliverer
+        self._intake, self._deliverer, self._breaker = parts.intake, parts.deliverer, parts.breaker
+        self._wake, self._watch, self._checked = parts.wake, parts.watch, parts.checked
         self._settler = Settler(context, settings, self.heartbeat)
-        self._breaker = breaker
-        self._wake = wake
+        self._on_slow = on_slow
+        self._is_retired = False
 
     async def run(self) -> None:
-        """Work until the dispatcher stops."""
+        """Work until the dispatcher stops or the lane is retired."""
         failures = 0
-        while (batch := await self._intake.next_batch(self.heartbeat)) is not None:
+        while not self._is_retired and (batch := await self._intake.next_batch(self.heartbeat)) is not None:
             try:
                 await self.run_once(batch)
                 failures = 0
@@ -65,20 +78,34 @@ class Lane:
                 _LOG.error(LogEvent.SETTLE_FAILED, destination=self._settings.name, exc_info=error)
                 await asyncio.sleep(backoff_seconds(failures, self._context.rng))
             finally:
+                if not self._is_retired:
+                    self._intake.lane_freed()
                 self._intake.finished(batch)
                 del batch  # an idle lane keeps no envelopes
 
+    def retire(self) -> None:
+        """Claim nothing after the present batch; another lane takes this one's place."""
+        self._is_retired = True
+        self._intake.lane_freed()
+
     async def run_once(self, batch: Batch) -> Settled:
-        """Deliver and settle one claimed batch."""
+        """Deliver and settle one claimed batch. The result omits what was settled during the call."""
         if self._breaker.held:  # the hold began while this batch was being claimed
             self._breaker.abandoned(batch.epoch)
             return await spans.settle(batch, self._settler.run_once(batch, [(one, NOT_SENT) for one in batch.claims]))
-        self.heartbeat.expect(self._settings.call_seconds_max + CANCEL_SECONDS_MAX)
+        self._expect_call()
+        early = EarlyOutcomes(batch, partial(self._settle_early, batch), partial(self._on_slow, self, batch))
         try:
-            delivered = await spans.deliver(batch, self._deliverer.run_once(batch))
+            delivered = await spans.deliver(batch, self._deliverer.run_once(batch, early.report))
+            outcomes = await early.remaining(delivered.outcomes)
         except BaseException:
+            early.cancel()
             self._breaker.abandoned(batch.epoch)
             raise
+        finally:
+            self._on_slow(self, None)
+        if delivered.answers:
+            self._watch.observe(delivered.answers, delivered.seconds)
         self._record_call(batch, delivered)
         retries = [answer for answer in delivered.answers if isinstance(answer, Retryable)]
         if seconds := policy.hold_seconds(self._settings, retries, self._context.rng):
@@ -86,12 +113,24 @@ class Lane:
             _LOG.warning(LogEvent.DESTINATION_HELD, destination=self._settings.name, seconds=round(seconds, 3))
         elif not batch.suspects:  # their calls say more about them than about the consumer
             self._intake.size.observe(delivered.answers, delivered.seconds)
-        if gone := [claim for claim, one in delivered.outcomes if isinstance(one, Retryable) and one.gone]:
+        if gone := [claim for claim, one in outcomes if isinstance(one, Retryable) and one.gone]:
             await self._pause(gone[0])
-        settled = await spans.settle(batch, self._settler.run_once(batch, delivered.outcomes))
+        settled = await spans.settle(batch, self._settler.run_once(batch, outcomes))
         if any(retry.code is ErrorCode.DEFERRED for retry in retries):
             self._wake.nudge()
         return settled
+
+    def _expect_call(self) -> None:
+        self.heartbeat.expect(self._settings.call_seconds_max + CANCEL_SECONDS_MAX)
+
+    async def _settle_early(self, batch: Batch, outcomes: Outcomes) -> None:
+        try:
+            if self._checked is not None and any(isinstance(outcome, Acknowledged) for _, outcome in outcomes):
+                await self._checked.acknowledging()
+            await spans.settle(batch, self._settler.run_once(batch, outcomes))
+        except Exception as error:  # noqa: BLE001 - these leases expire, and the call goes on
+            _LOG.error(LogEvent.SETTLE_FAILED, destination=self._settings.name, exc_info=error)
+        self._expect_call()
 
     async def _pause(self, claim: Claim) -> None:
         """Pause the destination. After a failure the outcomes are still settled, and the next 410 tries again."""

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from seapost.dispatcher.settings import DestinationSettings
+from seapost.model.causes import NO_HANDLER
 from seapost.model.delivery import Claim
 from seapost.model.outcome import (
     NON_RETRYABLE_CODES,
@@ -31,6 +32,9 @@ WISH_JITTER: Final = 0.1
 RELEASED: Final = Retryable(ErrorCode.WORKER_STOPPED)
 """The outcome of a delivery that the dispatcher releases without a result. It counts no failure."""
 
+AWAITING_HANDLER: Final = Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, NO_HANDLER, counted=False)
+"""Replaces the answer of a process without the event's handler, until `rollout_seconds` have passed (SET-39)."""
+
 _CONSUMER_CODES: Final = frozenset({ErrorCode.CAPACITY_PROTECTED, ErrorCode.ACK_INVALID, ErrorCode.DEFERRED})
 
 _REFERENCE: Final = re.compile(r"[A-Za-z0-9_-]{1,64}")
@@ -38,7 +42,7 @@ _REFERENCE: Final = re.compile(r"[A-Za-z0-9_-]{1,64}")
 
 @dataclass(frozen=True, slots=True)
 class RetryDecision:
-    """Try again after `delay_seconds`; `counted` and `lost` as in `delivery_retry_v1`."""
+    """Try again after `delay_seconds`; `counted` and `lost` as in `delivery_retry_v2`."""
 
     delay_seconds: float
     code: ErrorCode
@@ -67,6 +71,14 @@ def is_consumer_failure(outcome: Outcome) -> bool:
     """
     return isinstance(outcome, Retryable) and not (
         outcome.answered and outcome.reached and outcome.code not in _CONSUMER_CODES
+    )
+
+
+def lacks_handler(outcome: Outcome) -> bool:
+    """Whether the process that answered has no handler for the event, as opposed to one that rejected it."""
+    return isinstance(outcome, NonRetryable) and (outcome.code, outcome.reference) == (
+        ErrorCode.SCHEMA_UNKNOWN,
+        NO_HANDLER,
     )
 
 

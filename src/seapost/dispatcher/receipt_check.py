@@ -16,13 +16,16 @@ from datetime import timedelta
 from typing import Final
 
 from seapost.dispatcher.context import Context
+from seapost.model.causes import STALLED
 from seapost.model.delivery import Claim
 from seapost.model.latest_receipt import LatestReceipt
 from seapost.model.outcome import Acknowledged, ErrorCode, Outcome, Retryable
 from seapost.store import reconcile as store
 from seapost.telemetry.catalog import LogEvent
-from seapost.telemetry.logging import get_logger
-from seapost.transport.lookup import UNANSWERED, ReceiptLookup
+from seapost.telemetry.logging import get_logger, new_reference
+from seapost.transport.causes import is_exhaustion
+from seapost.transport.lookup import UNANSWERED, Presence, ReceiptLookup
+from seapost.transport.progress import OnProgress, deliver_with_progress
 from seapost.transport.protocol import Transport
 
 PAUSE_SECONDS: Final = 0.1
@@ -36,6 +39,10 @@ EARLIER_AGE_MAX: Final = timedelta(hours=1)
 HELD: Final = Retryable(ErrorCode.DEFERRED, "receipts_lost")
 
 _LOG: Final = get_logger("seapost.dispatcher")
+
+
+class _LookupHung(TimeoutError):
+    """The lookup ignored its own timeout."""
 
 
 class CheckedDelivery:
@@ -53,7 +60,9 @@ class CheckedDelivery:
         self._checked_at = self._answered_at = -math.inf
         self._earlier: LatestReceipt | None = None
 
-    async def deliver(self, claims: Sequence[Claim], *, timeout_seconds: float) -> Sequence[Outcome]:
+    async def deliver(
+        self, claims: Sequence[Claim], *, timeout_seconds: float, on_progress: OnProgress | None = None
+    ) -> Sequence[Outcome]:
         """Deliver, unless the destination is ordered and its consumer may have lost receipts."""
         clock = self._context.clock
         now = clock()
@@ -66,15 +75,19 @@ class CheckedDelivery:
             timeout_seconds = max(deadline - clock(), timeout_seconds / 4)
         is_answered = False
         try:
-            outcomes = await self._transport.deliver(claims, timeout_seconds=timeout_seconds)
+            outcomes = await deliver_with_progress(self._transport, claims, timeout_seconds, on_progress)
             is_answered = any(isinstance(outcome, Acknowledged) for outcome in outcomes)
         finally:
             self._is_due |= not is_answered
         if is_answered:
-            self._answered_at = clock()
-            if self._is_due and not self._is_ordered:
-                _ = await self._check(min(deadline, clock() + WAIT_SECONDS_MAX))
+            await self.acknowledging(deadline)
         return outcomes
+
+    async def acknowledging(self, deadline: float = math.inf) -> None:
+        """Call it before acknowledgements are stored."""
+        self._answered_at = self._context.clock()
+        if self._is_due and not self._is_ordered:
+            _ = await self._check(min(deadline, self._answered_at + WAIT_SECONDS_MAX))
 
     async def aclose(self) -> None:
         """Do nothing; the owner of the wrapped transport closes it."""
@@ -94,7 +107,8 @@ class CheckedDelivery:
                 obstacle = await self._find_loss(deadline, is_idle=is_idle)
             except Exception as error:  # noqa: BLE001 - either database or the network; the check is repeated
                 _LOG.warning(LogEvent.RECEIPT_CHECK_FAILED, destination=self._destination, exc_info=error)
-                obstacle = UNANSWERED
+                is_own = isinstance(error, _LookupHung) or is_exhaustion(error)
+                obstacle = replace(UNANSWERED, reference=new_reference(STALLED)) if is_own else UNANSWERED
             self._checked_at = self._context.clock()
             if not is_idle and (obstacle is None or not self._is_ordered):
                 self._is_due, self._answered_at = False, self._checked_at
@@ -115,10 +129,8 @@ class CheckedDelivery:
         if earlier is not None and _is_comparable(earlier, first):
             latest.append(replace(earlier, read_at=first.read_at))
         for receipt in latest:
-            seconds = max(deadline - self._context.clock(), 0.001)
-            async with asyncio.timeout(seconds * 1.05):  # lets the lookup's own timeout name the cause
-                # Without the envelope no lookup can send the event again, which a paused destination must not get.
-                found = await self._lookup(replace(receipt, envelope=None) if is_idle else receipt, seconds)
+            # Without the envelope no lookup can send the event again, which a paused destination must not get.
+            found = await self._ask(replace(receipt, envelope=None) if is_idle else receipt, deadline)
             if isinstance(found, Retryable):
                 return replace(UNANSWERED, reference=found.reference)
             if found is None and not is_idle and not self._has_warned:
@@ -129,6 +141,17 @@ class CheckedDelivery:
                 return HELD
         self._earlier = current
         return None
+
+    async def _ask(self, receipt: LatestReceipt, deadline: float) -> Presence:
+        seconds = max(deadline - self._context.clock(), 0.001)
+        limit = asyncio.timeout(seconds * 1.05)  # lets the lookup's own timeout name the cause
+        try:
+            async with limit:
+                return await self._lookup(receipt, seconds)
+        except TimeoutError:
+            if limit.expired():
+                raise _LookupHung from None
+            raise
 
     async def _report(self, lost: LatestReceipt) -> bool:
         async with self._context.session() as connection:

@@ -79,7 +79,7 @@ class Renewer:
         """Renew the leases that are due, with one statement per batch."""
         renewed = lost = 0
         for batch, settings in self._leases.batches():
-            if self._context.clock() >= batch.renew_at and batch in self._leases:
+            if self._context.clock() >= batch.renew_at and batch in self._leases and batch.held():
                 self.heartbeat.expect(self._context.settings.database_seconds_max)
                 turn = await self._renew(batch, settings)
                 renewed += turn.renewed

@@ -18,8 +18,17 @@ COUNT_MAX: Final = 1_000_000
 POLL_STAGES_MAX: Final = 8
 LINGER_SECONDS_MAX: Final = 1.0
 POOL_WAIT_SECONDS: Final = 30.0
+POOL_SIZE_MAX: Final = 8
+"""The default ceiling on a dispatcher's pool. A connection is held for one statement, never during a call."""
 
 _NAME: Final = re.compile(r"[a-z][a-z0-9_.-]{0,99}")
+
+
+class _Default(int):
+    """A number that was not set explicitly."""
+
+
+_LANES: Final[int] = _Default(4)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -29,7 +38,8 @@ class DestinationSettings:
     Attributes:
         name: the destination's name in the delivery set.
         batch_size: maximum deliveries per claim and call; reduced when events are large or calls run out of time.
-        lanes: maximum number of concurrent batches, and so of concurrent calls.
+        lanes: maximum number of concurrent batches, and so of concurrent calls. If it is not set, a call that only
+            waits for slow events is not counted.
         lease_seconds: duration of a lease without renewal.
         renew_before_seconds: remaining lease time at which it is renewed. Defaults to two thirds of the lease.
         timeout_seconds: timeout of one call to the consumer.
@@ -38,6 +48,8 @@ class DestinationSettings:
         backoff_max_seconds: maximum retry delay, unless the consumer requests a longer one.
         retry_after_max_seconds: maximum retry delay or destination pause that a consumer can request.
         max_attempts: counted failures after which a delivery is quarantined. Unlimited by default.
+        rollout_seconds: how long a delivery is retried while it meets only processes without its handler, as during a
+            rolling deployment. It is then quarantined; with 0, at once.
         rate_per_second: maximum deliveries per second. Unlimited by default.
         breaker_failures: consecutive failed calls that open the circuit breaker.
         breaker_open_seconds: how long the circuit breaker stays open before one delivery is tried.
@@ -49,7 +61,7 @@ class DestinationSettings:
 
     name: str
     batch_size: int = 500
-    lanes: int = 4
+    lanes: int = _LANES
     lease_seconds: float = 60.0
     renew_before_seconds: float | None = None
     timeout_seconds: float = 30.0
@@ -63,6 +75,7 @@ class DestinationSettings:
     breaker_open_seconds: float = 10.0
     linger_seconds: float = 0.0
     sweep_seconds: float = 1.0
+    rollout_seconds: float = 3_600.0
 
     def __post_init__(self) -> None:
         """Raise InvalidSetting, naming the field and the rule."""
@@ -92,6 +105,12 @@ class DestinationSettings:
         _check_number("breaker_open_seconds", self.breaker_open_seconds, 0.01, 3_600.0)
         _check_number("linger_seconds", self.linger_seconds, 0.0, LINGER_SECONDS_MAX)
         _check_number("sweep_seconds", self.sweep_seconds, 0.01, 60.0)
+        _check_number("rollout_seconds", self.rollout_seconds, 0.0, DELAY_SECONDS_MAX)
+
+    @property
+    def has_fixed_lanes(self) -> bool:
+        """Whether `lanes` was set, which makes it a limit on all calls."""
+        return not isinstance(self.lanes, _Default)
 
     @property
     def renew_every_seconds(self) -> float:
@@ -114,7 +133,8 @@ class DispatcherSettings:
         drain_seconds: how long shutdown waits for running calls. A remote consumer can use 90 % of its destination's
             `timeout_seconds`.
         give_back_seconds: timeout for releasing the remaining leases at shutdown.
-        poll_seconds: successive polling intervals while the queue is empty; the last one repeats.
+        poll_seconds: successive polling intervals while a queue is empty. The last one repeats, with one query for
+            all destinations.
         recover_every_seconds: interval between checks for expired leases.
         recover_limit: maximum leases recovered per transaction.
         recover_delay_seconds: delay before a recovered delivery is retried.

@@ -29,7 +29,7 @@ from seapost.dispatcher.write import Writer, Written
 from seapost.model.delivery import Claim, Refusal
 from seapost.model.errors import ContractError
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
-from seapost.store import delivery
+from seapost.store import delivery, delivery_set
 from seapost.store.delivery import QuarantineRequest, RetryRequest, Settlement
 from seapost.telemetry import tracing
 from seapost.telemetry.catalog import LogEvent
@@ -79,7 +79,7 @@ class Settler:
         held = [pair for pair in outcomes if pair[0].fence.event_id not in batch.lost] if batch.lost else list(outcomes)
         held.sort(key=_by_event)
         claims = {claim.fence.event_id: claim for claim, _ in held}
-        plan = await self._plan(held)
+        plan = await self._plan(held, is_whole=not batch.settled)
         settled = Settled()
         # An acknowledgement wakes the next revision of its key only if that one is back in the queue (KEY-06).
         if gaps := [item for item in plan.retries if item.code == ErrorCode.REVISION_GAP]:
@@ -117,9 +117,11 @@ class Settler:
         self._count("retryable", ((claims[item.fence.event_id], item.code) for item in retried.done))
         _add(settled, retried)
 
-    async def _plan(self, outcomes: Sequence[tuple[Claim, Outcome]]) -> Plan:
+    async def _plan(self, outcomes: Sequence[tuple[Claim, Outcome]], *, is_whole: bool) -> Plan:
         is_running = not self._context.stopping.requested.is_set()  # a stop defers deliveries of a healthy consumer
-        plan = Plan(stalled=is_running and all(policy.is_consumer_failure(outcome) for _, outcome in outcomes))
+        unhandled: list[tuple[Claim, NonRetryable]] = []
+        has_failed = is_whole and all(policy.is_consumer_failure(outcome) for _, outcome in outcomes)
+        plan = Plan(stalled=is_running and has_failed)
         for position, (claim, outcome) in enumerate(outcomes, start=1):
             match outcome:
                 case Acknowledged() if local := self._local.verify(claim, outcome):
@@ -138,11 +140,28 @@ class Settler:
                         self._decide(plan, claim, verified)
                     if position % VERIFIED_IN_A_ROW == 0:
                         await asyncio.sleep(0)  # other destinations, renewals and notifications get their turn
+                case NonRetryable() if self._settings.rollout_seconds and policy.lacks_handler(outcome):
+                    unhandled.append((claim, outcome))
                 case Retryable() | NonRetryable():
                     self._decide(plan, claim, outcome)
                 case _:
                     assert_never(outcome)
+        overdue = await self._overdue([claim.fence.event_id for claim, _ in unhandled if claim.attempt_number > 1])
+        for claim, refusal in unhandled:
+            self._decide(plan, claim, refusal if claim.fence.event_id in overdue else policy.AWAITING_HANDLER)
         return plan
+
+    async def _overdue(self, event_ids: list[UUID]) -> set[UUID]:
+        """The deliveries that have waited `rollout_seconds` for a handler. If that cannot be read, all wait on."""
+        if not event_ids:
+            return set()
+        name, seconds = self._settings.name, self._settings.rollout_seconds
+        try:
+            async with self._context.session() as connection:
+                return await delivery_set.unhandled(connection, destination=name, event_ids=event_ids, seconds=seconds)
+        except Exception as error:  # noqa: BLE001 - the other outcomes of the batch must still be stored
+            _LOG.warning(LogEvent.SETTLE_FAILED, destination=name, exc_info=error)
+            return set()
 
     def _verify(self, claim: Claim, outcome: Acknowledged) -> VerifiedReceipt | Retryable:
         """The verified receipt, or else a retry: an invalid receipt is the consumer's fault (REF-07)."""
@@ -177,11 +196,13 @@ class Settler:
 
     def _decide(self, plan: Plan, claim: Claim, outcome: Retryable | NonRetryable) -> None:
         decision = policy.decide(self._settings, claim, outcome, self._context.rng, stalled=plan.stalled)
+        text = outcome.message, outcome.traceback
         match decision:
             case RetryDecision(delay_seconds, code, reference, counted, lost):
-                plan.retries.append(RetryRequest(claim.fence, delay_seconds, code.value, reference, counted, lost))
+                retry = RetryRequest(claim.fence, delay_seconds, code.value, reference, counted, lost, *text)
+                plan.retries.append(retry)
             case QuarantineDecision(code, reference):
-                plan.quarantines.append(QuarantineRequest(claim.fence, code.value, reference))
+                plan.quarantines.append(QuarantineRequest(claim.fence, code.value, reference, *text))
             case _:
                 assert_never(decision)
 

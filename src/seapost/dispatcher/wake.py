@@ -1,8 +1,9 @@
 """Waits while a destination has nothing due (F72).
 
 After an empty claim the dispatcher declares that it sleeps, by taking a session lock on its LISTEN connection; appends
-notify only while that lock is held. It claims once more, then waits for a notification or polls after 5, 50 and 500 ms.
-A busy dispatcher withdraws the declaration. Notifications are only hints, so polling continues without the connection.
+notify only while that lock is held. It claims once more, then waits for a notification or claims again after 5 and
+50 ms. From then on it is idle, and `poll` wakes it too, because notifications are only hints. A busy dispatcher
+withdraws the declaration.
 
 The lock is refused while an append tests it, in which case the dispatcher claims and tries again, or while another
 dispatcher holds it, in which case both get the notifications.
@@ -50,7 +51,11 @@ class Sleeper(Protocol):
 
 
 class Wake:
-    """The waits of one destination. One task at a time may `rest` or `pause`; any task may `nudge`."""
+    """The waits of one destination. One task at a time may `rest` or `pause`; any task may `nudge`.
+
+    Attributes:
+        is_idle: the waits of `poll_seconds` are used up, and only a nudge ends the present one.
+    """
 
     def __init__(
         self,
@@ -71,6 +76,7 @@ class Wake:
         self._stage = 0
         self._refusals = 0
         self._rested = True
+        self.is_idle = False
 
     @property
     def declared(self) -> bool:
@@ -88,10 +94,14 @@ class Wake:
             return  # claim once more: what committed before the declaration did not notify
         if self._claim_again():
             return
-        seconds = self._poll_seconds[min(self._stage, len(self._poll_seconds) - 1)]
-        self._stage += 1
         self._rested = True
-        await self._wait(seconds * self._rng.uniform(1.0 - POLL_JITTER, 1.0))
+        if self._stage < len(self._poll_seconds):
+            self._stage += 1
+            await self._wait(self._poll_seconds[self._stage - 1] * self._rng.uniform(1.0 - POLL_JITTER, 1.0))
+        else:
+            self.is_idle = True
+            await self._wait(None)
+            self.is_idle = False
 
     async def claimed(self, *, lanes_left: bool) -> None:
         """Record a successful claim. Withdraw the declaration if no lane is free, or after two such claims in a row."""
@@ -152,7 +162,7 @@ class Wake:
             return False
         return self._refusals < DECLARATIONS_MAX
 
-    async def _wait(self, seconds: float) -> None:
+    async def _wait(self, seconds: float | None) -> None:
         if self._stopping.requested.is_set():
             return
         with suppress(TimeoutError):

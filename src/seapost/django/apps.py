@@ -28,3 +28,4 @@ class SeapostConfig(AppConfig):
         register(checks.check_database, Tags.database)
         pre_migrate.connect(deploy.before_migrate, sender=self)
         post_migrate.connect(deploy.after_migrate, sender=self)
+        post_migrate.connect(checks.warn_of_other_database, sender=self)

@@ -4,20 +4,24 @@
 
 from __future__ import annotations
 
+import sys
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from importlib.util import find_spec
 from typing import Final
 
 import psycopg
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
-from django.db import connections
+from django.db import DEFAULT_DB_ALIAS, connections, router
 
 from seapost import runtime
+from seapost.adapters._django.routing import routed_alias, routed_models
+from seapost.adapters.django import DjangoTransactions
 from seapost.database.borrowed import SEARCH_PATH
 from seapost.database.installer import check_schema
 from seapost.django import project
+from seapost.inbox.inbox import Inbox
 from seapost.model.errors import SchemaMissing, SeapostError
 
 _STATE: Final = f"select {SEARCH_PATH}, to_regnamespace('seapost') is not null"
@@ -30,7 +34,32 @@ def check_project(**_: object) -> list[checks.CheckMessage]:
     except (ImproperlyConfigured, SeapostError) as error:
         return [checks.Error(str(error), id="seapost.E001")]
     found = project.discover()
-    return [*_duplicates(found), *_routes(found, settings), *_transactions(found), *_driver()]
+    problems = [*_duplicates(found), *_routes(found, settings), *_transactions(found.inboxes)]
+    return [*problems, *_routers(found), *_driver()]
+
+
+def check_named(inboxes: Iterable[Inbox]) -> list[checks.CheckMessage]:
+    """Check the inboxes that a command line names, if `check_project` does not find them."""
+    found = project.discover().inboxes
+    return [one for one in _transactions(one for one in inboxes if one not in found) if not one.is_silenced()]
+
+
+def warn_of_other_database(*, using: str, plan: Sequence[tuple[object, bool]] | None = None, **_: object) -> None:
+    """After a plain `migrate`, which reports Seapost's migration as applied even if its database is another one.
+
+    The step cannot be done here, because routes must follow that database's own migrations. Nor can the command
+    fail: a correct deployment runs it once for each database, in any order. `flush` sends no plan.
+    """
+    options = project.options()
+    if using != DEFAULT_DB_ALIAS or using == options.database or plan is None or project.is_testing():
+        return
+    steps = [step for step, is_on in (("schema", options.migrate), ("routes", options.apply_routes)) if is_on]
+    if steps and not any(backwards for _, backwards in plan):
+        sys.stdout.flush()
+        sys.stderr.write(
+            f"WARNING: This run did NOT update Seapost's {' or '.join(steps)}, because Seapost uses the database "
+            f"{options.database!r}. Every deployment must also run: manage.py migrate --database {options.database}\n"
+        )
 
 
 def _driver() -> Iterator[checks.CheckMessage]:
@@ -54,7 +83,7 @@ def _duplicates(found: project.Discovered) -> Iterator[checks.CheckMessage]:
 def _routes(found: project.Discovered, settings: runtime.Settings) -> Iterator[checks.CheckMessage]:
     for route in (route for application in found.applications for route in application if route.mandatory):
         inboxes = [inbox for inbox in found.inboxes if inbox.destination == route.destination]
-        routed = f"{route.event_type}@{route.event_schema_version} is routed to {route.destination!r}"
+        routed = f"{route.event_type} is routed to {route.destination!r}"
         if not inboxes and route.destination not in settings.destinations:
             hint = "Define the Inbox in an app's inbox.py, or give the destination a URL in seapost.toml."
             yield checks.Warning(f"{routed}, which this project does not serve.", hint=hint, id="seapost.W001")
@@ -62,14 +91,45 @@ def _routes(found: project.Discovered, settings: runtime.Settings) -> Iterator[c
             yield checks.Error(f"{routed}, whose inbox has no handler for it.", id="seapost.E003")
 
 
-def _transactions(found: project.Discovered) -> Iterator[checks.CheckMessage]:
-    for inbox in found.inboxes:
+def _transactions(inboxes: Iterable[Inbox]) -> Iterator[checks.CheckMessage]:
+    for inbox in inboxes:
         if inbox.transactions is None and inbox.projection is None:
             yield checks.Warning(
-                f"ORM writes by handlers of the inbox {inbox.name!r} would not commit atomically with the receipt.",
+                f"ORM writes by handlers of the inbox {inbox.name!r} would not commit atomically with the receipt, "
+                "and each of its effects would keep a connection.",
                 hint="Pass transactions=DjangoTransactions().",
                 id="seapost.W002",
             )
+
+
+def _routers(found: project.Discovered) -> Iterator[checks.CheckMessage]:
+    """Name the models whose changes can commit with neither an event nor a receipt."""
+    home = project.options().database
+    adapters = [one.transactions for one in found.inboxes if isinstance(one.transactions, DjangoTransactions)]
+    for adapter in adapters:
+        for alias in sorted({adapter.using, *adapter.also_writes} - set(connections)):
+            yield checks.Error(f"DjangoTransactions names {alias!r}, which is not in DATABASES.", id="seapost.E005")
+    if not (router.routers and (found.applications or found.inboxes)):
+        return
+    declared = {home, None}.union(*({one.using, *one.also_writes} for one in adapters))
+    elsewhere: dict[str | None, list[str]] = {}
+    for model, alias in routed_models():
+        if alias not in declared:
+            elsewhere.setdefault(alias, []).append(model)
+    for alias, (model, *more) in elsewhere.items():
+        models = f"{model} and {len(more)} more" if more else model
+        hint = (
+            f"Set SEAPOST = {{'DATABASE': {alias!r}}}, after delivering any events that {home!r} still has."
+            if alias == routed_alias()
+            else f"If handlers write them safely, pass also_writes=[{alias!r}] to DjangoTransactions. If neither "
+            "handlers nor appends concern them, add this check to SILENCED_SYSTEM_CHECKS."
+        )
+        yield checks.Warning(
+            f"A router writes {models} to {alias!r}, so their changes cannot commit with the events and receipts in "
+            f"{home!r}.",
+            hint=hint,
+            id="seapost.W005",
+        )
 
 
 def check_database(*, databases: Sequence[str] | None = None, **_: object) -> list[checks.CheckMessage]:

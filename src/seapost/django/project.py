@@ -13,10 +13,11 @@ from django.apps import apps
 from django.conf import settings as django_settings
 from django.core import mail
 from django.core.exceptions import ImproperlyConfigured
-from django.db import DEFAULT_DB_ALIAS, connections
+from django.db import connections
 from django.utils.module_loading import module_has_submodule
-from pydantic import BaseModel, ConfigDict, ValidationError
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
+from seapost.adapters._django.routing import project_alias
 from seapost.database.borrowed import dsn_from_parameters
 from seapost.inbox.inbox import Inbox
 from seapost.outbox.application import Application
@@ -29,7 +30,7 @@ class Options(BaseModel):
 
     model_config = ConfigDict(extra="forbid", frozen=True, alias_generator=str.upper)
 
-    database: str = DEFAULT_DB_ALIAS
+    database: str = Field(default_factory=project_alias)
     config: Path | None = None
     modules: tuple[str, ...] = ("outbox", "inbox")
     migrate: bool = True

@@ -29,7 +29,7 @@ from __future__ import annotations
 
 import hmac
 from collections.abc import Callable, Hashable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Final, NoReturn, Protocol, Self
 from uuid import UUID
@@ -41,6 +41,7 @@ from seapost.inbox.deciding_receipts import DecidedReceipts
 from seapost.inbox.handler import ARGUMENTS_MAX, Handler, count_arguments, is_async
 from seapost.inbox.inbox import HANDLER_TIMEOUT_SECONDS, EventT, Function, Inbox, ResultT, TakesSecond
 from seapost.model.errors import InvalidSetting, Reject, Retry
+from seapost.model.outcome import ErrorCode
 from seapost.store import inbox as store
 
 if TYPE_CHECKING:
@@ -125,6 +126,14 @@ NOT_STARTED: Final = Retry("the transaction ended before this event", code="defe
 """Among the results of a round: the event's handler did not run, and a later transaction takes the event."""
 
 
+class RevisionAwaited(Retry):
+    """A projection's event waits for an earlier revision of its aggregate."""
+
+    def __init__(self, revision: int) -> None:
+        self.revision = revision
+        super().__init__(f"revision {revision} of the aggregate has not been applied", code=ErrorCode.REVISION_GAP)
+
+
 class Round(Protocol):
     """State shared by the handlers of one transaction. Positions refer to the events passed to `begin`."""
 
@@ -204,7 +213,7 @@ class DecidingInbox(Inbox):
                 raise InvalidSetting(
                     "A DecidingInbox handler must be a synchronous function of (transaction, event, context)."
                 )
-            self._register(Handler.of(event, function))
+            self._register(replace(Handler.of(event, function), decides=True))
             if prepare is not None:
                 self._prepares[event] = prepare
             return function

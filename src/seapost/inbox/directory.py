@@ -1,23 +1,32 @@
 """The consumer's own copy of the delivery set registry, kept in memory (REF-11, AMB-03).
 
 Definitions are immutable, so a line once read is true for ever. Only a definition that is not known yet makes
-the directory read again, and at most once in `REFRESH_SECONDS_MIN`, whatever a caller sends.
+the directory read again, and at most once in `REFRESH_SECONDS_MIN`, whatever a caller sends. If that does not find
+it, the inbox asks the dispatcher, and stores what it gets if that has the digest that the delivery names.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Iterator
+from hashlib import sha256
 from itertools import chain
 from typing import Final
 
 from seapost.contracts.delivery_set import DeliverySetDefinition
 from seapost.database.pool import AsyncPool
 from seapost.model.delivery_set import DefinitionQuad, Member, ProjectionTarget
+from seapost.model.errors import ContractError
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.store import delivery_set
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
+from seapost.transport.protocol import DeliveryRequest
 
 REFRESH_SECONDS_MIN: Final = 1.0
+UNREGISTERED: Final = Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, "delivery_set_unregistered")
+
+_log = get_logger("seapost.inbox")
 
 _Line = tuple[DefinitionQuad, str, str, str]
 
@@ -42,13 +51,31 @@ class MemberDirectory:
                 await self.refresh()
                 self._read_at = now
 
+    async def accept(self, request: DeliveryRequest) -> None:
+        """Store the definitions that came with a request, if its deliveries name their digests."""
+        for candidate in request.definitions:
+            digest = sha256(candidate).hexdigest()
+            if digest in self._definitions or all(one.definition.digest != digest for one in request.deliveries):
+                continue
+            try:
+                members = list(_members_of(candidate))
+            except ContractError as error:
+                _log.warning(LogEvent.DEFINITION_UNREADABLE, consumer=request.consumer_name, rule=error.rule)
+                continue
+            async with self._pool.connection() as connection:
+                await delivery_set.accept(connection, candidate=candidate, actor=request.consumer_name)
+            self._add(members)
+
     async def refresh(self) -> None:
         """Read the registry; raises what the database raises."""
         async with self._pool.connection() as connection:
             members = await delivery_set.members(connection)
             copies = await delivery_set.copies(connection)
         unread = [copy.candidate for copy in copies if copy.definition_digest not in self._definitions]
-        for member in chain(members.values(), *map(_members_of, unread)):
+        self._add(chain(members.values(), *map(_members_of, unread)))
+
+    def _add(self, members: Iterable[Member]) -> None:
+        for member in members:
             self._definitions[member.definition.digest] = member.definition
             line = (member.definition, member.event_type, member.schema_version, member.destination)
             self._members[line] = member
@@ -59,7 +86,7 @@ class MemberDirectory:
         """The member with exactly these coordinates, or the outcome of a delivery that names none."""
         known = self._definitions.get(definition.digest)
         if known is None or known.version != definition.version:
-            return Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, "delivery_set_unregistered")
+            return UNREGISTERED
         if known != definition:
             return NonRetryable(ErrorCode.DIGEST_CONFLICT)
         member = self._members.get((definition, event_type, schema_version, destination))

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext
 from datetime import datetime
 from typing import Any, Final, Protocol
 from uuid import UUID
@@ -76,6 +76,10 @@ class Transactions(ABC):
     @abstractmethod
     def open(self) -> AbstractContextManager[Opened]:
         """Begin; commit at the end of the block, roll back when it raises. Raises unless the commit is certain."""
+
+    def outside(self) -> AbstractContextManager[None]:
+        """Entered in its thread around each blocking effect or `prepare` function, which runs without a transaction."""
+        return nullcontext()
 
     def idle(self) -> None:  # noqa: B027 - optional
         """Called in a handler thread that has run out of work; it may close the connections of that thread."""

@@ -10,7 +10,8 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
@@ -19,6 +20,7 @@ from typing import Final
 from uuid import UUID
 
 from seapost.database.pool import AsyncPool
+from seapost.inbox.drivers import Transactions
 from seapost.inbox.examine import Accepted
 from seapost.inbox.failures import HandlerTimedOut
 from seapost.inbox.handler import EffectLimits, Handler
@@ -29,7 +31,6 @@ from seapost.inbox.scheduling.backlog import Call, Pending
 from seapost.inbox.scheduling.pacing import EVENTS_MAX
 from seapost.inbox.scheduling.workers import CLOSE_SECONDS, Ended, Workers, error_of
 from seapost.inbox.transaction import new_receipt, span
-from seapost.model.errors import Reject, Retry
 from seapost.model.outcome import Outcome
 from seapost.store import handler_transaction as store
 from seapost.store.inbox import KnownReceipt
@@ -95,7 +96,13 @@ class Effects:
 
     async def apply(self, call: Call, items: Mapping[int, Accepted]) -> None:
         """Find the outcomes of distinct events, by position, until the call's deadline."""
+
+        def record(position: int, outcome: asyncio.Future[Outcome | None]) -> None:
+            call.record(position, outcome.result() or DEFERRED)
+
         effects = self._join(call, items)
+        for position, effect in effects.items():
+            effect.outcome.add_done_callback(partial(record, position))  # for progress reports
         await self._run(call, effects)
         for position, effect in effects.items():
             call.outcomes[position] = (effect.outcome.done() and effect.outcome.result()) or DEFERRED
@@ -117,6 +124,11 @@ class Effects:
             else:
                 effect.outcome.add_done_callback(partial(hand_over, event, effect))
         await self._run(call, effects)
+
+    def running(self, event_ids: Iterable[UUID]) -> dict[UUID, float]:
+        """When the function started, for those of the events that are in one."""
+        effects = filter(None, (self._open.get(event_id.int) for event_id in event_ids))
+        return {one.item.event_id: one.started_at for one in effects if one.started_at and not one.outcome.done()}
 
     def forget(self, event_id: UUID) -> None:
         """Drop the result of `prepare`, if there is one; the next attempt calls it again."""
@@ -210,9 +222,9 @@ class Effects:
             if handler.is_async:
                 effect.result = await handler.call_async(None, item.take_event(), item)
             else:
-                effect.result = handler.call(None, item.take_event(), item)
-            if handler is not item.handler and isinstance(effect.result, Retry | Reject):
-                raise effect.result
+                adapter = self._inbox.transactions
+                with adapter.outside() if isinstance(adapter, Transactions) else nullcontext():
+                    effect.result = handler.call(None, item.take_event(), item)
 
     def _ended(self, queue: _Queue, ended: Ended) -> None:
         """The handler returned or its time is up, whichever came first."""

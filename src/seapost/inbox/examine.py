@@ -11,7 +11,7 @@
 | no such member, or it is another consumer's | non_retryable, identity_conflict |
 | the member expects another receipt type | retryable, dependency_unavailable: this consumer is too old or too new |
 | the member names another projection | retryable, dependency_unavailable: it is meant for another version (SET-32) |
-| no handler or upcaster for the exact pair of type and version | non_retryable, schema_unknown |
+| no handler or upcaster for the exact pair | non_retryable, schema_unknown: the dispatcher allows for a rollout |
 | the payload breaks its class | non_retryable, schema_invalid |
 
 The digest covers the exact bytes and is checked before anything is parsed (F36).
@@ -34,6 +34,7 @@ from seapost.inbox.handler import Handler
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.metadata import Received
 from seapost.inbox.receipts import ReceiptSubject
+from seapost.model.causes import NO_HANDLER
 from seapost.model.delivery_set import Member
 from seapost.model.errors import ContractError
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
@@ -106,16 +107,18 @@ class Accepted:
 
 @dataclass(frozen=True, slots=True)
 class Refused:
-    """A delivery that is not applied; `rule` and `pointer` locate the violation, for the log."""
+    """A delivery that is not applied; `rule` and `pointer` locate the violation, and `error` describes it."""
 
     outcome: Outcome
     rule: str = ""
     pointer: str = ""
+    error: ContractError | None = None
 
 
 _CONFLICT: Final = Refused(NonRetryable(ErrorCode.DIGEST_CONFLICT), "event_digest")
 _IDENTITY: Final = Refused(NonRetryable(ErrorCode.IDENTITY_CONFLICT), "event_identity")
 _ALGORITHM: Final = Refused(NonRetryable(ErrorCode.VERSION_UNSUPPORTED), "digest_algorithm")
+_NO_HANDLER: Final = Refused(NonRetryable(ErrorCode.SCHEMA_UNKNOWN, NO_HANDLER), "unknown_event")
 
 
 class Examiner:
@@ -135,7 +138,7 @@ class Examiner:
         try:
             opened = open_envelope(delivery.envelope)
         except ContractError as error:
-            return Refused(NonRetryable(ErrorCode.ENVELOPE_INVARIANT_BROKEN), error.rule, error.pointer)
+            return Refused(NonRetryable(ErrorCode.ENVELOPE_INVARIANT_BROKEN), error.rule, error.pointer, error)
         stated = (delivery.event_id.int, delivery.event_type, delivery.schema_version)
         if stated != (int(opened.event_id.replace("-", ""), 16), opened.event_type, opened.event_schema_version):
             return _IDENTITY
@@ -148,7 +151,7 @@ class Examiner:
         try:
             event = handler.source.decode_received(opened.payload, opened.payload_text)
         except ContractError as error:
-            return Refused(NonRetryable(ErrorCode.SCHEMA_INVALID), error.rule, error.pointer)
+            return Refused(NonRetryable(ErrorCode.SCHEMA_INVALID), error.rule, error.pointer, error)
         event = handler.upcast(event)
         subject = ReceiptSubject(opened.event_id, opened.event_type, opened.event_schema_version, delivery.digest.hex())
         inbox = self._inbox
@@ -172,4 +175,4 @@ class Examiner:
         if member.projection != inbox.projection:
             return Refused(Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE), "projection")
         handler = inbox.handlers.get((delivery.event_type, delivery.schema_version))
-        return Refused(NonRetryable(ErrorCode.SCHEMA_UNKNOWN), "unknown_event") if handler is None else handler
+        return _NO_HANDLER if handler is None else handler

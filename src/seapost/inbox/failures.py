@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Final
+import traceback
+from contextlib import suppress
+from dataclasses import replace
+from typing import Final, cast
 
 import psycopg
 from psycopg_pool import PoolClosed, PoolTimeout, TooManyRequests
@@ -10,6 +13,8 @@ from psycopg_pool import PoolClosed, PoolTimeout, TooManyRequests
 from seapost.database.sqlstates import DatabaseReadOnly, driver_error, sqlstate_of
 from seapost.model.errors import Reject, Retry, SwitchUnderWay
 from seapost.model.outcome import NON_RETRYABLE_CODES, RETRYABLE_CODES, ErrorCode, NonRetryable, Outcome, Retryable
+from seapost.telemetry.error_details import shows_details
+from seapost.telemetry.logging import FRAMES_MAX, message_of
 
 
 class NotOpened(Exception):
@@ -26,6 +31,7 @@ _LOCK_CONFLICTS: Final = frozenset({"55P03", "40P01", "40001"})
 _OVERLOADED: Final = "53"
 
 _CODES: Final = {code.value: code for code in ErrorCode}
+_NO_REASON: Final = frozenset({str(Retry()), str(Reject())})
 
 
 class HandlerFailed(Exception):
@@ -63,12 +69,37 @@ def is_serialization_failure(error: BaseException) -> bool:
     return sqlstate_of(driver_error(error) or error) == "40001"
 
 
-def outcome_of(error: BaseException, reference: str) -> Outcome:
+def outcome_of(error: BaseException, reference: str, *, with_traceback: bool = True) -> Outcome:
     """The outcome for an event whose own transaction failed with `error`.
 
-    A `Retry` or `Reject` with a code of the other kind, or none we know, keeps its meaning under the
-    kind's general code.
+    It has the reason of a `Retry` or `Reject`. Other messages, and tracebacks, need `log.error_details`.
     """
+    trace = _traceback(error) if with_traceback and shows_details() else None
+    return replace(_classified(error, reference), message=_message(error), traceback=trace)
+
+
+def _message(error: BaseException) -> str | None:
+    if isinstance(error, Retry | Reject):
+        return None if (reason := message_of(error)) in _NO_REASON else reason
+    if not shows_details():
+        return None
+    if isinstance(error, TransactionLost):
+        return "TransactionLost: the handler ended its transaction, or caught the database error that aborted it"
+    while isinstance(error, BaseExceptionGroup):  # the group's own message names no cause
+        error = cast("BaseExceptionGroup[BaseException]", error).exceptions[0]
+    return f"{type(error).__name__}: {message_of(error)}".removesuffix(": ")
+
+
+def _traceback(error: BaseException) -> str | None:
+    with suppress(BaseException):  # formatting runs code of the application's exception, which may raise anything
+        if error.__traceback__ is not None:
+            parts = traceback.format_exception(error, limit=-FRAMES_MAX)
+            return "\n".join(message_of(part).removesuffix("\n") for part in parts)
+    return None
+
+
+def _classified(error: BaseException, reference: str) -> Retryable | NonRetryable:
+    """A `Retry` or `Reject` with a code of the other kind, or an unknown one, gets its own kind's general code."""
     match error:
         case Retry():
             code = _CODES.get(str(error.code), ErrorCode.DEPENDENCY_UNAVAILABLE)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from contextvars import copy_context
 from copy import deepcopy
 from dataclasses import dataclass
@@ -12,7 +12,7 @@ from typing import Any, Final, Protocol, cast
 from seapost.contracts.envelope import open_envelope
 from seapost.contracts.events import Event
 from seapost.inbox.metadata import Received
-from seapost.model.errors import InvalidSetting
+from seapost.model.errors import InvalidSetting, Reject, Retry
 
 ARGUMENTS_MIN: Final = 2
 ARGUMENTS_MAX: Final = 3
@@ -57,6 +57,7 @@ class Handler:
         effect: set if it runs outside a transaction.
         batch_max: set if it takes a list of events.
         prepare: runs before the transaction, and makes the argument that follows the event.
+        decides: its result is the outcome. Otherwise a returned `Retry` or `Reject` is raised.
     """
 
     event: type[Event]
@@ -67,6 +68,7 @@ class Handler:
     upcasters: tuple[Upcaster, ...] = ()
     batch_max: int | None = None
     prepare: Handler | None = None
+    decides: bool = False
 
     @classmethod
     def of(
@@ -106,6 +108,8 @@ class Handler:
     def call(self, transaction: object, event: Event | list[Event], item: Applied) -> object:
         """Run a synchronous function; context variables that it sets do not reach the next one."""
         require_finished(result := copy_context().run(self._call, transaction, event, item))
+        if result is not None and not self.decides:
+            raise_refusal(result)
         return result
 
     async def call_async(self, transaction: object, event: Event | list[Event], item: Applied) -> object:
@@ -116,6 +120,7 @@ class Handler:
                 result = await result
             if not inspect.isawaitable(result):
                 require_finished(result)
+            raise_refusal(result)
         return result
 
     def _call(self, transaction: object, event: Event | list[Event], item: Applied) -> object:
@@ -149,6 +154,13 @@ def require_finished(result: object) -> None:
         raise InvalidSetting("A synchronous handler returned an awaitable; declare it with `async def`.")
     if inspect.isgenerator(result) or inspect.isasyncgen(result):
         raise InvalidSetting("A handler returned a generator, so its body did not run; remove the `yield`.")
+
+
+def raise_refusal(result: object) -> None:
+    """Raise the `Retry` or `Reject` that a handler has returned, alone or in a list, as it must not get a receipt."""
+    for one in cast("Iterable[object]", result) if isinstance(result, list | tuple) else (result,):
+        if isinstance(one, Retry | Reject) or (isinstance(one, type) and issubclass(one, Retry | Reject)):
+            raise one
 
 
 def is_async(function: Callable[..., object]) -> bool:

@@ -68,6 +68,8 @@ class Inbox:
         transaction_per_event: run each event in its own transaction. By default fast handlers share one, so a handler
             can be called again when another event causes a rollback.
         handler_timeout_seconds: time after which a handler's transaction is rolled back and its event retried.
+        require_registration: apply only deliveries whose delivery set was registered with `seapost routes apply
+            --consumer`. By default the inbox obtains an unknown one from the dispatcher.
 
     Raises:
         ContractError: the name or destination is invalid.
@@ -83,6 +85,7 @@ class Inbox:
         transactions: Transactions | AsyncTransactions | None = None,
         transaction_per_event: bool = False,
         handler_timeout_seconds: float = HANDLER_TIMEOUT_SECONDS,
+        require_registration: bool = False,
     ) -> None:
         self.name = check_name(name, "/consumerName")
         self.destination = check_name(name if destination is None else destination, "/destination")
@@ -90,6 +93,7 @@ class Inbox:
         self.transactions = transactions
         self.transaction_per_event = transaction_per_event
         self.handler_timeout_seconds = _check_timeout("handler_timeout_seconds", handler_timeout_seconds)
+        self.require_registration = require_registration
         self.key: str = self.name
         """The key under which receipts are stored: the name, unless several versions of a projection share it."""
         self.projection: ProjectionTarget | None = None

@@ -7,10 +7,14 @@ it into transactions, and `effects` runs the functions that need none.
 from __future__ import annotations
 
 import asyncio
-from typing import Self
+from functools import partial
+from typing import Final, Self
+from uuid import UUID
 
 from seapost.database.pool import AsyncPool, SyncPool
-from seapost.inbox.directory import MemberDirectory
+from seapost.inbox import offers
+from seapost.inbox.database_check import DatabaseCheck
+from seapost.inbox.directory import UNREGISTERED, MemberDirectory
 from seapost.inbox.drivers import Transactions
 from seapost.inbox.effects import Effects
 from seapost.inbox.examine import Accepted, Examiner
@@ -22,12 +26,15 @@ from seapost.inbox.scheduling.launcher import Launcher
 from seapost.inbox.scheduling.scheduler import Scheduler
 from seapost.inbox.scheduling.workers import Workers
 from seapost.model.errors import InvalidSetting, SeapostError
-from seapost.model.outcome import ErrorCode, NonRetryable, Outcome
-from seapost.store.handler_transaction import is_read_only
+from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
+from seapost.store import projections
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.transport.deadline import IS_STOPPING
-from seapost.transport.protocol import DeliveryRequest
+from seapost.transport.progress import reporting
+from seapost.transport.protocol import DEFINITION_REQUESTED, DeliveryRequest
+
+_REQUEST: Final = Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, DEFINITION_REQUESTED)
 
 
 class Receiving:
@@ -39,12 +46,19 @@ class Receiving:
         sync_pool: required if any transactional handler is synchronous.
         concurrency: maximum concurrent handler transactions. Defaults to the size of the handlers' pool, the `threads`
             of a synchronous adapter, or 16 for an asynchronous adapter.
+        check: the readiness check of the database, if several inboxes share one.
 
     The caller opens and closes both pools.
     """
 
     def __init__(
-        self, inbox: Inbox, pool: AsyncPool, sync_pool: SyncPool | None = None, *, concurrency: int | None = None
+        self,
+        inbox: Inbox,
+        pool: AsyncPool,
+        sync_pool: SyncPool | None = None,
+        *,
+        concurrency: int | None = None,
+        check: DatabaseCheck | None = None,
     ) -> None:
         if sync_pool is None and needs_sync_pool(inbox):
             raise InvalidSetting(f"The inbox {inbox.name} has synchronous handlers and needs a synchronous pool.")
@@ -53,12 +67,13 @@ class Receiving:
         self.inbox = inbox.close()
         self.pool = pool
         self._directory = MemberDirectory(pool)
+        self.check = check or DatabaseCheck(pool, self._directory)
         self._answers = Answers(inbox)
         self._launcher = Launcher(inbox, pool, sync_pool, concurrency)
         self._effects = Effects(inbox, pool, Workers(inbox))
         self._scheduler = Scheduler(inbox, self._launcher, self._effects)
         self._is_stopping = False
-        self.sampler = inbox_sampler(inbox, pool, self.ready)
+        self.sampler = inbox_sampler(inbox, self.check.pool, self.ready)
 
     async def __aenter__(self) -> Self:
         return self
@@ -93,11 +108,10 @@ class Receiving:
         """Raise unless the database answers and handlers can run."""
         self._effects.ready()
         await self._scheduler.ready()
-        if not self._scheduler.is_saturated:  # else handlers hold every connection, which shows that they work
-            await self._directory.refresh()
-            async with self.pool.connection() as connection:
-                if await is_read_only(connection):
-                    raise SeapostError(f"The database of the inbox {self.inbox.name} is read-only.")
+        if self._scheduler.is_saturated:  # handlers hold every connection, which shows that they work
+            return
+        if not await self.check.is_writable():
+            raise SeapostError(f"The database of the inbox {self.inbox.name} is read-only.")
 
     async def receive(self, request: DeliveryRequest) -> list[Outcome]:
         """Return one outcome per delivery, in order. Invalid events and database errors become outcomes too."""
@@ -108,25 +122,74 @@ class Receiving:
         call = Call(request.timeout_seconds, lambda: self._is_stopping or is_caller_stopping())
         try:
             async with asyncio.timeout(request.timeout_seconds):
+                if not self.inbox.require_registration:
+                    await self._directory.accept(request)
                 await self._directory.know(delivery.definition for delivery in deliveries)
         except Exception as error:  # noqa: BLE001 - the registry cannot be read: try again later
             return [self._answers.unavailable(error)] * len(deliveries)
         accepted: dict[int, Accepted] = {}
+        offered: set[int] = set()
+        may_ask = not (self.inbox.require_registration or request.definitions)
         examiner = Examiner(self.inbox, self._directory)
         for position, delivery in enumerate(deliveries):
             try:
                 found = examiner.examine(delivery)
             except Exception as error:  # noqa: BLE001 - a validator of the event class may raise anything
                 call.outcomes[position] = self._answers.failed(delivery, error)
+                offered.add(position)
                 continue
+            if self.inbox.projection is not None and offers.is_genuine(found):
+                offered.add(position)
             if isinstance(found, Accepted):
                 accepted[position] = found
+            elif may_ask and found.outcome is UNREGISTERED:
+                call.outcomes[position] = _REQUEST
             else:
                 call.outcomes[position] = self._answers.refused(delivery, found)
-        await self._apply_all(call, accepted)
+        await self._note_revisions(request, accepted)
+        with reporting(request.on_progress, partial(self._look, call, request)):
+            await self._apply_all(call, accepted)
+            await self._keep_offered(call, request, offered)
         outcomes = [call.outcomes.get(position, DEFERRED) for position in range(len(deliveries))]
-        self._answers.count(outcomes)
+        self._answers.count(outcome for outcome in outcomes if outcome is not _REQUEST)
         return outcomes
+
+    async def _keep_offered(self, call: Call, request: DeliveryRequest, offered: set[int]) -> None:
+        """Store what a projection failed to apply. An event is not rejected for good until it is stored."""
+        if self.inbox.projection is None:
+            return
+        failed = {at: request.deliveries[at] for at in offered if offers.is_failure(call.outcomes.get(at, DEFERRED))}
+        if not failed:
+            return
+        try:
+            async with asyncio.timeout(offers.KEEP_SECONDS_MAX):
+                await offers.keep(self.pool, self.inbox.projection, failed)
+        except Exception as error:  # noqa: BLE001 - the database cannot store them now: try again later
+            final = [at for at in failed if isinstance(call.outcomes[at], NonRetryable)]
+            if final:
+                call.outcomes.update(dict.fromkeys(final, self._answers.unavailable(error)))
+
+    async def _note_revisions(self, request: DeliveryRequest, accepted: dict[int, Accepted]) -> None:
+        """Store what the producer says about the earlier revisions of the aggregates that it delivers."""
+        if not request.revisions or self.inbox.projection is None:
+            return
+        delivered = [item.received for item in accepted.values()]
+        keys = {(one.producer, one.aggregate.kind, one.aggregate.id) for one in delivered}
+        revisions = [one for one in request.revisions if (one.producer, one.kind, one.id) in keys]
+        try:
+            async with asyncio.timeout(request.timeout_seconds), self.pool.connection() as connection:
+                await projections.note_revisions_async(connection, revisions=revisions)
+        except Exception as error:  # noqa: BLE001 - logged; the events go on waiting, and ask again
+            _ = self._answers.unavailable(error)
+
+    def _look(self, call: Call, request: DeliveryRequest) -> tuple[dict[UUID, Outcome], dict[UUID, float]]:
+        """The outcomes of a call so far, and since when each of its running events has run."""
+        ids = [delivery.event_id for delivery in request.deliveries]
+        unfinished = [event_id for position, event_id in enumerate(ids) if position not in call.outcomes]
+        running = self._effects.running(unfinished) | self._scheduler.running(call)
+        is_projection = self.inbox.projection is not None  # its rejections are reported once they are stored
+        ended = {at: one for at, one in call.outcomes.items() if not (is_projection and isinstance(one, NonRetryable))}
+        return {ids[position]: outcome for position, outcome in ended.items()}, running
 
     async def _apply_all(self, call: Call, accepted: dict[int, Accepted]) -> None:
         """Apply each event once; a second copy of it gets the first one's outcome."""

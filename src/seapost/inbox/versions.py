@@ -49,6 +49,8 @@ class Versions:
             return await self._receivings[0].receive(request)
         started = monotonic()
         try:
+            if not any(one.inbox.require_registration for one in self._receivings):
+                await self._directory.accept(request)
             await self._directory.know(delivery.definition for delivery in request.deliveries)
         except Exception:  # noqa: BLE001 - the registry cannot be read, as the first inbox will find and say itself
             return await self._receivings[0].receive(request)

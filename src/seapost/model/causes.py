@@ -5,8 +5,14 @@ from __future__ import annotations
 import re
 from typing import Final
 
-# `delivery_list_v1` applies the same rule.
+NO_HANDLER: Final = "no_handler"
+"""The reference of a `schema_unknown` that another process of the consumer, or its next release, may not give."""
+
+# `delivery_list_v2` applies the same rule.
 _LABEL: Final = re.compile(r"([a-z_]+(?:-\w+)?)-[0-9a-f]{16,32}|([a-z]+(?:_[a-z]+)+)")
+
+STALLED: Final = "stalled"
+"""The label of a failure whose cause is in the dispatcher's own process."""
 
 _CODES: Final = {
     "ack_invalid": "The consumer's answer had no valid receipt; check its latest deployment.",
@@ -18,7 +24,7 @@ _CODES: Final = {
     "envelope_invariant_broken": "The producer wrote an inconsistent envelope.",
     "event_too_large": "The event exceeds the endpoint's body limit.",
     "fence_unbindable": "The consumer cannot bind the event to its fence yet.",
-    "handler_rejected": "The handler rejected the event. The consumer logs the reason at level debug.",
+    "handler_rejected": "The handler rejected the event. `seapost delivery show` has its reason.",
     "identity_conflict": "The route does not match the consumer, or another event has this revision.",
     "lease_expired": "The dispatcher crashed or stalled during the attempt.",
     "owner_unreadable": "The consumer could not read a record that the event refers to.",
@@ -35,20 +41,26 @@ _LABELS: Final = {
     "broker_too_large": "The event exceeds the broker's message size limit.",
     "broker_unavailable": "Check the broker's servers and the dispatcher's login.",
     "database": "The consumer's database transaction failed with `{}`.",
+    "delivery_set_requested": "The consumer asked for this route version. If that persists, the dispatcher or its "
+    "transport cannot send it; register it with `seapost routes apply --consumer`.",
     "delivery_set_unregistered": "The consumer's database lacks this route version.",
     "disconnected": "The connection to the consumer broke during the call; check whether it crashed.",
-    "handler": "The handler raised `{}`; the consumer's log has the traceback.",
+    "handler": "The handler raised `{}`; the consumer's log has the traceback. With `log.error_details`, users "
+    "who may read payloads see it here too, and the message.",
     "http": "The endpoint answered with HTTP status {}.",
     "http-401": "The endpoint refused the dispatcher's credentials (HTTP 401); compare both sides' keys and clocks.",
     "http-403": "The endpoint denied access (HTTP 403); check that it allows this producer.",
     "http-404": "The endpoint does not know the path (HTTP 404); check the destination's `url`.",
-    "http-410": "The endpoint is gone (HTTP 410), which pauses a webhook; change its `url`, or retire it.",
+    "http-410": "The event or the endpoint is gone (HTTP 410). If it is the endpoint, change its `url` or retire it.",
     "http-429": "The endpoint limits the rate of requests (HTTP 429).",
     "inbox_unavailable": "The consumer cannot reach its database.",
     "no_consumer": "Check that `seapost consume` runs and that both sides' keys match.",
+    "no_handler": "Deploy a handler for this event type and version. Its deliveries are retried for the destination's "
+    "`rollout_seconds`, and then quarantined.",
     "no_results": "The consumer started the batch, but returned no results.",
     "results_lost": "The consumer shut down, or the broker lost a message.",
     "route_mismatch": "The destination's `url` or `nats_mode` does not match the kind of its route.",
+    STALLED: "The dispatcher's own process could not send the request; see its log, and restart it if this lasts.",
     "stream_full": "Delivery resumes when the broker's stream has space.",
     "unknown_consumer": "The consumer's process has no inbox for this route.",
     "unreachable": "The dispatcher could not connect to the consumer; check that it runs, and the destination's `url`.",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final, Literal, get_args
@@ -20,6 +20,8 @@ class DeliveryFilter:
         states: any of `quarantined`, `retrying`, `blocked`, `running`, `pending` and `scheduled`.
         event_type: `order.placed@1`, or `order.placed` for all versions.
         error_code, cause: of the last attempt, as in `DeliverySummary`.
+        key: the aggregate ID, or the kind and ID as in `order/17`. Events that are only in an archive have none.
+        message_id: the last attempt's message, as identified by a `MessageGroup`.
     """
 
     destination: str | None = None
@@ -27,6 +29,8 @@ class DeliveryFilter:
     event_type: str | None = None
     error_code: str | None = None
     cause: str | None = None
+    key: str | int | UUID | None = None
+    message_id: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +43,7 @@ class DeliverySummary:
         available_at: the earliest time of its next attempt; None during an attempt and in quarantine.
         cause: the label of the last error, such as `handler-KeyError` or `http-401`, or else its code.
         reviewed_at: when an operator acknowledged its quarantine.
+        error_message: the last error's message, if it has one and messages were requested.
     """
 
     destination: str
@@ -53,6 +58,16 @@ class DeliverySummary:
     error_ref: str | None
     cause: str | None
     reviewed_at: datetime | None
+    error_message: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class MessageGroup:
+    """The deliveries of a `DeliveryGroup` whose last errors have the same message."""
+
+    message_id: str
+    message: str
+    count: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +77,7 @@ class DeliveryGroup:
     Attributes:
         is_capped: only the oldest deliveries were examined, so `count` is a lower bound, possibly 0.
         since: the earliest `since` among them.
+        messages: their five most frequent messages, if messages were requested.
     """
 
     destination: str
@@ -71,3 +87,4 @@ class DeliveryGroup:
     count: int
     is_capped: bool
     since: datetime | None
+    messages: Sequence[MessageGroup] = ()

@@ -20,6 +20,16 @@ class DeliveryStatus(StrEnum):
     QUARANTINED = "quarantined"
 
 
+class UnroutedRevision(NamedTuple):
+    """The place and type of an event that is not routed to a projection, which may therefore pass over it."""
+
+    producer: str
+    kind: str
+    id: str
+    revision: int
+    event_type: str
+
+
 class Fence(NamedTuple):
     """The fencing token that every change of a leased delivery must match (CLM-05). Lease expiry is not compared."""
 
@@ -40,6 +50,8 @@ class Claim:
         event_digest: sha256 of `envelope`, 32 bytes, as stored.
         envelope: canonical event envelope, the exact stored bytes.
         lane: its fair lane; 0 if the destination has only one.
+        definition: the canonical bytes of its delivery set, if the consumer has asked for them.
+        revisions: the unrouted revisions of its aggregate, if a projection waits for one.
     """
 
     destination: str
@@ -53,6 +65,8 @@ class Claim:
     envelope: bytes
     available_at: datetime
     lane: int = 0
+    definition: bytes | None = None
+    revisions: tuple[UnroutedRevision, ...] = ()
 
     @property
     def batch_size(self) -> int:

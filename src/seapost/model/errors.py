@@ -17,7 +17,8 @@ class SeapostError(Exception):
     sqlstate: ClassVar[str | None] = None
 
     def __init__(self, message: str | None = None, *, detail: str | None = None) -> None:
-        self.message = message or (type(self).__doc__ or "").strip().splitlines()[0]
+        docstrings = (text for kind in type(self).__mro__ if (text := (kind.__doc__ or "").strip()))
+        self.message = message or next(docstrings).splitlines()[0]
         self.detail = detail
         super().__init__(self.message if detail is None else f"{self.message} ({detail})")
 
@@ -172,8 +173,8 @@ class Retry(SeapostError):
     Raising it rolls back the handler's writes. A `DecidingInbox` or `Projection` handler can return it instead, which
     commits them without a receipt.
 
-    `after_seconds` is the minimum delay; None uses the retry policy. `code` must be a retryable
-    `seapost.model.outcome.ErrorCode`.
+    `reason` is stored with the attempt. `after_seconds` is the minimum delay; None uses the retry policy. `code` must
+    be a retryable `seapost.model.outcome.ErrorCode`.
     """
 
     def __init__(
@@ -187,7 +188,7 @@ class Retry(SeapostError):
 class Reject(SeapostError):
     """The handler rejected the event permanently; the delivery is quarantined.
 
-    `code` must be a non-retryable `seapost.model.outcome.ErrorCode`.
+    `reason` is stored with the attempt. `code` must be a non-retryable `seapost.model.outcome.ErrorCode`.
     """
 
     def __init__(self, reason: str = "", *, code: str = "handler_rejected") -> None:

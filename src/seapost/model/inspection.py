@@ -202,10 +202,11 @@ class PurgeRecord:
 
 @dataclass(frozen=True, slots=True)
 class AuditRecord:
-    """One entry of the audit log."""
+    """One entry of the audit log. `destination` is that of its job or authorization, if it is limited to one."""
 
     audit_id: int
     occurred_at: datetime
     actor: str
     action: str
     subject_ref: str
+    destination: str | None = None

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final, Protocol, Self
+
+from seapost.model.error_text import bounded_message, bounded_traceback
 
 RECEIPT_EXPIRED = "receipt_expired"
 """The reference of a `digest_conflict` whose event is older than the consumer's horizon."""
@@ -126,6 +128,8 @@ class Retryable:
             endpoint) neither makes a delivery a suspect nor clears it (F20).
         counted: whether the attempt counts towards `max_attempts`; by default the code decides.
         gone: whether the endpoint says that it no longer exists, which pauses the destination (WHK-06).
+        message, traceback: why it failed, to store with the attempt. They may hold application data. Both are made
+            printable and cut, to 500 and 8,000 characters, and play no part in comparisons.
     """
 
     code: ErrorCode
@@ -135,6 +139,12 @@ class Retryable:
     reached: bool = True
     counted: bool | None = None
     gone: bool = False
+    message: str | None = field(default=None, kw_only=True, compare=False, repr=False)
+    traceback: str | None = field(default=None, kw_only=True, compare=False, repr=False)
+
+    def __post_init__(self) -> None:
+        """Bound the text."""
+        _bound_text(self)
 
     @property
     def holds_destination(self) -> bool:
@@ -144,10 +154,21 @@ class Retryable:
 
 @dataclass(frozen=True, slots=True)
 class NonRetryable:
-    """The event can never be processed as it is; it goes to quarantine (DLV-05)."""
+    """The event can never be processed as it is; it goes to quarantine (DLV-05). The fields are as in `Retryable`."""
 
     code: ErrorCode
     reference: str | None = None
+    message: str | None = field(default=None, kw_only=True, compare=False, repr=False)
+    traceback: str | None = field(default=None, kw_only=True, compare=False, repr=False)
+
+    def __post_init__(self) -> None:
+        """Bound the text."""
+        _bound_text(self)
+
+
+def _bound_text(outcome: Retryable | NonRetryable) -> None:
+    object.__setattr__(outcome, "message", bounded_message(outcome.message))
+    object.__setattr__(outcome, "traceback", bounded_traceback(outcome.traceback))
 
 
 Outcome = Acknowledged | Retryable | NonRetryable

@@ -91,6 +91,7 @@ class RedeliveryPreview:
         receipts_lost: a dispatcher has detected a restored consumer, or will. Run the job even if `total` is 0.
         last_unknown_event_id: the highest of the `unknown_receipt` events. Running the job raises the next revisions.
         latest_receipt: the consumer's newest receipt, which dispatchers check after the job.
+        warnings: why a replay may repeat effects or break an order.
     """
 
     kind: JobKind
@@ -104,6 +105,7 @@ class RedeliveryPreview:
     receipts_lost: bool = False
     last_unknown_event_id: UUID | None = None
     latest_receipt: Mapping[str, object] = field(default_factory=dict[str, object])
+    warnings: Sequence[str] = ()
 
     @property
     def total(self) -> int:
@@ -128,6 +130,7 @@ class RedeliveryPreview:
             "receiptsLost": self.receipts_lost,
             "lastUnknownEventId": self.last_unknown_event_id and str(self.last_unknown_event_id),
             "latestReceipt": dict(self.latest_receipt),
+            **({"warnings": list(self.warnings)} if self.warnings else {}),
         }
 
 

@@ -36,6 +36,7 @@ from seapost.contracts.prepared import (
     marked,
 )
 from seapost.model.errors import AppendOutsideTransaction, ContractError, InvalidEnvelope, InvalidSetting, LimitExceeded
+from seapost.outbox import route_check
 from seapost.outbox.spans import appending, appending_one
 from seapost.store import outbox
 from seapost.store.outbox import Batch
@@ -223,7 +224,11 @@ def append_many(connection: psycopg.Connection[Any], events: Iterable[PreparedEv
     batch = batch_of(events)
     with appending(batch.envelopes):
         require_transaction(connection)
-        return outbox.append(connection, batch) if batch.envelopes else 0
+        if not batch.envelopes:
+            return 0
+        stored = outbox.append(connection, batch)
+        route_check.compare_if_due(connection)
+        return stored
 
 
 async def append_many_async(connection: psycopg.AsyncConnection[Any], events: Iterable[PreparedEvent]) -> int:
@@ -231,7 +236,11 @@ async def append_many_async(connection: psycopg.AsyncConnection[Any], events: It
     batch = batch_of(events)
     with appending(batch.envelopes):
         require_transaction(connection)
-        return await outbox.append_async(connection, batch) if batch.envelopes else 0
+        if not batch.envelopes:
+            return 0
+        stored = await outbox.append_async(connection, batch)
+        await route_check.compare_if_due_async(connection)
+        return stored
 
 
 def batch_of(events: Iterable[PreparedEvent]) -> Batch:

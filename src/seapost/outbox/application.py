@@ -16,6 +16,7 @@ from seapost.contracts.events import DEFAULT_PRODUCERS, UNNAMED_PRODUCER, EventR
 from seapost.contracts.identifiers import check_name
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, PUBLISH_RECEIPT, WEBHOOK_RECEIPT
 from seapost.model.errors import ContractError
+from seapost.outbox import route_check
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -138,6 +139,7 @@ class Application:
                     f"Destination {destination.name} of {member.event_type} is already routed with different options"
                 )
                 raise ContractError(message, rule="routed_twice")
+            route_check.declare(self.name, self._members)
             if destination.projection is not None:
                 self._projected.add(event.aggregate_kind)
                 siblings = (one for one in self.events if one.aggregate_kind == event.aggregate_kind)

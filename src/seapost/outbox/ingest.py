@@ -8,7 +8,9 @@ from uuid import UUID
 
 from seapost.contracts.identifiers import check_identifier
 from seapost.model.errors import ContractError
+from seapost.outbox import route_check
 from seapost.outbox.append import EventOptions, Key, Revision, batch_of, prepare, require_transaction
+from seapost.outbox.repeats import fields_of
 from seapost.outbox.spans import appending_one
 from seapost.store import outbox
 
@@ -23,23 +25,37 @@ _ID_RULE: Final = "message_id must be a non-empty string or bytes, an integer or
 
 
 class Ingestion(NamedTuple):
-    """The arguments of `seapost.outbox_ingest_v1`."""
+    """The arguments of `seapost.outbox_ingest_v2`."""
 
     source: str
     message_id: bytes
     envelope: bytes
     generated: int
     not_before: datetime | None
+    compare_content: bool = True
+    fields: str | None = None
 
 
 def ingestion_of(
-    event: Event, source: str, message_id: MessageId, key: Key | None, revision: Revision | None, options: EventOptions
+    event: Event,
+    source: str,
+    message_id: MessageId,
+    key: Key | None,
+    revision: Revision | None,
+    options: EventOptions,
+    *,
+    compare_content: bool = True,
 ) -> Ingestion:
     """Validate the arguments of `ingest`, and serialize its event."""
     if isinstance(message_id, int | UUID) and not isinstance(message_id, bool):
-        message_id = str(message_id)
+        try:
+            message_id = str(message_id)
+        except ValueError:  # Python limits the digits
+            raise ContractError("message_id is too large; pass a string", pointer="/message_id", rule="range") from None
     if not isinstance(message_id, str | bytes) or not message_id:
         raise ContractError(_ID_RULE, pointer="/message_id", rule="message_id")
+    if type(compare_content) is not bool:
+        raise ContractError("compare_content must be True or False", pointer="/compare_content", rule="wrong_type")
     batch = batch_of([prepare(event, key=key, revision=revision, **options)])
     return Ingestion(
         check_identifier(source, "/source"),
@@ -47,6 +63,8 @@ def ingestion_of(
         batch.envelopes[0],
         batch.generated[0] if batch.generated else 0,
         batch.not_before[0] if batch.not_before else None,
+        compare_content,
+        fields_of(event) if compare_content else None,
     )
 
 
@@ -56,6 +74,7 @@ def ingest(
     *,
     source: str,
     message_id: MessageId,
+    compare_content: bool = True,
     key: Key | None = None,
     revision: Revision | None = None,
     **options: Unpack[EventOptions],
@@ -67,14 +86,19 @@ def ingest(
     Args:
         source: the sender, in 1 to 200 characters. Each source has its own message IDs.
         message_id: the sender's ID, of any length and form. `17` and `"17"` are the same ID.
+        compare_content: pass False if the sender changes a message between attempts, as with a retry counter. Any
+            later message with the ID is then a repeat.
 
     Raises:
-        EventConflict: the message was ingested with another event type, payload, tenant or key.
+        EventConflict: the message was ingested with another event type, payload, tenant or key. A field that a
+            release has added, and that holds its default, or has removed is no difference.
     """
     with appending_one(event):
-        arguments = ingestion_of(event, source, message_id, key, revision, options)
+        arguments = ingestion_of(event, source, message_id, key, revision, options, compare_content=compare_content)
         require_transaction(connection)
-        return outbox.ingest(connection, arguments)
+        event_id = outbox.ingest(connection, arguments)
+        route_check.compare_if_due(connection)
+        return event_id
 
 
 async def ingest_async(
@@ -83,12 +107,15 @@ async def ingest_async(
     *,
     source: str,
     message_id: MessageId,
+    compare_content: bool = True,
     key: Key | None = None,
     revision: Revision | None = None,
     **options: Unpack[EventOptions],
 ) -> UUID | None:
     """The same as `ingest`, on an async connection."""
     with appending_one(event):
-        arguments = ingestion_of(event, source, message_id, key, revision, options)
+        arguments = ingestion_of(event, source, message_id, key, revision, options, compare_content=compare_content)
         require_transaction(connection)
-        return await outbox.ingest_async(connection, arguments)
+        event_id = await outbox.ingest_async(connection, arguments)
+        await route_check.compare_if_due_async(connection)
+        return event_id

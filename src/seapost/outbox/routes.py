@@ -7,19 +7,21 @@ applied with the delivery set but is not part of it, so it changes without a new
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass, field, replace
+from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING
 
 from psycopg.pq import TransactionStatus
 
-from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember, derive
+from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember, derive, next_version
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
 from seapost.model.errors import ContractError
-from seapost.outbox import declarations, renames
+from seapost.outbox import declarations, renames, unseen
 from seapost.outbox.declarations import BreakingChange, Declaration
 from seapost.outbox.renames import Rename
+from seapost.outbox.rollback import require_no_rollback
 from seapost.store import delivery_set as store
 from seapost.store import destination as settings_store
 
@@ -47,6 +49,7 @@ class RoutePlan:
         breaking: incompatible changes of event classes since they were applied.
         unchecked: active events that lack a recorded or a current JSON Schema.
         renames: changes that look like a renamed application, producer, destination or consumer.
+        unseen: notes on routes to a version of a projection that its readers do not see, or may not.
     """
 
     definition: DeliverySetDefinition
@@ -61,6 +64,7 @@ class RoutePlan:
     breaking: tuple[BreakingChange, ...] = ()
     unchecked: tuple[tuple[str, str], ...] = ()
     renames: tuple[Rename, ...] = ()
+    unseen: tuple[str, ...] = ()
 
     @property
     def changes(self) -> bool:
@@ -71,13 +75,13 @@ class RoutePlan:
     @property
     def warnings(self) -> list[str]:
         """Deliveries that can stall or lose their order after this change, and the remedy."""
-        version, found = self.definition.delivery_set_version, [str(one) for one in self.renames]
+        version, found = self.definition.delivery_set_version, [*map(str, self.renames), *self.unseen]
         if version == self.active_version:
             return found
         if others := sorted({one.destination for one in self.kept if one.mandatory and not _own_receipt(one)}):
             found.append(
-                f"other applications keep their routes to {', '.join(others)}; a consumer with its own database "
-                f"receives no new events until you run `seapost routes apply APP --consumer --version {version}` for it"
+                f"other applications keep their routes to {', '.join(others)}; a consumer that requires registration "
+                f"or runs Seapost 0.3 or earlier needs `seapost routes apply APP --consumer --version {version}`"
             )
         before = {one.destination: _own_receipt(one) for one in self.removed}
         after = {one.destination: _own_receipt(one) for one in self.added}
@@ -100,6 +104,8 @@ async def plan(
     *,
     version: str | None = None,
     exclusive: bool = False,
+    readers: unseen.Readers | None = None,
+    keep_versions: bool = False,
 ) -> RoutePlan:
     """Compare the declared routes with the active delivery set, without changing anything (AMB-03).
 
@@ -110,8 +116,11 @@ async def plan(
             registered version with the same content, then to the next integer. It must be the same in all databases, so
             pass it for a database that lacks the earlier versions.
         exclusive: remove the routes of all other applications instead of keeping them.
+        readers: looks up the versions that readers see of projections in another database.
+        keep_versions: where the routes name a version that readers do not see, keep that projection's active routes.
     """
-    found, _, _ = await _plan(connection, application, version, exclusive=exclusive, accept=False)
+    judge = partial(unseen.judge, readers=readers, keep=keep_versions)
+    found, *_ = await _plan(connection, application, version, judge, exclusive=exclusive, accept=False)
     return found
 
 
@@ -119,11 +128,12 @@ async def _plan(
     connection: psycopg.AsyncConnection[Any],
     application: Application,
     version: str | None,
+    judge: Callable[..., Awaitable[unseen.Verdict]],
     *,
     exclusive: bool,
     accept: bool,
-) -> tuple[RoutePlan, dict[str, Declaration], dict[str, Declaration]]:
-    """The plan, the recorded declarations, and those to record with it."""
+) -> tuple[RoutePlan, dict[str, Declaration], dict[str, Declaration], unseen.Verdict]:
+    """The plan, the recorded declarations, those to record with it, and the verdict on its projection versions."""
     registered = await store.versions(connection)
     active = next((version for version in registered if version.status == "active"), None)
     usable = [version for version in registered if version.status != "retired"]
@@ -136,19 +146,26 @@ async def _plan(
     alone = application.definition("1")  # checks the receipt types, which are unknown for other applications
     own_events = {event.key() for event in alone.applicable_events}
     kept_events, kept = declarations.of_others(current, stored, application) if current and not exclusive else ((), ())
+    replaced = [one for one in current.members if one not in kept] if current else []
+    verdict = await judge(connection, alone.members, replaced)
+    members = [one for one in verdict.members if one.event_key() in own_events]
 
     def define(name: str) -> DeliverySetDefinition:
-        return derive(name, [*alone.members, *kept], events=[*own_events, *kept_events], receipts=None)
+        return derive(name, [*members, *kept], events=[*own_events, *kept_events], receipts=None)
 
     if version is None:
-        definition = _same_content(define, usable) or define(_next_version(registered))
+        definition = _same_content(define, usable) or define(
+            next_version(one.delivery_set_version for one in registered)
+        )
     else:
         definition = define(version)
     old_members = set(current.members) if current else set[DeliverySetMember]()
     new_members = set(definition.members)
     old_events = {event.key() for event in current.applicable_events} if current else set[tuple[str, str]]()
     new_events = {event.key() for event in definition.applicable_events}
-    retired = sorted((one for one in registered if one.status == "retired"), key=attrgetter("activated_at"))
+    # An import's delivery set is retired without having been active.
+    former = (one for one in registered if one.status == "retired" and one.activated_at is not None)
+    retired = sorted(former, key=attrgetter("activated_at"))
     renamed = renames.of_routes(old_members, new_members, (_read(one).members for one in retired))
     found = RoutePlan(
         definition=definition,
@@ -163,9 +180,10 @@ async def _plan(
         breaking=tuple(breaking),
         unchecked=tuple(sorted((own_events & old_events) - declarations.comparable(own, application))),
         renames=tuple(sorted(renamed | renames.of_application(stored, application, exclusive=exclusive))),
+        unseen=tuple(verdict.notes),
     )
     others = {name: declarations.withdrawn(one) if exclusive else one for name, one in stored.items()}
-    return found, stored, {**others, application.name: declaration}
+    return found, stored, {**others, application.name: declaration}, verdict
 
 
 async def deploy(
@@ -178,6 +196,9 @@ async def deploy(
     activate: bool = True,
     exclusive: bool = False,
     accept_breaking: bool = False,
+    refuse_rollback: bool = False,
+    readers: unseen.Readers | None = None,
+    keep_versions: bool = False,
 ) -> RoutePlan:
     """Plan, register and activate an application's routes in one transaction; return the plan that was carried out.
 
@@ -185,14 +206,15 @@ async def deploy(
     plan's `removed`, `breaking` and `warnings`.
 
     Args:
-        version, exclusive: see `plan`.
+        version, exclusive, readers, keep_versions: see `plan`.
         activate: if false, only register the delivery set.
         accept_breaking: make the current classes the baseline, so that later plans stop reporting their changes, and
             apply a rename that would be refused.
+        refuse_rollback: refuse to return to earlier routes that lack one which a running process declares.
 
     Raises:
         ContractError: a new producer name would restart revisions or stall a projection, or a renamed destination or
-            consumer would overtake or strand a backlog.
+            consumer would overtake or strand a backlog, or the readers of a projection would get no more events.
         DeliverySetConflict, IllegalTransition: as `apply`.
     """
     is_outermost = connection.info.transaction_status is TransactionStatus.IDLE
@@ -200,9 +222,16 @@ async def deploy(
         if is_outermost:  # the plan must see what the previous holder of the lock committed
             _ = await connection.execute("set transaction isolation level read committed")
         await store.lock(connection)
-        found, stored, declared = await _plan(
-            connection, application, version, exclusive=exclusive, accept=accept_breaking
+        judge = partial(unseen.judge, readers=readers, keep=keep_versions)
+        found, stored, declared, verdict = await _plan(
+            connection, application, version, judge, exclusive=exclusive, accept=accept_breaking
         )
+        if activate:
+            verdict.require_seen()
+        else:
+            found = replace(found, unseen=())
+        if refuse_rollback:
+            await require_no_rollback(connection, application, found)
         if not accept_breaking:
             projected = _projected_kinds(found, application)
             _require_same_aggregates(found, application, projected)
@@ -212,8 +241,7 @@ async def deploy(
             for name, one in sorted(declared.items()):
                 await store.declare(connection, application=name, declaration=declarations.dumps(one), actor=actor)
             if found.changes:
-                lanes = application.fair_lanes
-                await apply(connection, found.definition, source_release=source_release, actor=actor, fair_lanes=lanes)
+                await _activate(connection, found.definition, actor, application.fair_lanes)
             if not accept_breaking:
                 await renames.require_safe_backlog(
                     connection, found.renames, added=found.added, removed=found.removed, active=found.definition.members
@@ -272,17 +300,22 @@ async def apply(
     Raises:
         DeliverySetConflict: the version is registered with another definition.
         IllegalTransition: the version is retired.
+        ContractError: the readers of a projection in this database would get no more events.
     """
     async with connection.transaction():
         await register(connection, definition, source_release=source_release, actor=actor)
-        await store.activate(
-            connection,
-            delivery_set_version=definition.delivery_set_version,
-            digest=bytes.fromhex(definition.delivery_set_definition_digest),
-            actor=actor,
-        )
-        for destination, lanes in sorted((fair_lanes or {}).items()):
-            await settings_store.set_fair_lanes(connection, destination=destination, fair_lanes=lanes, actor=actor)
+        active = [_read(one) for one in await store.versions(connection) if one.status == "active"]
+        (await unseen.judge(connection, definition.members, active[0].members if active else ())).require_seen()
+        await _activate(connection, definition, actor, fair_lanes or {})
+
+
+async def _activate(
+    connection: psycopg.AsyncConnection[Any], definition: DeliverySetDefinition, actor: str, lanes: Mapping[str, int]
+) -> None:
+    version, digest = definition.delivery_set_version, bytes.fromhex(definition.delivery_set_definition_digest)
+    await store.activate(connection, delivery_set_version=version, digest=digest, actor=actor)
+    for destination, number in sorted(lanes.items()):
+        await settings_store.set_fair_lanes(connection, destination=destination, fair_lanes=number, actor=actor)
 
 
 async def _ordered_changes(connection: psycopg.AsyncConnection[Any], application: Application) -> dict[str, bool]:
@@ -322,8 +355,3 @@ def _same_content(
         if candidate.delivery_set_definition_digest == version.definition_digest:
             return candidate
     return None
-
-
-def _next_version(registered: Sequence[store.RegisteredVersion]) -> str:
-    numbers = [int(v.delivery_set_version) for v in registered if v.delivery_set_version.isdecimal()]
-    return str(max(numbers, default=0) + 1)

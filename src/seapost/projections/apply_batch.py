@@ -6,8 +6,9 @@ locks that row. A batch of any size therefore takes the same few calls.
 
 | The event's revision | Result |
 |---|---|
-| the next one of its aggregate | the handler runs and the receipt is written |
+| the next one that the version needs (see `passing`) | the handler runs and the receipt is written |
 | beyond the next one | a gap is recorded, and the feed reads the event again later (OPS-11) |
+| behind an event that is not due | neither; the feed reads it again later |
 | already reached | a delivery applied it meanwhile; if another event has this revision, it is a poison event |
 
 An exception in a handler rolls back the whole transaction. `Feeder` then bisects the batch to find the event.
@@ -22,15 +23,17 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from seapost.contracts.identifiers import write_timestamp
 from seapost.inbox.deciding import Deciding
 from seapost.inbox.guard import DatabaseTraits
+from seapost.inbox.handler import raise_refusal
 from seapost.model.errors import ContractError, Reject, Retry
 from seapost.model.outcome import ErrorCode
 from seapost.projections.guarded import Mutate, guarded_transaction
+from seapost.projections.passing import Successors, advances
 from seapost.projections.receipts import ReceiptTemplates
 from seapost.store import inbox as inbox_store
 from seapost.store import projection_feed as feed_store
 from seapost.store import projections as store
 from seapost.store.inbox import NewReceipt
-from seapost.store.projections import Advance, AggregateKey, Gap
+from seapost.store.projections import AggregateKey, Gap
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -47,11 +50,13 @@ class FoldResult(NamedTuple):
 
     Attributes:
         applied: events that were applied.
-        waiting: events that wait for an earlier revision of their aggregate, or whose handler returned `Retry`.
+        waiting: events that wait for an earlier revision of their aggregate, or whose handler asked to `Retry`.
+        early: those of them that wait for an earlier revision.
     """
 
     applied: int
     waiting: int
+    early: Sequence[Folded] = ()
 
 
 class Fold:
@@ -62,7 +67,7 @@ class Fold:
         self._target: ProjectionTarget = projection.target
         self._templates = ReceiptTemplates(projection.inbox.decisions, projection.receipt)
         self._traits = DatabaseTraits()
-        self._is_single_role: bool | None = None
+        self._may_append: bool | None = None
 
     def apply(
         self,
@@ -77,6 +82,7 @@ class Fold:
 
         Args:
             token: the shadow claim's token.
+            items: in the order of `in_order`.
             prepared: the results of `prepare` by event ID, for the handlers that have one.
             accept: store the envelopes; for a source outside this database.
 
@@ -84,35 +90,36 @@ class Fold:
             ClaimFenced: the claim was taken over or paused; nothing was applied.
             Reject: a revision was applied from another event.
         """
-        ordered = sorted(items, key=lambda item: (item.key, item.revision))
-        keys = list(dict.fromkeys(item.key for item in ordered))
+        keys = list(dict.fromkeys(item.key for item in items))
         with guarded_transaction(
             connection, self._projection.inbox.key, self._traits, is_shared=len(items) > 1
         ) as mutate:
             met = store.meet(
-                connection, target=self._target, token=token, event_ids=[item.event_id for item in ordered], keys=keys
+                connection, target=self._target, token=token, event_ids=[item.event_id for item in items], keys=keys
             )
             reached = dict(zip(keys, met, strict=True))
-            due, gaps, passed = _partition(ordered, dict(reached))
+            successors = Successors(connection, self._target, reached, ((item.key, item.revision) for item in items))
+            due, gaps, passed = _partition(items, dict(reached), successors)
             if passed:
                 self._require_receipts(connection, token, passed)
             timestamp = inbox_store.committed_at(connection)
             done, held = self._mutate(mutate, due, prepared, write_timestamp(timestamp))
             self._refuse_appends(connection)
             if done:
-                _ = store.advance(connection, target=self._target, advances=_advances(done, reached))
+                moved = advances(reached, ((item.key, item.revision, item.event_id) for item, _ in done))
+                _ = store.advance(connection, target=self._target, advances=moved)
                 self._record(connection, done)  # same order as a delivery: both write a row of this session's slot
                 if accept:
                     _ = store.accept(connection, events=[(item.event_id, item.envelope) for item, _ in done])
             if gaps:
-                _ = store.wait(connection, target=self._target, gaps=gaps)
-        return FoldResult(len(done), len(gaps) + held)
+                _ = store.wait(connection, target=self._target, gaps=list(gaps.values()))
+        return FoldResult(len(done), len(gaps) + held, list(gaps))
 
     def _refuse_appends(self, connection: Connection[Any]) -> None:
-        """A replay must not append events again (F39). In single-role mode no privilege prevents that."""
-        if self._is_single_role is None:
-            self._is_single_role = feed_store.is_single_role(connection)
-        if self._is_single_role and feed_store.has_appended(connection):
+        """A replay must not append events again (F39). In a worker or single-role mode, no privilege prevents that."""
+        if self._may_append is None:
+            self._may_append = feed_store.may_append(connection)
+        if self._may_append and feed_store.has_appended(connection):
             raise Reject("a projection handler must not append events during a rebuild")
 
     def _require_receipts(self, connection: Connection[Any], token: UUID, passed: Sequence[Folded]) -> None:
@@ -143,7 +150,8 @@ class Fold:
             if function is not None:
                 free = [item for item in items if item.key not in held]
                 waiting += len(items) - len(free)
-                mutate(function, free.copy())  # the handler may sort or empty its list
+                if free:
+                    raise_refusal(mutate(function, _grouped(free)))
                 done += [(item, self._candidate(item, committed_at)) for item in free]
                 continue
             for item in items:
@@ -190,26 +198,39 @@ class Fold:
         _ = inbox_store.record(connection, consumer=inbox.key, receipts=new)
 
 
+def in_order(items: Sequence[Folded]) -> list[Folded]:
+    """Sort by event ID, except that an event follows the lower revisions of its aggregate."""
+    latest: dict[AggregateKey, int] = {}
+    places: list[tuple[int, int]] = []
+    by_revision = sorted(items, key=lambda item: (item.revision, item.event_id.int))
+    for position, item in enumerate(by_revision):
+        latest[item.key] = place = max(item.event_id.int, latest.get(item.key, 0))
+        places.append((place, position))
+    return [by_revision[position] for _, position in sorted(places)]
+
+
+def _grouped(items: Sequence[Folded]) -> list[Folded]:
+    """A new list with each aggregate's events together, at the place of its first one."""
+    groups: dict[AggregateKey, list[Folded]] = {}
+    for item in items:
+        groups.setdefault(item.key, []).append(item)
+    return [item for group in groups.values() for item in group]
+
+
 def _partition(
-    ordered: Sequence[Folded], reached: dict[AggregateKey, int]
-) -> tuple[list[Folded], list[Gap], list[Folded]]:
+    ordered: Sequence[Folded], reached: dict[AggregateKey, int], successors: Successors
+) -> tuple[list[Folded], dict[Folded, Gap], list[Folded]]:
     """Partition the events into those that are due, those behind a gap, and those whose revision is already reached."""
     due: list[Folded] = []
-    gaps: list[Gap] = []
+    gaps: dict[Folded, Gap] = {}
     passed: list[Folded] = []
     for item in ordered:
-        expected = reached[item.key] + 1
+        expected = successors.after(item.key, reached[item.key])
         if item.revision == expected:
             due.append(item)
             reached[item.key] = expected
         elif item.revision < expected:
             passed.append(item)
-        else:
-            gaps.append(Gap(item.key, expected, item.revision))
+        elif not successors.is_delayed_after(item.key, reached[item.key]):
+            gaps[item] = Gap(item.key, expected, item.revision)
     return due, gaps, passed
-
-
-def _advances(done: Sequence[tuple[Folded, bytes]], reached: dict[AggregateKey, int]) -> list[Advance]:
-    """For each aggregate that advanced, its revision when it was locked and its last applied event."""
-    last: dict[AggregateKey, Folded] = {item.key: item for item, _ in done}
-    return [Advance(key, reached[key], item.revision, item.event_id) for key, item in last.items()]

@@ -6,7 +6,8 @@ Failures of a batch (F40):
 |---|---|
 | the claim was taken over or paused | this feed ends; another one continues |
 | a lost server or session, a timeout, a deadlock | transient: the caller backs off and reads again |
-| any other, in a batch of several events | retry each half, split between aggregates if there are several |
+| any other, in a batch of several events | retry each half, in order |
+| `Retry`, of a single event | the event waits for the next pass |
 | any other, of a single event | poison event: the feed stops or skips it, depending on the policy |
 
 The poison event is recorded with the version. A skipped event has no receipt, so no proof reports the version as
@@ -15,7 +16,8 @@ complete, and later revisions of its aggregate wait behind a gap.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Generator, Iterable, Mapping, Sequence
+from contextlib import contextmanager
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final, NamedTuple
 from uuid import UUID
@@ -23,16 +25,18 @@ from uuid import UUID
 import psycopg
 
 from seapost.inbox.deciding import Prepare
-from seapost.model.errors import ClaimFenced, ContractError, OutsideCandidate, SwitchUnderWay
-from seapost.projections.apply_batch import Fold, FoldResult
-from seapost.projections.folded import Folded
+from seapost.model.errors import ClaimFenced, ContractError, NotReady, OutsideCandidate, Retry, SwitchUnderWay
+from seapost.projections.apply_batch import Fold, FoldResult, in_order
+from seapost.projections.folded import Folded, unhandled_revision
 from seapost.store import projection_feed as store
-from seapost.store.projection_feed import Slot, SourceEvent
+from seapost.store import projections
+from seapost.store.projection_feed import FIRST, Slot, SourceEvent
 
 if TYPE_CHECKING:
     from seapost.contracts.events import Event
     from seapost.database.pool import SyncPool
     from seapost.projections.projection import Projection
+    from seapost.store.projections import AggregateKey
 
 BATCH_DEFAULT: Final = 2_000
 BATCH_MAX: Final = 10_000
@@ -61,12 +65,25 @@ class Poisoned(Exception):
         super().__init__(f"{event_id}: {reason}")
 
 
+@contextmanager
+def refusing_poison(projection: Projection) -> Generator[None]:
+    """Turn `Poisoned` into a refusal that names the way out."""
+    try:
+        yield
+    except Poisoned as error:
+        raise NotReady(
+            f"Version {projection.target.version} cannot apply the event {error.event_id} ({error.reason}). Fix its "
+            f"handler, or run `seapost projection waive APP --case ID --event {error.event_id}`; then run this again."
+        ) from error
+
+
 class Step(NamedTuple):
     """The result of one batch.
 
     Attributes:
         read: events that were read; 0 at the end of a pass.
-        applied, waiting, skipped: their counts by outcome.
+        applied, waiting, skipped: their counts by outcome. `waiting` is less the events of this pass's earlier batches
+            that no longer wait.
         cursor: the ID of the last event read.
     """
 
@@ -107,6 +124,7 @@ class Feeder:
         self._is_bounded = is_bounded
         self._fold = Fold(projection)
         self._skipped: set[UUID] = set()
+        self._early = _Early()
 
     def step(self, after: UUID) -> Step:
         """Read the next batch after this event ID from the live tables, and apply it.
@@ -116,8 +134,13 @@ class Feeder:
             SwitchUnderWay: a cutover has briefly locked the version.
             Poisoned: the policy is to stop at a poison event; earlier events of the batch may have been applied.
         """
+        events = self.read(after)
+        return self.take(events) if events else Step(0, 0, 0, 0, after)
+
+    def read(self, after: UUID) -> list[SourceEvent]:
+        """The next batch of due events without a receipt in the live tables."""
         with self._pool.connection() as connection:
-            events = store.feed(
+            return store.feed(
                 connection,
                 target=self._projection.target,
                 token=self._token,
@@ -126,12 +149,9 @@ class Feeder:
                 slot=self._slot,
                 is_bounded=self._is_bounded,
             )
-        if not events:
-            return Step(0, 0, 0, 0, after)
-        return self.take(events)
 
     def take_missing(self, events: Sequence[SourceEvent]) -> Step:
-        """Apply only the events that have no receipt; for sources that cannot filter them."""
+        """Apply only the due events that have no receipt; for sources that cannot filter them."""
         with self._pool.connection() as connection:
             missing = store.missing(
                 connection,
@@ -139,15 +159,26 @@ class Feeder:
                 token=self._token,
                 event_ids=[event.event_id for event in events],
             )
-        lacking = [event for event in events if event.event_id in missing]
+            lacking = [event for event in events if event.event_id in missing]
+            handlers = self._projection.inbox.handlers
+            if unhandled := [one for event in lacking if (one := unhandled_revision(event, handlers))]:
+                projections.note_revisions(connection, revisions=unhandled)
         step = self.take(lacking) if lacking else Step(0, 0, 0, 0, events[-1].event_id)
         return step._replace(read=len(events), cursor=events[-1].event_id)
 
     def take(self, events: Sequence[SourceEvent]) -> Step:
-        """Apply these events."""
+        """Apply these events, and those of the pass's earlier batches that waited for them."""
         before = len(self._skipped)
-        result = self._apply(events)
-        return Step(len(events), result.applied, result.waiting, len(self._skipped) - before, events[-1].event_id)
+        self._early.begin(events)
+        items = self._open(events)
+        released = self._early.release(items)
+        ordered = in_order([*items, *released])
+        results = [self._apply(ordered[start : start + self._batch]) for start in range(0, len(ordered), self._batch)]
+        applied, waiting = sum(one.applied for one in results), sum(one.waiting for one in results)
+        return Step(len(events), applied, waiting - len(released), len(self._skipped) - before, events[-1].event_id)
+
+    def _open(self, events: Iterable[SourceEvent]) -> list[Folded]:
+        return [item for item in map(self._opened, events) if item is not None]
 
     def _opened(self, event: SourceEvent) -> Folded | None:
         if event.event_id in self._skipped:
@@ -158,31 +189,34 @@ class Feeder:
             self._poison(event.event_id, error)
             return None
 
-    def _apply(self, events: Sequence[SourceEvent]) -> FoldResult:
+    def _apply(self, items: Sequence[Folded]) -> FoldResult:
         """Apply a batch, bisecting it on failure. Halves are decoded again: handlers may have changed the events."""
-        items = [item for item in map(self._opened, events) if item is not None]
         if not items:
             return FoldResult(0, 0)
         try:
             prepared = _prepare(self._projection.inbox.prepares, items)
             with self._pool.connection() as connection:
-                return self._fold.apply(connection, self._token, items, prepared)
+                result = self._fold.apply(connection, self._token, items, prepared)
         except (ClaimFenced, OutsideCandidate, SwitchUnderWay, *TRANSIENT):
             raise
         except Exception as error:  # noqa: BLE001 - a mutation may raise anything
             if len(items) == 1:
+                if isinstance(error, Retry):
+                    return FoldResult(0, 1)
                 self._poison(items[0].event_id, error)
                 return FoldResult(0, 0)
-        applied = waiting = 0
-        sources = {event.event_id: event for event in events}
-        for part in _halves(items):
-            result = self._apply([sources[item.event_id] for item in part])
-            applied, waiting = applied + result.applied, waiting + result.waiting
-        return FoldResult(applied, waiting)
+        else:
+            self._early.keep(result.early)
+            return result
+        sources = [SourceEvent(item.event_id, item.envelope, bytes.fromhex(item.envelope_sha256)) for item in items]
+        middle = len(sources) // 2
+        first, second = (self._apply(self._open(half)) for half in (sources[:middle], sources[middle:]))
+        return FoldResult(first.applied + second.applied, first.waiting + second.waiting)
 
     def _poison(self, event_id: UUID, error: Exception) -> None:
         """Record the poison event, then stop or skip it according to the policy."""
-        reason = f"{type(error).__name__}: {error}"[:REASON_LENGTH_MAX]
+        text = f"{type(error).__name__}: {error}"[:REASON_LENGTH_MAX]
+        reason = text.encode("utf-8", "backslashreplace").decode().replace("\0", "\\x00")[:REASON_LENGTH_MAX]
         with self._pool.connection() as connection:
             store.stall(connection, target=self._projection.target, token=self._token, event_id=event_id, reason=reason)
         if self._on_poison is OnPoison.STOP:
@@ -190,20 +224,37 @@ class Feeder:
         self._skipped.add(event_id)
 
 
-def _halves(items: Sequence[Folded]) -> list[Sequence[Folded]]:
-    """Split in two between aggregates. A single aggregate is split with its earlier revisions first."""
-    ordered = sorted(items, key=lambda item: (item.key, item.revision))
-    middle = len(ordered) // 2
-    cut = middle
-    while cut < len(ordered) and ordered[cut].key == ordered[cut - 1].key:
-        cut += 1
-    if cut == len(ordered):
-        cut = middle
-        while cut > 0 and ordered[cut].key == ordered[cut - 1].key:
-            cut -= 1
-    if cut == 0:
-        cut = middle
-    return [ordered[:cut], ordered[cut:]]
+class _Early:
+    """The events of one pass whose IDs precede that of an earlier revision, so that they can follow it at once.
+
+    It keeps at most `BATCH_MAX`; the next pass reads the others again.
+    """
+
+    def __init__(self) -> None:
+        self._kept: dict[AggregateKey, list[Folded]] = {}
+        self._count = 0
+        self._cursor = FIRST
+
+    def begin(self, events: Sequence[SourceEvent]) -> None:
+        """Forget all if this batch starts another pass."""
+        if events[0].event_id <= self._cursor:
+            self._kept, self._count = {}, 0
+        self._cursor = events[-1].event_id
+
+    def keep(self, items: Sequence[Folded]) -> None:
+        for item in items[: BATCH_MAX - self._count]:
+            self._kept.setdefault(item.key, []).append(item)
+            self._count += 1
+
+    def release(self, items: Sequence[Folded]) -> list[Folded]:
+        """Remove and return the events of each aggregate of which `items` has a lower revision."""
+        released: list[Folded] = []
+        lowest = {key: min(one.revision for one in kept) for key, kept in self._kept.items()}
+        for item in items if lowest else ():
+            if item.revision < lowest.get(item.key, 0):
+                released += self._kept.pop(item.key, [])
+        self._count -= len(released)
+        return released
 
 
 def _prepare(prepares: Mapping[type[Event], Prepare], items: Sequence[Folded]) -> dict[UUID, object]:

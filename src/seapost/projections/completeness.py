@@ -5,7 +5,8 @@ proof = prove(connection, orders)  # as the verifier
 answer = compare(connection, orders)  # as any role with read access
 ```
 
-A proof covers only its own database snapshot (ORD-10). A later comparison reports `verified_current` exactly when
+A proof covers only its own database snapshot (ORD-10) and the producers that it names.
+A later comparison reports `verified_current` exactly when
 every input is unchanged; completeness is never inferred from a position or a high-water mark (ORD-04). The
 projection's semantic check reads the view in the same snapshot.
 """
@@ -13,7 +14,7 @@ projection's semantic check reads the view in the same snapshot.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Generator
+from collections.abc import Generator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
@@ -22,6 +23,7 @@ from psycopg import IsolationLevel
 
 from seapost.contracts.canonical import check_canonical
 from seapost.model.errors import ContractError, InvalidSetting
+from seapost.projections.problems import problems_of
 from seapost.projections.semantic_check import CheckResult
 from seapost.store import completeness as store
 from seapost.telemetry import metrics
@@ -30,6 +32,9 @@ if TYPE_CHECKING:
     from psycopg import Connection
 
     from seapost.projections.projection import Projection
+
+Coverage = Mapping[str, Any]
+"""How far this database's source covers one producer in another database, as `seapost.upkeep.Producers` found it."""
 
 COMPLETE: Final = "complete_for_supported_scope"
 SEMANTIC_VERSION: Final = "1"
@@ -63,6 +68,11 @@ class Proof:
         """Whether every event in the supported scope had been applied in the proof's snapshot."""
         return self.result == COMPLETE
 
+    @property
+    def problems(self) -> list[str]:
+        """Why it is not complete: a sentence for each cause, with its way out."""
+        return [] if self.is_complete else problems_of(self.document)
+
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
@@ -86,13 +96,16 @@ class Comparison:
     evaluated_at: str | None
 
 
-def prove(connection: Connection[Any], projection: Projection, *, rehash: bool = False) -> Proof:
+def prove(
+    connection: Connection[Any], projection: Projection, *, rehash: bool = False, producers: Sequence[Coverage] = ()
+) -> Proof:
     """Prove how complete a version is, in its own transaction. Requires the verifier role.
 
     Also updates the metric of unapplied events (MET-04).
 
     Args:
         rehash: hash every envelope and receipt again, instead of trusting their stored digests.
+        producers: the result of `Producers.consult` or `gather`. The proof names them, and requires their events.
 
     Raises:
         InvalidSetting: the connection is inside a transaction.
@@ -101,7 +114,9 @@ def prove(connection: Connection[Any], projection: Projection, *, rehash: bool =
         semantic = _semantic(connection, projection)
         if semantic is None:
             raise InvalidSetting(f"The semantic check of {projection.target.name} could not be run.")
-        manifest = store.prove(connection, target=projection.target, semantic=semantic, rehash=rehash)
+        manifest = store.prove(
+            connection, target=projection.target, semantic=semantic, rehash=rehash, producers=producers
+        )
     document = check_canonical(manifest)
     if not isinstance(document, dict):
         message = "The manifest must be a JSON object"
@@ -110,14 +125,17 @@ def prove(connection: Connection[Any], projection: Projection, *, rehash: bool =
     return Proof(dict(document), manifest)
 
 
-def compare(connection: Connection[Any], projection: Projection) -> Comparison:
+def compare(connection: Connection[Any], projection: Projection, *, producers: Sequence[Coverage] = ()) -> Comparison:
     """Compare a version with its last proof, in a read-only transaction of its own.
 
-    A semantic check that raises makes the answer `unverified` with the reason `guard_unavailable` (ORD-14).
+    A semantic check that raises makes the answer `unverified` with the reason `guard_unavailable` (ORD-14). A
+    producer that is not covered makes a complete proof `stale`.
     """
     with _snapshot(connection):
         semantic = _semantic(connection, projection)
         found = store.query(connection, target=projection.target, semantic=semantic)
+    if found["projectionCompleteness"] == COMPLETE and not all(one["isCovered"] for one in producers):
+        found |= {"snapshotCurrency": "stale", "projectionCompleteness": "unknown"}
     as_of: dict[str, str] = found["completenessAsOf"] or {}
     return Comparison(
         verification_state=found["verificationState"],

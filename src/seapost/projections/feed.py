@@ -16,6 +16,7 @@ from seapost.store import projection_feed as store
 from seapost.store.projection_feed import FIRST
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from threading import Event
 
     from seapost.database.pool import SyncPool
@@ -51,9 +52,10 @@ class Feed:
         self._token = token
         self._feeder = Feeder(projection, pool, token, on_poison=on_poison, is_bounded=is_bounded)
         self._full_pass_at = 0.0
+        self._held_after: UUID | None = None
 
-    def run(self, stop: Event) -> None:
-        """Poll until `stop` is set.
+    def run(self, stop: Event, fetch: Callable[[], None] | None = None) -> None:
+        """Poll until `stop` is set, calling `fetch` before each pass.
 
         Raises:
             ClaimFenced: the claim was taken over or paused.
@@ -63,6 +65,8 @@ class Feed:
         failures = 0
         while not stop.is_set():
             try:
+                if fetch is not None:
+                    fetch()
                 applied = self.once()
                 failures = 0
             except (SwitchUnderWay, *TRANSIENT):
@@ -76,9 +80,15 @@ class Feed:
         """Run one pass and return the number of events applied."""
         now = time.monotonic()
         after = _lowest_id_since(OVERLAP_SECONDS)
-        if now >= self._full_pass_at:
+        with self._pool.connection() as connection:
+            held_after = store.held_after(connection, target=self._projection.target)
+        if now >= self._full_pass_at or held_after != self._held_after:  # recent events must not overtake a backlog
             after, self._full_pass_at = FIRST, now + FULL_PASS_SECONDS
-        return self._pass(after)
+        elif held_after is not None:
+            return 0
+        applied = self._pass(after)
+        self._held_after = held_after
+        return applied
 
     def catch_up(self) -> int:
         """Run full passes until one applies nothing, and return the total. For a source that does not grow."""

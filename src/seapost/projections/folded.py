@@ -10,6 +10,7 @@ from seapost.contracts.envelope_text import EnvelopeText
 from seapost.inbox.deciding import Arrived, Deciding, LazyArrived
 from seapost.inbox.metadata import Received
 from seapost.inbox.receipts import ReceiptSubject
+from seapost.model.delivery import UnroutedRevision
 from seapost.model.errors import ContractError
 from seapost.store.projections import AggregateKey
 
@@ -115,6 +116,18 @@ class Folded:
             envelope_sha256=self.envelope_sha256,
             prepared=None,
         )
+
+
+def unhandled_revision(source: SourceEvent, handlers: Mapping[tuple[str, str], Handler]) -> UnroutedRevision | None:
+    """The place and type of a valid stored event that has no handler; otherwise None."""
+    try:
+        opened = open_envelope(source.envelope)
+        if (opened.event_type, opened.event_schema_version) in handlers:
+            return None
+        key, revision = _key_and_revision(opened)
+    except ContractError:
+        return None
+    return UnroutedRevision(*key, revision, opened.event_type)
 
 
 def _key_and_revision(opened: EnvelopeText) -> tuple[AggregateKey, int]:

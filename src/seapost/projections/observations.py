@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 from uuid import UUID
 
 from seapost.inbox.guard import DatabaseTraits
+from seapost.inbox.handler import raise_refusal
 from seapost.projections.guarded import guarded_transaction
 from seapost.store import observations as store
 
@@ -70,5 +71,5 @@ def apply_observations(
             return 0
         store.record(connection, target=projection.target, observations=[(one, digest) for one, _, digest in found])
         for observation_id, envelope, _ in found:
-            mutate(apply, Observation(observation_id, name, envelope))
+            raise_refusal(mutate(apply, Observation(observation_id, name, envelope)))
     return len(found)

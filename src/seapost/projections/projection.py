@@ -25,7 +25,7 @@ The event's revision decides the result (OPS-04, ORD-02):
 | Revision | Result |
 |---|---|
 | of an event with a receipt here | the original receipt; a different digest is rejected permanently (OPS-09, OPS-10) |
-| the next one | the handler runs and the receipt is written |
+| the next one, after any of types that this version does not handle | the handler runs and the receipt is written |
 | beyond the next one | a gap is recorded, no receipt; retryable `revision_gap` until the gap is filled (OPS-11) |
 | already applied, by another event | non_retryable `identity_conflict` |
 
@@ -45,7 +45,7 @@ from seapost.contracts.identifiers import check_name, check_version
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
 from seapost.contracts.receipts import ProjectionAppliedReceipt
 from seapost.inbox.deciding import Arrived, Deciding, DecidingInbox, Prepare, Round
-from seapost.inbox.handler import require_finished
+from seapost.inbox.handler import raise_refusal, require_finished
 from seapost.inbox.inbox import HANDLER_TIMEOUT_SECONDS, EventT, TakesSecond
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import ContractError, InvalidSetting, Retry
@@ -68,7 +68,7 @@ TABLE_PARTS: Final = 2
 
 MutationT = TypeVar("MutationT", bound=Callable[..., "Retry | None"])
 Many = Callable[..., None]
-"""A batch handler: `(transaction, items)`, in the order of their aggregates."""
+"""A batch handler: `(transaction, items)`, grouped by aggregate."""
 
 ManyT = TypeVar("ManyT", bound=Many)
 
@@ -123,7 +123,7 @@ class Projection:
         self._migration: LiteralString | None = migration
         self._many: dict[type[Event], Many] = {}
         self.many: Mapping[type[Event], Many] = MappingProxyType(self._many)
-        self.inbox: DecidingInbox = _ProjectionInbox(
+        inbox = ProjectionInbox(
             consumer,
             destination=destination,
             receipt=receipt,
@@ -134,6 +134,8 @@ class Projection:
             transaction_per_event=transaction_per_event,
             handler_timeout_seconds=handler_timeout_seconds,
         )
+        inbox.owner = self
+        self.inbox: DecidingInbox = inbox
 
     def on(
         self, event: type[EventT], *, prepare: Prepare | None = None
@@ -141,7 +143,7 @@ class Projection:
         """Register the decorated function as the handler of one event type and schema version.
 
         It must be synchronous, take `(transaction, event, context)` and change only the projection's tables. Returning
-        `Retry` commits its writes and retries the event later.
+        `Retry` commits its writes and retries the event later; raising it rolls them back first.
 
         Raises:
             InvalidSetting: the event already has a handler, the signature is wrong, or the inbox has started.
@@ -169,7 +171,8 @@ class Projection:
         """Register the decorated function as the batch handler of these event types, for set-based SQL.
 
         It must be synchronous and take `(transaction, items)`, where each item is a `Folded`. The events of an
-        aggregate are adjacent and in revision order. A delivery passes one item; a rebuild passes thousands.
+        aggregate are adjacent and in revision order. A delivery passes one item. A rebuild passes up to thousands of
+        consecutive events, with the aggregates in the order of their first event; sort by `event_id` to mix them.
 
         Raises:
             InvalidSetting: an event already has a handler, or the inbox has started.
@@ -185,7 +188,8 @@ class Projection:
     def _register_many(self, event: type[Event], mutation: Many) -> None:
         def apply(transaction: Connection[Any], event: Event, context: Deciding) -> Receipt:
             pair = (context.received.event_type, context.received.schema_version)
-            require_finished(mutation(transaction, [Folded.of(event, context, self.inbox.handlers[pair])]))
+            require_finished(result := mutation(transaction, [Folded.of(event, context, self.inbox.handlers[pair])]))
+            raise_refusal(result)
             return self._applied(context)
 
         _ = self.inbox.consumer(event)(apply)
@@ -208,7 +212,8 @@ class Projection:
         later ones `building`. `migration` runs in the same transaction, so the calling role owns the tables.
 
         Raises:
-            ProjectionChanged: the version is registered with different events or tables; use a new version.
+            ProjectionChanged: the version is registered with different events or tables; use a new version. Or one
+                of its tables belongs to another version.
         """
         with connection.transaction():
             if self._migration is not None and not store.is_registered(connection, target=self.target):
@@ -231,8 +236,10 @@ class Projection:
         return self.receipt.assemble(**context.common)
 
 
-class _ProjectionInbox(DecidingInbox):
+class ProjectionInbox(DecidingInbox):
     """Runs events in revision order, locking their aggregates first and advancing them afterwards."""
+
+    owner: Projection  # pyright: ignore[reportUninitializedInstanceVariable] - set by the projection
 
     @override
     def order(self, item: Arrived, /) -> tuple[object, ...]:

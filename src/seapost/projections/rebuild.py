@@ -8,20 +8,23 @@ Receipts record the progress, so a killed rebuild is simply started again, whate
 Its claim fences any earlier rebuild of the same version, whose open transactions either commit before the claim
 is granted or are rejected.
 
-Events are read in passes, additional sources first. A pass applies the events without a receipt; one that waits for
-an earlier revision is read again by the next pass. The rebuild ends after a pass that finds less than a batch and
-leaves nothing waiting, and the version becomes a shadow. Only the view is changed: the session's role must not be
+Events are read in passes, in the order of their IDs across all sources. A pass applies the due events without a
+receipt; one that has to wait is read again by the next pass. The rebuild ends after a pass that finds less than a batch
+and leaves nothing waiting, and the version becomes a shadow. Only the view is changed: the session's role must not be
 able to append events (F39).
 """
 
 from __future__ import annotations
 
+import heapq
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
+from functools import partial
+from itertools import chain, groupby, islice
 from threading import Event, Lock
-from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, TypeVar, runtime_checkable
 from uuid import UUID
 
 from seapost.database.pool import open_sync_pool
@@ -34,10 +37,13 @@ from seapost.projections.batch_reader import (
     OnPoison,
     Step,
 )
+from seapost.store import completeness
 from seapost.store import projection_feed as store
 from seapost.store.projection_feed import FIRST, Slot, SourceEvent
 
 if TYPE_CHECKING:
+    from psycopg import Connection
+
     from seapost.database.pool import SyncPool
     from seapost.projections.projection import Projection
 
@@ -47,12 +53,24 @@ ATTEMPTS_MAX: Final = 6
 BACKOFF_SECONDS: Final = 0.2
 RATE_SLICE_SECONDS: Final = 0.25
 
+ResultT = TypeVar("ResultT")
+
 
 class Source(Protocol):
     """A source of events outside this database's tables, such as files."""
 
     def batches(self, after: UUID, limit: int) -> Iterator[Sequence[SourceEvent]]:
         """Batches of at most `limit` events after this one, in the order of their identifiers."""
+        ...
+
+
+@runtime_checkable
+class Sealed(Protocol):
+    """A source that consists of archives."""
+
+    @property
+    def manifest_digests(self) -> Sequence[bytes]:
+        """The digest of each archive's manifest."""
         ...
 
 
@@ -80,7 +98,8 @@ class RebuildSettings:
     """The settings of a rebuild.
 
     Attributes:
-        workers: threads that divide the aggregates between them, each with its own connection.
+        workers: threads that divide the aggregates between them, each with its own connection. With more than one,
+            only the events of each aggregate keep their order.
         batch: maximum events per transaction.
         rate: maximum events per second across all workers; None is unlimited.
         on_poison: what to do with an event that cannot be applied.
@@ -88,7 +107,7 @@ class RebuildSettings:
         behind_pooler: the DSN points to a transaction pooler, so no session state is set and no role can be assumed.
     """
 
-    workers: int = 2
+    workers: int = 1
     batch: int = BATCH_DEFAULT
     rate: float | None = None
     on_poison: OnPoison = OnPoison.STOP
@@ -110,10 +129,11 @@ class RebuildReport:
 
     Attributes:
         applied: events applied by this run.
-        waiting: events that still wait for a revision that is missing from the source.
+        waiting: events that still wait for a revision that is missing from the source, or after a `Retry`.
         skipped: poison events that were skipped.
         state: the version's state afterwards.
-        is_complete: whether the last pass left no event unapplied; a feed applies later events.
+        is_complete: whether the last pass left no due event unapplied; a feed applies later events.
+        unread_archives: the names of the archives with events that the version still needs.
     """
 
     applied: int
@@ -123,6 +143,7 @@ class RebuildReport:
     seconds: float
     state: str
     is_complete: bool
+    unread_archives: tuple[str, ...] = ()
 
 
 @dataclass(slots=True)
@@ -149,13 +170,17 @@ def _is_behind(ended: _Pass, batch: int) -> bool:
     return ended.applied >= batch or bool(ended.applied and ended.waiting)
 
 
+def _distinct(events: Iterable[SourceEvent]) -> Iterator[SourceEvent]:
+    return (event for event, _ in groupby(events))
+
+
 class Rebuild:
     """One run of a rebuild.
 
     Args:
         dsn: the consumer's database, with a consumer role that may change the view's tables.
         actor: recorded in the audit log.
-        sources: additional sources, read before the live tables.
+        sources: additional sources, merged with the live tables.
     """
 
     def __init__(
@@ -245,8 +270,9 @@ class Rebuild:
                 ended = _Pass(hot.applied + additional.applied, hot.waiting + additional.waiting)
                 additional = _Pass(0, additional.waiting)
                 passes += 1
-        is_complete = not (ended.waiting or self._counts.skipped or self._stop.is_set())
         with pool.connection() as connection:
+            unread = self._unread_archives(connection)
+            is_complete = not (ended.waiting or self._counts.skipped or unread or self._stop.is_set())
             state = store.progress(
                 connection,
                 target=self._projection.target,
@@ -258,8 +284,21 @@ class Rebuild:
             )
         seconds = time.monotonic() - self._started
         return RebuildReport(
-            self._counts.applied, ended.waiting, self._counts.skipped, passes, seconds, state, is_complete
+            self._counts.applied, ended.waiting, self._counts.skipped, passes, seconds, state, is_complete, unread
         )
+
+    def _unread_archives(self, connection: Connection[Any]) -> tuple[str, ...]:
+        """Those with purged events that the version lacks, and those beyond the horizon that no source has read."""
+        target = self._projection.target
+        given = {digest for source in self._sources if isinstance(source, Sealed) for digest in source.manifest_digests}
+        forgotten = [
+            one.name
+            for one in completeness.forgotten(connection, kinds=[" ".join(pair) for pair in self._projection.pairs])
+            if one.manifest_digest not in given
+            and not completeness.is_archive_settled(connection, target=target, archive=one)
+        ]
+        purged = [one.name for one in completeness.purged(connection, target=target)]
+        return tuple(dict.fromkeys(forgotten + purged))
 
     def _applied_before(self, pool: SyncPool) -> int:
         """How many events had been applied before this run."""
@@ -269,16 +308,32 @@ class Rebuild:
     def _additional_pass(self, unsharded: Feeder, on_progress: Callable[[], None]) -> _Pass:
         """Read the additional sources, repeating only while some of their events wait for an earlier revision."""
         applied = waiting = 0
-        for source in self._sources:
-            for events in source.batches(FIRST, self._settings.batch):
-                if self._stop.is_set():
-                    break
-                step = self._with_retries(lambda events=events: unsharded.take_missing(events))
-                self._counts.add(step)
-                applied, waiting = applied + step.applied, waiting + step.waiting
-                on_progress()
-                self._throttle()
+        merged = self._merged(unsharded)
+        while not self._stop.is_set() and (events := list(islice(merged, self._settings.batch))):
+            step = self._with_retries(lambda events=events: unsharded.take_missing(events))
+            self._counts.add(step)
+            applied, waiting = applied + step.applied, waiting + step.waiting
+            on_progress()
+            self._throttle()
         return _Pass(applied, waiting)
+
+    def _merged(self, unsharded: Feeder) -> Iterator[SourceEvent]:
+        """The events of the additional sources in ID order, and between them those of the live tables."""
+        sources = [chain.from_iterable(source.batches(FIRST, self._settings.batch)) for source in self._sources]
+        live = self._live(unsharded)
+        ahead = next(live, None)
+        for event in _distinct(heapq.merge(*sources, key=lambda event: event.event_id)):
+            while ahead is not None and ahead.event_id <= event.event_id:
+                if ahead.event_id < event.event_id:
+                    yield ahead
+                ahead = next(live, None)
+            yield event
+
+    def _live(self, feeder: Feeder) -> Iterator[SourceEvent]:
+        after = FIRST
+        while events := self._with_retries(partial(feeder.read, after)):
+            yield from events
+            after = events[-1].event_id
 
     def _one_pass(self, feeder: Feeder) -> _Pass:
         after, applied, waiting = FIRST, 0, 0
@@ -291,7 +346,7 @@ class Rebuild:
             self._throttle()
         return _Pass(applied, waiting)
 
-    def _with_retries(self, action: Callable[[], Step]) -> Step:
+    def _with_retries(self, action: Callable[[], ResultT]) -> ResultT:
         """Retry a few times after a transient error."""
         for attempt in range(ATTEMPTS_MAX):
             try:

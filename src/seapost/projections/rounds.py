@@ -10,11 +10,12 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
-from seapost.inbox.deciding import NOT_STARTED
-from seapost.model.errors import Reject, Retry
+from seapost.inbox.deciding import NOT_STARTED, RevisionAwaited
+from seapost.model.errors import Reject
 from seapost.model.outcome import ErrorCode
+from seapost.projections.passing import Successors, advances
 from seapost.store import projections as store
-from seapost.store.projections import Advance, AggregateKey, Gap
+from seapost.store.projections import AggregateKey, Gap
 from seapost.telemetry import metrics
 
 if TYPE_CHECKING:
@@ -46,31 +47,34 @@ class Revisions:
         revisions = store.meet(transaction, target=target, token=None, event_ids=event_ids, keys=keys)
         self._met = dict(zip(keys, revisions, strict=True))
         self._reached = dict(self._met)
-        self._last: dict[AggregateKey, UUID] = {}
+        arriving = zip(self._keys, (item.received.aggregate.revision for item in items), strict=True)
+        self._successors = Successors(transaction, target, self._met, arriving)
+        self._moves: list[tuple[AggregateKey, int, UUID]] = []
         self._gaps: list[Gap] = []
         self._applied: list[tuple[UUID, bytes]] = []
 
     def verdict(self, position: int, results: Sequence[object]) -> Verdict:
-        """None if the event is the next revision of its aggregate; otherwise its outcome."""
+        """None if the event is the next revision that its aggregate needs; otherwise its outcome."""
         if results and results[-1] is NOT_STARTED:
             return NOT_STARTED  # its predecessor was only deferred, which is not a gap
         self._take(results)
         key, revision = self._keys[position], self._items[position].received.aggregate.revision
-        expected = self._reached[key] + 1
+        expected = self._successors.after(key, self._reached[key])
         if revision == expected:
             return None
         if revision < expected:
-            reason = "this revision of the aggregate was applied from another event"
+            reason = "this revision of the aggregate was applied from another event, or waived"
             return Reject(reason, code=ErrorCode.IDENTITY_CONFLICT)
-        self._gaps.append(Gap(key, expected, revision))
-        return Retry(f"revision {expected} of the aggregate has not been applied", code=ErrorCode.REVISION_GAP)
+        if not self._successors.is_delayed_after(key, self._reached[key]):
+            self._gaps.append(Gap(key, expected, revision))
+        return RevisionAwaited(expected)
 
     def close(self, results: Sequence[object]) -> None:
         """Advance the aggregates, store the envelopes of other databases' events, and record the gaps."""
         self._take(results)
         if self._applied:
             _ = store.accept(self._transaction, events=self._applied)
-        moved = [Advance(key, self._met[key], self._reached[key], event_id) for key, event_id in self._last.items()]
+        moved = advances(self._met, self._moves)
         open_gaps = None
         if moved:
             open_gaps = store.advance(self._transaction, target=self._target, advances=moved)
@@ -83,7 +87,7 @@ class Revisions:
         """Record the preceding event, if it was applied."""
         if results and not isinstance(results[-1], Exception):
             position = len(results) - 1
-            key = self._keys[position]
-            self._reached[key] = self._items[position].received.aggregate.revision
-            self._last[key] = self._items[position].received.event_id
-            self._applied.append((self._last[key], self._items[position].envelope))
+            key, item = self._keys[position], self._items[position]
+            self._reached[key] = item.received.aggregate.revision
+            self._moves.append((key, self._reached[key], item.received.event_id))
+            self._applied.append((item.received.event_id, item.envelope))

@@ -1,10 +1,11 @@
 """Opens and closes the pools, inboxes and transports of `dispatch` and `serve`.
 
-Connections per process (F79): `dispatch` uses one per lane of each destination, one each for lease renewal, recovery
-and LISTEN, and one for metrics if the monitor is on. With `--app`, it also uses those of `serve`. `serve` uses
+Connections per process (F79): `dispatch` uses up to `database.pool_size` (8 by default), and one for LISTEN. With
+`--app`, it also uses those of `serve`. `serve` uses
 `consumer.pool_size` (16 by default) for the registry, reads and async handlers, and as many again for sync handlers.
 Inboxes share these evenly, with at least two each, so a hung inbox cannot exhaust another's connections (F23).
-A section's `pool_size` lowers the process's limit; work then waits for a free connection.
+A process that serves two versions of a projection uses one more, to follow them.
+At the limit, work waits for a free connection.
 """
 
 from __future__ import annotations
@@ -12,42 +13,49 @@ from __future__ import annotations
 import asyncio
 import random
 import ssl
-from collections.abc import AsyncGenerator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Final, TypedDict
 
 import psycopg
 from pydantic import SecretStr
 
-from seapost.database.pool import open_pool, open_sync_pool
+from seapost.database.pool import RoleTimeouts, open_pool, open_sync_pool
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.settings import DestinationSettings
+from seapost.inbox.database_check import DatabaseCheck
 from seapost.inbox.drivers import CONCURRENCY
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving, needs_sync_pool
 from seapost.inbox.versions import by_place
 from seapost.model.errors import AddressRefused, InvalidSetting
+from seapost.projections.following import following
 from seapost.runtime.cli.output import write_stderr
 from seapost.runtime.databases import connected, dsn_of
+from seapost.runtime.keys import signing_key
 from seapost.runtime.settings import AddressSettings, DatabaseSettings, DestinationEntry, Settings
-from seapost.runtime.streaming import open_publisher
+from seapost.runtime.streaming import publisher_opener
 from seapost.runtime.transports import Endpoint, factories_of, read_receipt
 from seapost.transport.address import AddressPolicy
-from seapost.transport.http import HttpLimits, HttpTransport
+from seapost.transport.http import HttpTransport
 from seapost.transport.inprocess import InProcessTransport
 from seapost.transport.lookup import local_lookup
-from seapost.transport.token import TokenSigner, load_private_key
+from seapost.transport.protocol import Transport
+from seapost.transport.token import TokenSigner
 from seapost.transport.webhook import WebhookTransport
 
 CONSUMER_POOL_SIZE: Final = CONCURRENCY
 INBOX_POOL_SIZE_MIN: Final = 2
+CONNECTED_INBOXES_MAX: Final = 4
 BACKOFF_BASE_SECONDS: Final = 0.1
 BACKOFF_MAX_SECONDS: Final = 5.0
 
 
-async def wait_for_database(database: DatabaseSettings, section: str, *, wait_seconds: float) -> str:
+async def wait_for_database(
+    database: DatabaseSettings, section: str, *, wait_seconds: float, roles: Sequence[str] = ()
+) -> str:
     """Return the connection string once the database is reachable and has this release's schema.
 
     Retries use backoff with jitter, so that processes that start together do not reconnect together (F79).
@@ -55,6 +63,7 @@ async def wait_for_database(database: DatabaseSettings, section: str, *, wait_se
     Raises:
         psycopg.OperationalError: the last connection error, after `wait_seconds`.
         SchemaMissing, SchemaNewer, MigrationChanged: the schema does not match this release.
+        psycopg.errors.InsufficientPrivilege: the login lacks one of `roles`.
     """
     dsn = dsn_of(database, section)
     deadline = asyncio.get_running_loop().time() + wait_seconds
@@ -67,6 +76,7 @@ async def wait_for_database(database: DatabaseSettings, section: str, *, wait_se
                 timeouts=database.timeouts,
                 role=database.role,
                 behind_pooler=database.behind_pooler,
+                roles=roles,
             ):
                 return dsn
         except psycopg.OperationalError as error:
@@ -83,41 +93,38 @@ async def wait_for_database(database: DatabaseSettings, section: str, *, wait_se
 async def opened_inboxes(
     inboxes: Sequence[Inbox], database: DatabaseSettings, dsn: str
 ) -> AsyncGenerator[list[Receiving]]:
-    """Open the inboxes, each with its own connection pools."""
+    """Open the inboxes, each with its own connection pools. Many inboxes keep no connection while they are idle."""
     size = database.pool_size or CONSUMER_POOL_SIZE
     if len(inboxes) > 1:
         size = max(INBOX_POOL_SIZE_MIN, size // len(inboxes))
-    async with AsyncExitStack() as stack:
-        yield [await _opened_inbox(stack, inbox, database, dsn, size) for inbox in inboxes]
-
-
-async def _opened_inbox(
-    stack: AsyncExitStack, inbox: Inbox, database: DatabaseSettings, dsn: str, size: int
-) -> Receiving:
-    pool = await stack.enter_async_context(
-        open_pool(
-            dsn,
-            part="inbox",
-            size_max=size,
-            role_timeouts=database.timeouts,
-            role=database.role,
-            behind_pooler=database.behind_pooler,
-        )
-    )
-    sync_pool = None
-    if needs_sync_pool(inbox):
-        sync_pool = stack.enter_context(
-            open_sync_pool(
-                dsn,
-                part="inbox-threads",
-                size_max=size,
-                role_timeouts=database.timeouts,
-                role=database.role,
-                behind_pooler=database.behind_pooler,
-            )
-        )
     concurrency = size if database.pool_size else None  # only an explicit size limits an adapter
-    return await stack.enter_async_context(Receiving(inbox, pool, sync_pool, concurrency=concurrency))
+    session = _Session(role_timeouts=database.timeouts, role=database.role, behind_pooler=database.behind_pooler)
+    async with AsyncExitStack() as stack:
+        check, kept = None, 1
+        if len(inboxes) > CONNECTED_INBOXES_MAX:
+            shared = await stack.enter_async_context(open_pool(dsn, part="inbox-checks", size_max=1, **session))
+            check, kept = DatabaseCheck(shared), 0
+        receivings: list[Receiving] = []
+        for inbox in inboxes:
+            pool = await stack.enter_async_context(
+                open_pool(dsn, part="inbox", size_min=kept, size_max=size, **session)
+            )
+            threads = None
+            if needs_sync_pool(inbox):
+                threads = stack.enter_context(
+                    open_sync_pool(dsn, part="inbox-threads", size_min=kept, size_max=size, **session)
+                )
+            receiving = Receiving(inbox, pool, threads, concurrency=concurrency, check=check)
+            receivings.append(await stack.enter_async_context(receiving))
+        follower_pool = partial(open_sync_pool, dsn, part="follow", size_max=1, **session)
+        await stack.enter_async_context(following(inboxes, follower_pool))
+        yield receivings
+
+
+class _Session(TypedDict):
+    role_timeouts: RoleTimeouts
+    role: str | None
+    behind_pooler: bool
 
 
 def chosen_destinations(
@@ -132,7 +139,8 @@ def chosen_destinations(
     wanted = list(dict.fromkeys(names)) or sorted({*settings.destinations, *local})
     if not wanted:
         raise InvalidSetting(
-            "destinations: at least one is required; add [destinations.NAME] with a url to seapost.toml, or pass --app."
+            "destinations: at least one is required; set SEAPOST_DESTINATIONS_<NAME>_URL, add [destinations.NAME] "
+            "with a url to seapost.toml, or pass --app."
         )
     found: dict[str, DestinationEntry] = {}
     for name in wanted:
@@ -160,16 +168,23 @@ async def opened_destinations(
         destinations: list[Destination] = []
         for name, entry in entries.items():
             if name in local:
-                transport = InProcessTransport(local[name].receive)
-            elif entry.address.stream is not None:
-                transport = await open_publisher(stack, settings, name, entry.address)
-            elif factories := factories_of(endpoint := Endpoint(name, entry.address, settings)):
-                transport = factories.transport(endpoint)
+                destination = Destination(entry.worker, InProcessTransport(local[name].receive), lookup)
             else:
-                transport = _http_transport(name, entry, None if entry.address.is_webhook else _signer(settings))
-            stack.push_async_callback(transport.aclose)
-            destinations.append(Destination(entry.worker, transport, lookup if name in local else None))
+                destination = Destination.replaceable(entry.worker, await _opener(stack, settings, name, entry))
+            stack.push_async_callback(destination.transport.aclose)
+            destinations.append(destination)
         yield destinations
+
+
+async def _opener(
+    stack: AsyncExitStack, settings: Settings, name: str, entry: DestinationEntry
+) -> Callable[[], Transport]:
+    """A function that builds the transport of a remote destination."""
+    if entry.address.stream is not None:
+        return await publisher_opener(stack, settings, name, entry.address)
+    if factories := factories_of(endpoint := Endpoint(name, entry.address, settings)):
+        return partial(factories.transport, endpoint)
+    return partial(_http_transport, name, entry, None if entry.address.is_webhook else _signer(settings))
 
 
 def _http_transport(name: str, entry: DestinationEntry, signer: TokenSigner | None) -> HttpTransport | WebhookTransport:
@@ -184,6 +199,7 @@ def _http_transport(name: str, entry: DestinationEntry, signer: TokenSigner | No
                 secrets=[*(secret.get_secret_value() for secret in address.webhook_secrets), *files],
                 body_format=address.webhook_format,
                 concurrency=address.webhook_concurrency,
+                on_gone=address.webhook_gone,
                 authorization=_revealed(address.webhook_authorization),
                 policy=policy,
                 proxy=_revealed(address.proxy),
@@ -194,7 +210,6 @@ def _http_transport(name: str, entry: DestinationEntry, signer: TokenSigner | No
             signer=signer,
             policy=policy,
             proxy=_revealed(address.proxy),
-            limits=HttpLimits(connections_max=max(entry.worker.lanes, 1)),
             ssl_context=ssl_context,
         )
     except AddressRefused as error:
@@ -218,13 +233,7 @@ def _ssl_context(name: str, ca_file: Path | None) -> ssl.SSLContext | None:
 
 def _signer(settings: Settings) -> TokenSigner:
     workload = settings.workload
-    if workload.private_key_file is None:
-        raise InvalidSetting(
-            "workload.private_key_file: must be set; `seapost init` creates a key pair. "
-            "A webhook destination needs webhook_secrets instead."
-        )
-    key = load_private_key(read_file("workload.private_key_file", workload.private_key_file))
-    return TokenSigner(key, issuer=workload.issuer, workload=workload.name)
+    return TokenSigner(signing_key(workload), issuer=workload.issuer, workload=workload.name)
 
 
 def read_file(setting: str, path: Path) -> bytes:

@@ -20,7 +20,11 @@ from seapost.model.outcome import ErrorCode, Outcome, Retryable
 from seapost.runtime.assembly import opened_inboxes, wait_for_database
 from seapost.runtime.draining import Drain
 from seapost.runtime.event_loop import Loop, run_worker
+from seapost.runtime.logs import follow_log_output
 from seapost.runtime.monitor import monitoring
+from seapost.runtime.privileges import CONSUMER
+from seapost.runtime.readiness import Readiness
+from seapost.runtime.route_watch import Code, route_watch
 from seapost.runtime.settings import AddressSettings, Settings, resolve_settings
 from seapost.runtime.signals import stop_signals
 from seapost.runtime.sockets import base_url
@@ -30,6 +34,7 @@ from seapost.runtime.web_process import refuse_green_thread
 from seapost.server.probe import Probe
 from seapost.telemetry import logging, metrics
 from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.error_details import showing_details
 from seapost.transport.protocol import DeliveryRequest, Listener
 
 _log = logging.get_logger("seapost.consumer")
@@ -66,6 +71,7 @@ class Consumer:
         self._stack: AsyncExitStack | None = None
         self._served: list[_Destination] = []
         self._drain = Drain()
+        self._readiness: Readiness | None = None
 
     def run(self, *, loop: Loop | str = Loop.AUTO) -> dict[str, object]:
         """Consume until SIGTERM or SIGINT, with health checks on `monitor.port`. Call it in the main thread.
@@ -89,9 +95,10 @@ class Consumer:
             yield
 
     def problems(self) -> list[str]:
-        """Why deliveries cannot arrive from the broker, for a readiness probe. Empty if they can."""
-        if not self._served:
-            return ["not running"]
+        """Why deliveries cannot arrive or be applied, as `/readyz` reports it. Empty if they can."""
+        return ["not running"] if self._readiness is None else self._readiness.problems()
+
+    def _broker_problems(self) -> list[str]:
         return [f"{one.name}: {problem}" for one in self._served if (problem := one.listener.problem())]
 
     async def __aenter__(self) -> Self:
@@ -108,6 +115,7 @@ class Consumer:
 
     async def __aexit__(self, *_: object) -> None:
         stack, self._stack, self._served = self._stack, None, []
+        self._readiness = None
         if stack is not None:
             await stack.aclose()
 
@@ -115,12 +123,17 @@ class Consumer:
         return resolve_settings(self._dsn, self._settings, "consumer", destinations=self._names)
 
     async def _open(self, stack: AsyncExitStack, settings: Settings) -> None:
+        follow_log_output(settings.log.output)
         served = [_Destination(name, self._url, settings) for name in self._names]
-        dsn = await wait_for_database(settings.consumer, "consumer", wait_seconds=self._wait_seconds)
+        dsn = await wait_for_database(settings.consumer, "consumer", wait_seconds=self._wait_seconds, roles=[CONSUMER])
+        stack.enter_context(showing_details(enabled=settings.log.error_details))
         receivings = await stack.enter_async_context(opened_inboxes(self._inboxes, settings.consumer, dsn))
+        await stack.enter_async_context(route_watch(receivings[0].check.pool, Code(self._inboxes)))
         if settings.monitor.port is not None:
             await asyncio.gather(*(one.sampler.start() for one in receivings))
 
+        readiness = Readiness(self._broker_problems, receivings)
+        await stack.enter_async_context(readiness.kept_current())  # before `close`, which must be the first to run
         self._drain = Drain(receivings, settings.receiver.drain_seconds)
 
         @stack.push_async_callback
@@ -133,10 +146,11 @@ class Consumer:
             one.start(receivings)
         self._served = served
         deadline = time.monotonic() + max(self._wait_seconds, 1.0)
-        while problems := self.problems():
+        while problems := self._broker_problems():
             if time.monotonic() > deadline:
                 raise SeapostError(f"The broker is not available for {'; '.join(problems)}.")
             await asyncio.sleep(0.02)
+        self._readiness = readiness
         metrics.worker("receiver", region=settings.monitor.region)
 
     async def _run(self) -> None:
@@ -152,20 +166,17 @@ class Consumer:
 
     async def _watch(self) -> None:
         """Keep the health checks current until cancelled."""
-        monitor, heartbeat, problems = self._resolved().monitor, LoopHeartbeat("consumer", time.monotonic), list[str]()
+        monitor, heartbeat = self._resolved().monitor, LoopHeartbeat("consumer", time.monotonic)
         with ExitStack() as stack:
             address, reading = None, stack.enter_context(metrics.PROCESS.reading())
             if monitor.port is not None:
-                health = monitoring(monitor.host, monitor.port, lambda: [heartbeat.status()], lambda: problems)
+                health = monitoring(monitor.host, monitor.port, lambda: [heartbeat.status()], self.problems)
                 address = base_url(monitor.host, stack.enter_context(health))
             _log.info(LogEvent.SERVER_STARTED, address=address, consumers=[inbox.name for inbox in self._inboxes])
             while True:
                 heartbeat.expect(BLOCKED_SECONDS)
                 reading.healthy("consumer", working=not self.problems(), valid_seconds=BLOCKED_SECONDS)
                 await asyncio.sleep(HEALTH_SECONDS)
-                if address is not None:
-                    ready = await asyncio.gather(*(one.is_ready() for one in self._served))
-                    problems = self.problems() + ([] if all(ready) else ["inbox: not ready"])
 
 
 class _Destination:

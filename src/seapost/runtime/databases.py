@@ -6,7 +6,7 @@ Processes share an embedded server, and the last one to exit stops it.
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any
@@ -23,9 +23,10 @@ from seapost.database.pool import (
     part_dsn,
     redact_dsn,
 )
-from seapost.database.sessions import SessionOptions, connect_async
+from seapost.database.sessions import PREPARE_THRESHOLD, SessionOptions, connect_async
 from seapost.database.urls import to_url
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.privileges import require_roles
 from seapost.runtime.settings import DatabaseSettings, Settings, resolve_settings
 
 Session = AsyncConnection[Any]
@@ -35,7 +36,8 @@ _SERVERS: dict[tuple[Path, str], EmbeddedServer] = {}
 
 def connect(dsn: str | None = None, *, settings: Settings | None = None) -> psycopg.Connection[Any]:
     """Open a plain psycopg connection to the configured outbox database, or else to that of `seapost dev`."""
-    return psycopg.connect(dsn_of(resolve_settings(dsn, settings).database))
+    database = resolve_settings(dsn, settings).database
+    return psycopg.connect(dsn_of(database), prepare_threshold=None if database.behind_pooler else PREPARE_THRESHOLD)
 
 
 def database_url(scheme: str = "postgresql", *, settings: Settings | None = None) -> str:
@@ -80,7 +82,7 @@ def _embedded_dsn(database: DatabaseSettings) -> str:
 def _ensure_database(server: EmbeddedServer, name: str) -> None:
     with sessions.connect(part_dsn(server.dsn(), "init"), autocommit=True) as connection:
         if connection.execute("select from pg_catalog.pg_database where datname = %s", (name,)).fetchone() is None:
-            with suppress(psycopg.errors.DuplicateDatabase):
+            with suppress(psycopg.errors.DuplicateDatabase, psycopg.errors.UniqueViolation):  # another process won
                 connection.execute(sql.SQL("create database {} encoding 'UTF8'").format(sql.Identifier(name)))
 
 
@@ -98,11 +100,13 @@ async def connected(
     role: str | None = None,
     behind_pooler: bool = False,
     check: bool = True,
+    roles: Sequence[str] = (),
 ) -> AsyncGenerator[Session]:
     """Open an autocommit session on a database that has this release's schema.
 
     Args:
         check: False skips the schema check.
+        roles: those whose privileges the session must have.
 
     Raises:
         psycopg.OperationalError: the server cannot be reached.
@@ -110,8 +114,14 @@ async def connected(
     """
     options = SessionOptions(timeouts, role, behind_pooler)
     async with await connect_async(part_dsn(dsn, part), options, autocommit=True) as connection:
-        if check:
-            await check_schema_async(connection)
+        try:
+            if check:
+                await check_schema_async(connection)
+        except psycopg.errors.InsufficientPrivilege:
+            await require_roles(connection, roles)
+            raise
+        if roles:
+            await require_roles(connection, roles)
         yield connection
 
 

@@ -3,15 +3,25 @@
 from __future__ import annotations
 
 import asyncio
+import os
+from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
+import psycopg
+
+from seapost.model.errors import SeapostError
 from seapost.outbox import routes
 from seapost.outbox.application import Application
+from seapost.outbox.route_check import log_difference
 from seapost.outbox.routes import RoutePlan
-from seapost.runtime.databases import acting
+from seapost.outbox.unseen import Readers
+from seapost.runtime.databases import acting, looking
 from seapost.runtime.identity import actor_name
 from seapost.runtime.migration import migrate
-from seapost.runtime.settings import Settings, resolve_settings
+from seapost.runtime.settings import Settings, load_settings, resolve_settings
+from seapost.store import projection_routes
+from seapost.store.route_differences import missed
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.telemetry.metrics import release
@@ -21,11 +31,47 @@ __all__ = ["apply_routes", "apply_routes_async", "migrate"]
 _log = get_logger(__name__)
 
 
+def migrator_settings(dsn: str, lock_timeout_seconds: float) -> Settings:
+    """Only the database being migrated, as the user who migrates it: configured roles and databases do not apply."""
+    values = {"database": {"dsn": dsn, "lock_timeout_seconds": lock_timeout_seconds}}
+    return load_settings(values, file=Path(os.devnull), environment={})
+
+
+def readers_of(settings: Settings | None) -> Readers:
+    """Looks up what readers see in the `consumer` database. Without settings, they are loaded if they are needed."""
+
+    async def current(names: Collection[str]) -> Mapping[str, str]:
+        try:
+            found = load_settings() if settings is None else settings
+            if found.is_one_database:
+                return {}
+            async with looking(found.consumer, "consumer") as connection:
+                return await projection_routes.current(connection, names)
+        except (psycopg.Error, SeapostError):
+            return {}  # the plan's warnings say that it was not read
+
+    return current
+
+
 async def apply_routes_async(
     application: Application, dsn: str | None = None, *, settings: Settings | None = None, actor: str | None = None
 ) -> RoutePlan:
     """Like `apply_routes`, for async code."""
-    settings = resolve_settings(dsn, settings)
+    resolved = resolve_settings(dsn, settings)
+    return await _apply(application, resolved, actor, readers_of(resolved), refuse_rollback=False)
+
+
+def apply_after_migration(application: Application, dsn: str, lock_timeout_seconds: float) -> None:
+    """Like `apply_routes`, for a step that an older release may repeat: it is refused if it would undo a route."""
+    settings = migrator_settings(dsn, lock_timeout_seconds)
+    applying = _apply(application, settings, None, readers_of(None), refuse_rollback=True)
+    with ThreadPoolExecutor(1) as thread:
+        thread.submit(asyncio.run, applying).result()
+
+
+async def _apply(
+    application: Application, settings: Settings, actor: str | None, readers: Readers, *, refuse_rollback: bool
+) -> RoutePlan:
     source, actor = f"{application.name}, seapost {release()}", actor_name(actor)
 
     async def register(plan: RoutePlan) -> None:
@@ -33,10 +79,21 @@ async def apply_routes_async(
             await routes.register_at_consumer(consumer, plan.definition, source_release=source, actor=actor)
 
     async with acting(settings.database) as connection:
-        expected = None if settings.is_one_database else await routes.plan(connection, application)
-        if expected is not None:
+        expected = None
+        if not settings.is_one_database:
+            expected = await routes.plan(connection, application, readers=readers, keep_versions=True)
             await register(expected)
-        plan = await routes.deploy(connection, application, source_release=source, actor=actor)
+        plan = await routes.deploy(
+            connection,
+            application,
+            source_release=source,
+            actor=actor,
+            refuse_rollback=refuse_rollback,
+            readers=readers,
+            keep_versions=True,
+        )
+        for difference in await missed(connection):
+            log_difference(difference)
     if expected is not None and plan.definition != expected.definition:  # another application was applied in between
         await register(plan)
     for route in plan.removed:
@@ -52,6 +109,8 @@ def apply_routes(
     application: Application, dsn: str | None = None, *, settings: Settings | None = None, actor: str | None = None
 ) -> RoutePlan:
     """Activate an application's routes, registering them first in the `consumer` database if there is one. Idempotent.
+
+    Routes to a projection stay with the version that its readers see; a cutover moves them.
 
     Args:
         dsn, settings: the databases, as for `Worker`.

@@ -19,6 +19,7 @@ from threading import Thread
 from typing import Final
 
 from seapost.database.embedded import is_reachable
+from seapost.dispatcher.policy import lacks_handler
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.model.delivery import Claim
 from seapost.model.errors import InvalidSetting, SeapostError
@@ -26,7 +27,14 @@ from seapost.model.outcome import NonRetryable, Outcome, Retryable
 from seapost.runtime.cli.output import Output, write_stderr
 from seapost.runtime.databases import database_name, dsn_of
 from seapost.runtime.deploy import apply_routes, migrate
-from seapost.runtime.settings import DEV_DIRECTORY, AddressSettings, DestinationEntry, Settings, load_settings
+from seapost.runtime.settings import (
+    DEV_DIRECTORY,
+    AddressSettings,
+    DestinationEntry,
+    LogSettings,
+    Settings,
+    load_settings,
+)
 from seapost.runtime.signals import interruptible
 from seapost.runtime.user_code import discover
 from seapost.runtime.worker import Worker
@@ -161,7 +169,10 @@ def _work(targets: Sequence[str], dsn: str | None, config: Path | None, say: _Pr
 
 
 def _settings(dsn: str | None, config: Path | None, local: tuple[str, ...]) -> Settings:
-    """The configured settings, with retries frequent enough that a fixed handler soon gets its events."""
+    """The configured settings, with retries frequent enough that a fixed handler soon gets its events.
+
+    `log.error_details` is on unless it is set.
+    """
     environment = {name: value for name, value in os.environ.items() if not (dsn and name == "SEAPOST_DATABASE_DSN")}
     settings = load_settings(file=config, flags={("database", "dsn"): dsn}, environment=environment, destinations=local)
     defaults = {
@@ -171,13 +182,16 @@ def _settings(dsn: str | None, config: Path | None, local: tuple[str, ...]) -> S
         for name in local
     }
     dispatcher = replace(settings.dispatcher, drain_seconds=DRAIN_SECONDS)
-    return replace(settings, destinations={**defaults, **settings.destinations}, dispatcher=dispatcher)
+    log = LogSettings.model_validate({"error_details": True} | settings.log.model_dump(exclude_unset=True))
+    return replace(settings, destinations={**defaults, **settings.destinations}, dispatcher=dispatcher, log=log)
 
 
 def _show(say: _Printer, claim: Claim, outcome: Outcome) -> None:
     match outcome:
         case Retryable():
             result = f"attempt {claim.attempt_number} failed ({outcome.code})"
+        case NonRetryable() if lacks_handler(outcome):
+            result = "no handler; waiting for one"
         case NonRetryable():
             result = f"quarantined ({outcome.code})"
         case _:

@@ -7,14 +7,16 @@ import gc
 from collections.abc import AsyncGenerator, Callable, Collection, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 
 from seapost.contracts.receipt_registry import ReceiptRegistry, merged_receipts
 from seapost.database.pool import open_pool
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.dispatcher import Dispatcher
-from seapost.dispatcher.settings import DispatcherSettings, pool_size
+from seapost.dispatcher.settings import POOL_SIZE_MAX, DispatcherSettings, pool_size
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving
+from seapost.outbox.application import Application
 from seapost.runtime.assembly import (
     chosen_destinations,
     opened_destinations,
@@ -25,15 +27,18 @@ from seapost.runtime.cli.exit_codes import ABANDONED, ExitCode
 from seapost.runtime.databases import direct_dsn_of
 from seapost.runtime.draining import has_abandoned
 from seapost.runtime.monitor import monitoring, outbox_sampler
+from seapost.runtime.privileges import CONSUMER, DISPATCHER, PRODUCER
+from seapost.runtime.readiness import Readiness
+from seapost.runtime.route_watch import Code, route_watch
 from seapost.runtime.settings import DatabaseSettings, DestinationEntry, Settings
 from seapost.runtime.signals import StopSignals, stop_signals
 from seapost.runtime.sockets import base_url
 from seapost.runtime.streaming import start_intake
 from seapost.runtime.user_code import Loaded
 from seapost.runtime.web_process import shared_monitoring
-from seapost.server.probe import READY_SECONDS_MAX, Probe
 from seapost.telemetry import logging, metrics
 from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.error_details import showing_details
 from seapost.transport.observed import ObservedTransport, Observer
 
 
@@ -46,6 +51,7 @@ class Work:
     inboxes: Sequence[Inbox]
     receipts: ReceiptRegistry
     wait_seconds: float
+    applications: Sequence[Application] = ()
     on_outcome: Observer | None = None
     maintain: bool = False
     on_started: Callable[[int | None], None] | None = None
@@ -59,12 +65,13 @@ def plan_work(settings: Settings, *, names: Sequence[str], loaded: Sequence[Load
         InvalidSetting: there is nothing to serve, or something that nothing says how to reach.
     """
     inboxes = [inbox for one in loaded for inbox in one.inboxes]
-    registries = [one.application.receipts for one in loaded if one.application is not None]
+    applications = [one.application for one in loaded if one.application is not None]
     return Work(
         settings=settings,
         destinations=chosen_destinations(settings, names, inboxes),
         inboxes=inboxes,
-        receipts=merged_receipts(registries),
+        receipts=merged_receipts([one.receipts for one in applications]),
+        applications=applications,
         wait_seconds=wait_seconds,
     )
 
@@ -99,6 +106,7 @@ async def assemble_dispatcher(
     event_types: Collection[str] | None = None,
     program: str = "seapost",
     part: str = "dispatcher",
+    code: Code | None = None,
 ) -> AsyncGenerator[tuple[Dispatcher, Callable[[], list[str]]]]:
     """Open a dispatcher for a program that builds its own transports and handles its own signals; else use `Worker`.
 
@@ -110,6 +118,7 @@ async def assemble_dispatcher(
         sample_seconds: the interval at which the backlog gauges are read; None disables them.
         event_types: the only event types that this database stores, for the gauges.
         program, part: the `application_name` of the sessions.
+        code: what to compare with the active routes.
     """
     settings, database = settings or DispatcherSettings(), database or DatabaseSettings()
     lanes = pool_size([one.settings for one in destinations])
@@ -119,7 +128,7 @@ async def assemble_dispatcher(
                 dsn,
                 program=program,
                 part=part,
-                size_max=database.pool_size or lanes + (sample_seconds is not None),
+                size_max=database.pool_size or min(lanes + (sample_seconds is not None), POOL_SIZE_MAX),
                 role_timeouts=settings.role_timeouts,
                 role=database.role,
                 behind_pooler=database.behind_pooler,
@@ -135,12 +144,14 @@ async def assemble_dispatcher(
             receipts=receipts,
             is_busy=lambda: any(receiving.is_busy for receiving in receivings),
         )
+        if code is not None:
+            await stack.enter_async_context(route_watch(pool, code))
         if sample_seconds is not None:
             names = [one.settings.name for one in destinations]
             sampler = outbox_sampler(pool, names, every_seconds=sample_seconds, event_types=event_types)
             await stack.enter_async_context(sampler)
             await asyncio.gather(*(receiving.sampler.start() for receiving in receivings))
-        yield dispatcher, _readiness(dispatcher, Probe(receiving.ready for receiving in receivings))
+        yield dispatcher, Readiness(dispatcher.obstacles, receivings).checked
 
 
 @asynccontextmanager
@@ -149,15 +160,17 @@ async def opened_dispatcher(
 ) -> AsyncGenerator[tuple[Dispatcher, Sequence[Receiving]]]:
     """Open the inboxes, transports, dispatcher and monitor that the settings describe."""
     settings = work.settings
-    dsn = await wait_for_database(settings.database, "database", wait_seconds=work.wait_seconds)
+    wait = partial(wait_for_database, wait_seconds=work.wait_seconds)
+    dsn = await wait(settings.database, "database", roles=_outbox_roles(work))
     async with AsyncExitStack() as stack:
+        stack.enter_context(showing_details(enabled=settings.log.error_details))
         receivings: list[Receiving] = []
         if work.inboxes:
-            consumer_dsn = await wait_for_database(settings.consumer, "consumer", wait_seconds=work.wait_seconds)
+            consumer_dsn = await wait(settings.consumer, "consumer", roles=[CONSUMER])
             receivings = await stack.enter_async_context(opened_inboxes(work.inboxes, settings.consumer, consumer_dsn))
         destinations = await stack.enter_async_context(opened_destinations(settings, work.destinations, receivings))
         if (observer := work.on_outcome) is not None:
-            destinations = [replace(one, transport=ObservedTransport(one.transport, observer)) for one in destinations]
+            destinations = [_observed(one, observer) for one in destinations]
         dispatcher, obstacles = await stack.enter_async_context(
             assemble_dispatcher(
                 dsn,
@@ -166,6 +179,7 @@ async def opened_dispatcher(
                 settings=settings.dispatcher,
                 database=settings.database,
                 receivings=receivings,
+                code=Code(work.inboxes, work.applications, work.destinations),
                 sample_seconds=None if settings.monitor.port is None else settings.monitor.backlog_seconds,
             )
         )
@@ -189,6 +203,15 @@ async def opened_dispatcher(
         yield dispatcher, receivings
 
 
+def _observed(destination: Destination, observer: Observer) -> Destination:
+    reopen = destination.reopen
+    return replace(
+        destination,
+        transport=ObservedTransport(destination.transport, observer),
+        reopen=reopen and (lambda: _observed(reopen(), observer)),
+    )
+
+
 async def _work(work: Work, orders: StopSignals) -> tuple[dict[str, object], ExitCode]:
     async with opened_dispatcher(work) as (dispatcher, receivings):
         gc.freeze()  # what is loaded stays to the end; each look through it would stop the process for about 50 ms
@@ -205,21 +228,12 @@ async def _work(work: Work, orders: StopSignals) -> tuple[dict[str, object], Exi
     return report, ExitCode.DONE if drained else ExitCode.NOT_DRAINED
 
 
-def _readiness(dispatcher: Dispatcher, inboxes: Probe) -> Callable[[], list[str]]:
-    """A function for the monitor's threads that says why the dispatcher or an in-process inbox can do no work."""
-    loop = asyncio.get_running_loop()
-
-    async def check() -> list[str]:
-        error = await inboxes.failure()
-        return dispatcher.obstacles() + ([] if error is None else [f"inbox: {type(error).__name__}"])
-
-    def obstacles() -> list[str]:
-        try:
-            return asyncio.run_coroutine_threadsafe(check(), loop).result(READY_SECONDS_MAX + 1.0)
-        except TimeoutError:
-            return ["event loop: no answer"]
-
-    return obstacles
+def _outbox_roles(work: Work) -> list[str]:
+    """All that the outbox's login needs, so that one message names every missing role."""
+    settings = work.settings
+    is_shared = work.inboxes and settings.is_one_database and settings.consumer.role == settings.database.role
+    has_intake = any(one.role is None for one in settings.subscriptions.values())
+    return [DISPATCHER, *([CONSUMER] if is_shared else []), *([PRODUCER] if has_intake else [])]
 
 
 def listen_dsn(database: DatabaseSettings, dsn: str) -> str | None:

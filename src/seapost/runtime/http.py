@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import AsyncGenerator, Generator
-from contextlib import asynccontextmanager, contextmanager
-from typing import Any
+from contextlib import asynccontextmanager, contextmanager, suppress
+from typing import Any, Final
 
 import uvicorn
 from starlette.types import ASGIApp
@@ -14,6 +14,9 @@ from starlette.types import ASGIApp
 from seapost.runtime.sockets import BACKLOG, listen, url_of
 
 __all__ = ["BACKLOG", "HttpServer", "listen", "url_of"]
+
+TICK_SECONDS: Final = 1.0
+"""The resolution of the `Date` header."""
 
 
 class HttpServer(uvicorn.Server):
@@ -38,13 +41,39 @@ class HttpServer(uvicorn.Server):
             "server_header": False,
             "timeout_graceful_shutdown": max(1, round(drain_seconds)),
         }
-        super().__init__(uvicorn.Config(app, **defaults | options))
+        self._should_exit = False
+        self._exiting = asyncio.Event()
+        self._loop: asyncio.AbstractEventLoop | None = None
+        config = uvicorn.Config(app, **defaults | options)
+        self._needs_ticks = bool(config.date_header or config.callback_notify or config.limit_max_requests)
+        super().__init__(config)
         self.listening = asyncio.Event()
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         """Start accepting connections."""
         await super().startup(sockets)
         self.listening.set()
+
+    @property
+    def should_exit(self) -> bool:
+        """Whether a shutdown was requested. Any thread may set it."""
+        return self._should_exit
+
+    @should_exit.setter
+    def should_exit(self, value: bool) -> None:  # pyright: ignore[reportIncompatibleVariableOverride]
+        self._should_exit = value
+        if value and (loop := self._loop) is not None:
+            with suppress(RuntimeError):  # the loop has closed
+                loop.call_soon_threadsafe(self._exiting.set)
+
+    async def main_loop(self) -> None:
+        """Wait for a shutdown, for which uvicorn's own loop polls ten times a second."""
+        self._loop = asyncio.get_running_loop()
+        while not await self.on_tick(0):
+            with suppress(TimeoutError):
+                async with asyncio.timeout(TICK_SECONDS if self._needs_ticks else None):
+                    await self._exiting.wait()
+            self._exiting.clear()
 
     @contextmanager
     def capture_signals(self) -> Generator[None]:

@@ -2,11 +2,27 @@
 
 from __future__ import annotations
 
+from typing import Literal
+
 from seapost.telemetry import logging
 from seapost.telemetry.libraries import adopt_library_logs
 
 
-def configure_logging(level: str = "info") -> None:
-    """Set Seapost's log level, and write psycopg's warnings as JSON too. `debug` adds exception messages."""
+def configure_logging(level: str = "info", *, output: Literal["json", "python"] = "json") -> None:
+    """Set Seapost's log level and output, and add psycopg's warnings to its log.
+
+    Args:
+        level: `debug` adds exception messages.
+        output: `python` sends the log to the `logging` module instead of standard error.
+    """
+    if output not in ("json", "python"):
+        raise ValueError(f"The log output must be json or python, not {output!r}")
     logging.configure(level)
+    follow_log_output(output)
     adopt_library_logs()
+
+
+def follow_log_output(output: str) -> None:
+    """Apply `log.output` inside an application's own process, whose log level stays as it is."""
+    if output == "python":
+        logging.use_python_logging()

@@ -9,11 +9,12 @@ from contextlib import ExitStack, asynccontextmanager, contextmanager
 from dataclasses import asdict
 from typing import Any, Final
 
-from psycopg import Connection
+from psycopg import Connection, sql
+from psycopg.errors import InsufficientPrivilege
 
 from seapost.database.pool import RoleTimeouts, check_dsn, part_dsn
 from seapost.database.sessions import SessionOptions, connect
-from seapost.model.errors import InvalidSetting
+from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.runtime.databases import direct_dsn_of
 from seapost.runtime.identity import actor_name
 from seapost.runtime.settings import DatabaseSettings, Settings, resolve_settings
@@ -21,8 +22,9 @@ from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.upkeep.archive.places import open_place
 from seapost.upkeep.maintenance import Maintenance, MaintenanceReport, Policy
+from seapost.upkeep.preflight import policy_problems
 
-__all__ = ["MaintenanceReport", "maintain", "maintaining", "session_dsn"]
+__all__ = ["MaintenanceReport", "maintain", "maintaining", "maintenance_problems", "session_dsn"]
 
 _TIMEOUTS: Final = RoleTimeouts(600.0, 1.0, 60.0)  # sealing an archive reads all of its rows
 _log = get_logger("seapost.maintenance")
@@ -81,6 +83,18 @@ async def maintaining(settings: Settings) -> AsyncGenerator[None]:
         await asyncio.to_thread(thread.join, settings.dispatcher.give_back_seconds)
 
 
+def maintenance_problems(settings: Settings) -> list[str]:
+    """Why the archive location or the drill server would fail; empty without `archive_to`."""
+    given = settings.maintenance
+    if given.archive_to is None:
+        return []
+    drill_dsn = None if given.drill_dsn is None else given.drill_dsn.get_secret_value()
+    try:
+        return policy_problems(open_place(given.archive_to), drill_dsn)
+    except (SeapostError, OSError) as error:
+        return [f"maintenance.archive_to: {error}"]
+
+
 def session_dsn(database: DatabaseSettings, section: str) -> str:
     """The connection string for work under a session lock, which a transaction pooler would pass to other clients."""
     if database.behind_pooler and database.direct_dsn is None:
@@ -110,10 +124,12 @@ class _Pass:
 
     def run(self, checkpoint: Callable[[object], None]) -> dict[str, MaintenanceReport]:
         reports: dict[str, MaintenanceReport] = {}
+        problems = policy_problems(self._policy.root, self._policy.drill_dsn)
         for section, dsn in self._databases.items():
             with self._connected(dsn) as connection:
                 work = Maintenance(connection, self._policy, actor=self._actor, checkpoint=checkpoint)
                 reports[section] = work.run(self._outboxes)
+                reports[section].problems += problems
         return reports
 
     @contextmanager
@@ -124,5 +140,13 @@ class _Pass:
     @contextmanager
     def _connected(self, dsn: str) -> Generator[Connection[Any]]:
         with connect(part_dsn(dsn, "retention"), SessionOptions(_TIMEOUTS, self._role), autocommit=True) as connection:
-            yield connection
-            _ = connection.execute("select pg_advisory_unlock_all()")  # closing releases the lock only a moment later
+            try:
+                yield connection
+            except InsufficientPrivilege as error:
+                login = sql.Identifier(self._role or connection.info.user).as_string()
+                raise InsufficientPrivilege(
+                    f"Maintenance was refused: {error.diag.message_primary or error}. As an administrator, run: "
+                    f"grant seapost_keeper to {login}; a login that does not inherit it needs maintenance.role."
+                ) from error
+            if not connection.is_pooled:  # there the locks would be another client's
+                _ = connection.execute("select pg_advisory_unlock_all()")  # closing releases them only a moment later

@@ -2,11 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
 from seapost.database import installer
 from seapost.database.installer import GuardLevel, MigrationReport, OnDirty
 from seapost.database.installer.install import LOCK_TIMEOUT_SECONDS
+from seapost.database.installer.logins import check_logins, grant_worker
+from seapost.model.errors import InvalidSetting
 from seapost.runtime.databases import direct_dsn_of, dsn_of
 from seapost.runtime.settings import Settings, resolve_settings
+
+if TYPE_CHECKING:
+    from seapost.outbox.application import Application
 
 
 def migrate(
@@ -20,6 +28,8 @@ def migrate(
     roles: str | None = None,
     on_dirty: OnDirty | str = OnDirty.REFUSE,
     lock_timeout_seconds: float = LOCK_TIMEOUT_SECONDS,
+    applications: Sequence[Application] = (),
+    grant: Sequence[str] = (),
 ) -> MigrationReport:
     """Create or upgrade Seapost's schema. Idempotent, and safe to call from several processes at once.
 
@@ -32,12 +42,18 @@ def migrate(
         roles: `separate` or `single`. By default a new schema gets separate roles if the login can create them.
         on_dirty: how to treat a partially applied migration, as for `seapost migrate --on-dirty`.
         lock_timeout_seconds: how long to wait for each lock.
+        applications: then activate their routes in this database.
+        grant: logins that get the roles of a producer, a dispatcher and a consumer.
     """
+    if isinstance(grant, str):
+        raise InvalidSetting("grant: must be a list of logins, not a string.")
     section = "consumer" if consumer else "database"
     settings = resolve_settings(dsn, settings, section)
     database = settings.consumer if consumer else settings.database
     address = direct_dsn_of(database, section) if dsn is None else dsn_of(database, section)
-    return installer.migrate(
+    if grant:
+        check_logins(address, grant)
+    report = installer.migrate(
         address,
         dry_run=dry_run,
         post=post,
@@ -46,3 +62,11 @@ def migrate(
         on_dirty=on_dirty,
         lock_timeout_seconds=lock_timeout_seconds,
     )
+    if grant and not dry_run:
+        grant_worker(address, grant, report.plan)
+    if applications and not dry_run:
+        from seapost.runtime.deploy import apply_after_migration  # noqa: PLC0415 - slow to import
+
+        for application in applications:
+            apply_after_migration(application, address, lock_timeout_seconds)
+    return report

@@ -13,10 +13,14 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from seapost.inbox.inbox import Inbox
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.assembly import opened_inboxes, read_file, wait_for_database
+from seapost.runtime.assembly import opened_inboxes, wait_for_database
 from seapost.runtime.draining import Drain
 from seapost.runtime.event_loop import Loop, run_worker
 from seapost.runtime.http import HttpServer, listen, url_of
+from seapost.runtime.keys import trusted_keys
+from seapost.runtime.logs import follow_log_output
+from seapost.runtime.privileges import CONSUMER
+from seapost.runtime.route_watch import Code, route_watch
 from seapost.runtime.settings import ReceiverSettings, Settings, resolve_settings
 from seapost.runtime.signals import StopSignals, stop_signals
 from seapost.runtime.user_code import classify
@@ -24,7 +28,8 @@ from seapost.server import receiver
 from seapost.server.problems import problem
 from seapost.telemetry import logging, metrics
 from seapost.telemetry.catalog import LogEvent
-from seapost.transport.token import TokenVerifier, load_public_key
+from seapost.telemetry.error_details import showing_details
+from seapost.transport.token import TokenVerifier
 
 
 class Receiver:
@@ -37,7 +42,7 @@ class Receiver:
         inboxes: the consumers to serve.
         dsn: the consumers' database.
         settings: instead of `dsn`. With neither, settings come from the environment and `seapost.toml` at startup.
-            `receiver.public_key_files` must list the dispatcher's key.
+            `receiver.public_keys` or `public_key_files` must list the dispatcher's key.
         wait_seconds: how long startup waits for the database.
     """
 
@@ -82,11 +87,14 @@ class Receiver:
         if self._app is not None:
             raise RuntimeError("This Receiver is already running.")
         settings = resolve_settings(self._dsn, self._settings, "consumer")
+        follow_log_output(settings.log.output)
         verifier = _verifier(settings.receiver)
         limits = receiver.ReceiverSettings(**settings.receiver.limits)  # pyright: ignore[reportArgumentType]
-        dsn = await wait_for_database(settings.consumer, "consumer", wait_seconds=self._wait_seconds)
+        dsn = await wait_for_database(settings.consumer, "consumer", wait_seconds=self._wait_seconds, roles=[CONSUMER])
         async with AsyncExitStack() as stack:
+            stack.enter_context(showing_details(enabled=settings.log.error_details))
             receivings = await stack.enter_async_context(opened_inboxes(self._inboxes, settings.consumer, dsn))
+            await stack.enter_async_context(route_watch(receivings[0].check.pool, Code(self._inboxes)))
             self._app = receiver.create_app(receivings, verifier=verifier, settings=limits)
             self._drain = Drain(receivings, settings.receiver.drain_seconds)
             stack.push_async_callback(self._drain.wait)
@@ -111,13 +119,13 @@ class Receiver:
 
 def _verifier(receiver: ReceiverSettings) -> TokenVerifier | None:
     """The verifier of callers' tokens. Running without keys requires an explicit setting."""
-    if receiver.public_key_files:
-        keys = [load_public_key(read_file("receiver.public_key_files", path)) for path in receiver.public_key_files]
+    if keys := trusted_keys("receiver.public_key", receiver.public_key_files, receiver.public_keys):
         return TokenVerifier(keys, issuer=receiver.issuer, workloads=receiver.workloads or None)
     if receiver.unauthenticated:
         return None
     raise InvalidSetting(
-        "receiver.public_key_files: must list the dispatcher's public key; `seapost init` creates one."
+        "receiver.public_key_files: must list the dispatcher's public key, unless SEAPOST_RECEIVER_PUBLIC_KEYS does; "
+        "`seapost init --keys` prints a key pair."
     )
 
 

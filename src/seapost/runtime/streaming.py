@@ -4,41 +4,41 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import AsyncExitStack
-from pathlib import Path
-from typing import TypeVar
 
 from seapost.database.pool import open_pool
 from seapost.dispatcher.session import Pool
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.databases import dsn_of
+from seapost.runtime.keys import signing_key, trusted_keys
 from seapost.runtime.settings import AddressSettings, Settings
 from seapost.runtime.transports import open_broker
 from seapost.streams.intake import Intake, IntakeOptions
 from seapost.streams.publisher import Publisher
-from seapost.transport.token import load_private_key, load_public_key
-
-KeyT = TypeVar("KeyT")
 
 
-async def open_publisher(stack: AsyncExitStack, settings: Settings, name: str, address: AddressSettings) -> Publisher:
-    """The transport of a stream destination. The caller closes it before `stack`."""
+async def publisher_opener(
+    stack: AsyncExitStack, settings: Settings, name: str, address: AddressSettings
+) -> Callable[[], Publisher]:
+    """A function that builds the transport of a stream destination. The caller closes that before `stack`."""
     stream, section = address.stream or name, f"destinations.{name}"
     for field in sorted(address.model_fields_set):
         if field.startswith(("webhook_", "proxy", "nats_mode")):
             raise InvalidSetting(f"{section}.{field}: must not be set together with stream.")
-    if (path := settings.workload.private_key_file) is None:
-        raise InvalidSetting("workload.private_key_file: must be set; `seapost init` creates a key pair.")
-    key = _key("workload.private_key_file", path, load_private_key)
+    key = signing_key(settings.workload)
     pool = await _pool(stack, settings, settings.database.role, size=2)
-    broker = open_broker(stream, address.url or "", address, ca_file=address.ca_file, section=section)
-    return Publisher(pool, broker, key, destination=name, stream=stream, heartbeat=address.stream_heartbeat_seconds)
+
+    def open_publisher() -> Publisher:
+        broker = open_broker(stream, address.url or "", address, ca_file=address.ca_file, section=section)
+        return Publisher(pool, broker, key, destination=name, stream=stream, heartbeat=address.stream_heartbeat_seconds)
+
+    return open_publisher
 
 
 async def start_intake(stack: AsyncExitStack, settings: Settings) -> None:
     """Run every subscription until `stack` is closed."""
     for stream, given in settings.subscriptions.items():
         section = f"subscriptions.{stream}"
-        keys = [_key(f"{section}.public_key_files", path, load_public_key) for path in given.public_key_files]
+        keys = trusted_keys(f"{section}.public_key", given.public_key_files, given.public_keys)
         options = IntakeOptions(
             stream=stream,
             subscriber=given.subscriber,
@@ -65,12 +65,3 @@ async def _pool(stack: AsyncExitStack, settings: Settings, role: str | None, *, 
             pin_search_path=True,
         )
     )
-
-
-def _key(setting: str, path: Path, load: Callable[[bytes], KeyT]) -> KeyT:
-    try:
-        return load(path.read_bytes())
-    except OSError as error:
-        raise InvalidSetting(f"{setting}: {path} cannot be read: {error.strerror}") from None
-    except InvalidSetting as error:
-        raise InvalidSetting(f"{setting}: {error.message}") from None

@@ -4,19 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable, Generator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Generator, Mapping
 from contextlib import aclosing, contextmanager
 from dataclasses import dataclass, field
 from importlib.metadata import entry_points
-from importlib.util import find_spec
 from pathlib import Path
-from typing import Final, NamedTuple, TypeVar
-
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
+from typing import Final, NamedTuple
 
 from seapost.inbox.read import CONFLICTING, ReceiptReadRequest
 from seapost.inbox.versions import Versions
 from seapost.model.errors import InvalidSetting
+from seapost.model.extras import require_extras
+from seapost.runtime.keys import signing_key, trusted_keys
 from seapost.runtime.settings import AddressSettings, Settings
 from seapost.transport.brokers.interface import Broker, BrokerUnavailable
 from seapost.transport.brokers.schemes import broker_of
@@ -25,14 +24,12 @@ from seapost.transport.lookup import ReceiptReader
 from seapost.transport.nats.address import SCHEMES, Address
 from seapost.transport.nats.messages import Keys
 from seapost.transport.protocol import Listener, Receiver, Transport
-from seapost.transport.token import TokenSigner, TokenVerifier, load_private_key, load_public_key
+from seapost.transport.token import TokenSigner, TokenVerifier
 
 ENTRY_POINTS: Final = "seapost.transports"
 CONSUMER_ISSUER: Final = "seapost-consumer"
 
 _HTTP: Final = ("http", "https")
-
-KeyT = TypeVar("KeyT")
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,23 +52,20 @@ class Endpoint:
 
     def dispatcher_keys(self) -> tuple[TokenSigner, TokenVerifier]:
         """The dispatcher's signer, and its verifier for the messages of this destination's consumers."""
-        key, workload = self._private_key(), self.settings.workload
-        trusted = _public_keys(f"destinations.{self.destination}.consumer_key_files", self.address.consumer_key_files)
+        workload, address = self.settings.workload, self.address
+        key, setting = signing_key(workload), f"destinations.{self.destination}.consumer_key"
+        trusted = trusted_keys(setting, address.consumer_key_files, address.consumer_keys)
         verifier = TokenVerifier(trusted or [key.public_key()], issuer=CONSUMER_ISSUER)
         return TokenSigner(key, issuer=workload.issuer, workload=workload.name), verifier
 
     def consumer_keys(self) -> tuple[TokenSigner, TokenVerifier]:
         """A consumer's signer, and its verifier for the messages of dispatchers."""
         receiver = self.settings.receiver
-        if not (trusted := _public_keys("receiver.public_key_files", receiver.public_key_files)):
-            raise InvalidSetting("receiver.public_key_files: must list the public key of each dispatcher.")
+        if not (trusted := trusted_keys("receiver.public_key", receiver.public_key_files, receiver.public_keys)):
+            raise InvalidSetting("receiver.public_key_files: must list each dispatcher's key, unless public_keys does.")
         verifier = TokenVerifier(trusted, issuer=receiver.issuer, workloads=receiver.workloads or None)
-        return TokenSigner(self._private_key(), issuer=CONSUMER_ISSUER, workload=self.destination), verifier
-
-    def _private_key(self) -> Ed25519PrivateKey:
-        if (path := self.settings.workload.private_key_file) is None:
-            raise InvalidSetting("workload.private_key_file: must be set; `seapost init` creates a key pair.")
-        return _key("workload.private_key_file", path, load_private_key)
+        key = signing_key(self.settings.workload)
+        return TokenSigner(key, issuer=CONSUMER_ISSUER, workload=self.destination), verifier
 
 
 async def read_receipt(inboxes: Mapping[tuple[str, str], Versions], body: bytes) -> bytes:
@@ -82,19 +76,6 @@ async def read_receipt(inboxes: Mapping[tuple[str, str], Versions], body: bytes)
     request = ReceiptReadRequest.decode(body)
     inbox = inboxes.get((request.destination, request.consumer_name))
     return (CONFLICTING if inbox is None else await inbox.read(request)).canonical()
-
-
-def _public_keys(setting: str, paths: Sequence[Path]) -> list[Ed25519PublicKey]:
-    return [_key(setting, path, load_public_key) for path in paths]
-
-
-def _key(setting: str, path: Path, load: Callable[[bytes], KeyT]) -> KeyT:
-    try:
-        return load(path.read_bytes())
-    except OSError as error:
-        raise InvalidSetting(f"{setting}: {path} cannot be read: {error.strerror}") from None
-    except InvalidSetting as error:
-        raise InvalidSetting(f"{setting}: {error.message}") from None
 
 
 TransportFactory = Callable[[Endpoint], Transport]
@@ -205,8 +186,7 @@ async def _check_nats(endpoint: Endpoint) -> str:
 
 
 def _nats_address(endpoint: Endpoint) -> Address:
-    if find_spec("nats") is None:
-        raise InvalidSetting("url: NATS needs the nats extra: pip install '.[nats]'")
+    require_extras("url: NATS", "nats")
     return Address.of(endpoint.destination, endpoint.url, endpoint.address, endpoint.address.ca_file)
 
 

@@ -14,6 +14,8 @@ from seapost.model.errors import InvalidSetting
 from seapost.outbox.application import Application
 from seapost.runtime import dispatching
 from seapost.runtime.event_loop import Loop, run_worker
+from seapost.runtime.logs import follow_log_output
+from seapost.runtime.readiness import Readiness
 from seapost.runtime.settings import Settings, resolve_settings
 from seapost.runtime.user_code import classify
 from seapost.runtime.web_process import refuse_green_thread
@@ -25,7 +27,7 @@ from seapost.transport.observed import Observer
 class Worker:
     """Delivers outbox events to the given inboxes and to the destinations in the settings.
 
-    `async with worker` delivers in the background of the running event loop, and leaves signals and logging alone.
+    `async with worker` delivers in the background of the running event loop, and installs no signal or log handlers.
     `worker.run()` takes over the process. Any number of workers can share a database. It also takes the streams of
     the `[subscriptions]` settings into the outbox.
 
@@ -59,7 +61,7 @@ class Worker:
         self._on_outcome = on_outcome
         self._maintain = maintain
         self._stack: AsyncExitStack | None = None
-        self._running: tuple[Dispatcher, asyncio.Task[None]] | None = None
+        self._running: tuple[Dispatcher, asyncio.Task[None], Readiness] | None = None
 
     def run(self, *, loop: Loop | str = Loop.AUTO) -> dict[str, object]:
         """Deliver until SIGTERM or SIGINT, then shut down gracefully. Call it in the main thread.
@@ -80,10 +82,10 @@ class Worker:
             yield
 
     def problems(self) -> list[str]:
-        """Why a worker in an `async with` block cannot deliver, for a readiness probe. Empty if it can."""
+        """Why a worker in an `async with` block cannot deliver, as `/readyz` reports it. Empty if it can."""
         if self._running is None or self._running[1].done():
             return ["not running"]
-        return self._running[0].obstacles()
+        return self._running[2].problems()
 
     async def __aenter__(self) -> Self:
         if self._stack is not None:
@@ -92,14 +94,16 @@ class Worker:
         self._stack = AsyncExitStack()
         try:
             opened = dispatching.opened_dispatcher(self._plan(), shares_port=True)
-            dispatcher, _ = await self._stack.enter_async_context(opened)
+            dispatcher, receivings = await self._stack.enter_async_context(opened)
             await dispatcher.check_delivery_set()
+            readiness = Readiness(dispatcher.obstacles, receivings)
+            await self._stack.enter_async_context(readiness.kept_current())
         except BaseException:
             await self.__aexit__()
             raise
         task = asyncio.create_task(dispatcher.run(), name="seapost-worker")
         task.add_done_callback(_log_failure)
-        self._running = dispatcher, task
+        self._running = dispatcher, task, readiness
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -107,13 +111,14 @@ class Worker:
         self._stack = self._running = None
         async with stack or AsyncExitStack():
             if running is not None:
-                dispatcher, task = running
+                dispatcher, task, _readiness = running
                 dispatcher.stop()
                 await task
 
     def _plan(self) -> dispatching.Work:
         local = [inbox.destination for one in self._loaded for inbox in one.inboxes]
         settings = resolve_settings(self._dsn, self._settings, destinations=(*self._destinations, *local))
+        follow_log_output(settings.log.output)
         work = dispatching.plan_work(
             settings, names=self._destinations, loaded=self._loaded, wait_seconds=self._wait_seconds
         )

@@ -39,6 +39,11 @@ _HEADERS: Final = (
         "string",
         f"The optional error codes that the caller supports, from: {headers.OPTIONAL_CODES}.",
     ),
+    (
+        headers.ERROR_TEXT_BYTES,
+        "integer",
+        "Room for `message` and `traceback` in each failed result, in bytes. Without it, results have neither.",
+    ),
 )
 
 _CALLS: Final[tuple[tuple[str, type[BaseModel], type[BaseModel], str], ...]] = (

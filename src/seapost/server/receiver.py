@@ -39,12 +39,24 @@ from seapost.server.body import read_body
 from seapost.server.openapi import describe
 from seapost.server.probe import READY_SECONDS_MAX, Probe
 from seapost.server.problems import Refusal, problem, problem_of_status
+from seapost.server.reporting import Send, answer_with_reports
 from seapost.telemetry import metrics
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport import token, wire
+from seapost.transport.capacity import Capacity, Slot
 from seapost.transport.deadline import ANSWER_SECONDS_MIN, Deadline
-from seapost.transport.headers import ACCEPT_CODES, DELIVERIES_MAX, TIMEOUT, downgrade, positive_integer
+from seapost.transport.headers import (
+    ACCEPT_CODES,
+    DELIVERIES_MAX,
+    ERROR_TEXT_BYTES,
+    PROGRESS,
+    TIMEOUT,
+    downgrade,
+    positive_integer,
+)
+from seapost.transport.progress import Progress
+from seapost.transport.progress_wire import encode_progress
 from seapost.transport.token import TokenClaims, TokenVerifier
 
 _log = get_logger("seapost.server")
@@ -59,7 +71,8 @@ class ReceiverSettings:
     """Request limits of the receiver.
 
     Attributes:
-        concurrency_max: maximum concurrent requests; further ones are rejected with 503, not queued.
+        concurrency_max: maximum concurrent requests; further ones are rejected with 503, not queued. A request
+            that only waits for slow handlers is not counted.
         handle_seconds: for the handlers of one request. The inbox answers shortly before that, or before the
             caller's own timeout, with what it has finished; 504 if it does not.
         retry_after_seconds: the `Retry-After` value sent when the receiver is busy or its database is unavailable.
@@ -98,14 +111,19 @@ class _Receiver:
         self._receivings = receivings
         self._verifier = verifier
         self._settings = settings
-        self._working = 0
+        self._capacity = Capacity(settings.concurrency_max)
         checks = [receiving.ready for receiving in receivings.values()]
         self._probe = Probe(checks, min(READY_SECONDS_MAX, settings.handle_seconds))
 
     async def deliver(self, request: Request) -> Response:
         """Take a batch of deliveries."""
-        work = partial(self._deliver, request.headers, time.monotonic())
-        return await self._guarded(request, work, self._settings.body_bytes_max)
+        arrived_at = time.monotonic()
+
+        async def answer(send: Send | None) -> Response:
+            work = partial(self._deliver, request.headers, arrived_at, send)
+            return await self._guarded(request, work, self._settings.body_bytes_max)
+
+        return await (answer_with_reports(answer) if request.headers.get(PROGRESS) == "1" else answer(None))
 
     async def read(self, request: Request) -> Response:
         """Read one receipt."""
@@ -129,19 +147,19 @@ class _Receiver:
         return Response(metrics.exposition(), headers={"content-type": metrics.CONTENT_TYPE})
 
     async def _guarded(
-        self, request: Request, work: Callable[[TokenClaims | None, bytes], Awaitable[bytes]], bytes_max: int
+        self, request: Request, work: Callable[[Slot, TokenClaims | None, bytes], Awaitable[bytes]], bytes_max: int
     ) -> Response:
         """Run one call within the limits, turning every failure into a problem details response."""
         settings = self._settings
         headers = {"retry-after": str(settings.retry_after_seconds)}
-        if self._working >= settings.concurrency_max:
+        if self._capacity.is_full:
             return problem(HTTPStatus.SERVICE_UNAVAILABLE, "overloaded", headers=headers)
-        self._working += 1
+        slot = self._capacity.take()
         try:
             body = await read_body(request, bytes_max=bytes_max, seconds_max=settings.body_seconds)
             claims = self._authenticate(request, body)
             async with asyncio.timeout(settings.handle_seconds):
-                answer = await work(claims, body)
+                answer = await work(slot, claims, body)
         except Refusal as refusal:
             _log.info(LogEvent.REQUEST_REFUSED, problem=refusal.name, status=refusal.status)
             return problem(refusal.status, refusal.name, refusal.detail, headers=refusal.headers)
@@ -155,11 +173,17 @@ class _Receiver:
             _log.error(LogEvent.REQUEST_FAILED, reference=reference, exc_info=error)
             return problem(HTTPStatus.INTERNAL_SERVER_ERROR, "internal", reference=reference)
         finally:
-            self._working -= 1
+            slot.close()
         return Response(answer, media_type=wire.MEDIA_TYPE)
 
     async def _deliver(
-        self, headers: Mapping[str, str], arrived_at: float, claims: TokenClaims | None, body: bytes
+        self,
+        headers: Mapping[str, str],
+        arrived_at: float,
+        send: Send | None,
+        slot: Slot,
+        claims: TokenClaims | None,
+        body: bytes,
     ) -> bytes:
         settings = self._settings
         deadline = Deadline(settings.handle_seconds)
@@ -181,10 +205,20 @@ class _Receiver:
         seconds = deadline.answer_seconds()
         if TIMEOUT in headers:
             seconds = min(seconds, _caller_seconds(headers[TIMEOUT], arrived_at))
-        outcomes = await receiving.receive(replace(request, timeout_seconds=seconds))
-        return wire.encode_response(request, downgrade(outcomes, headers.get(ACCEPT_CODES, "")))
+        codes = headers.get(ACCEPT_CODES, "")
+        room = positive_integer(headers.get(ERROR_TEXT_BYTES)) or 0
 
-    async def _read(self, claims: TokenClaims | None, body: bytes) -> bytes:
+        def report(send: Send, progress: Progress) -> None:
+            slot.observe(request, progress)
+            finished = dict(zip(progress.finished, downgrade(list(progress.finished.values()), codes), strict=True))
+            for line in encode_progress(request, progress._replace(finished=finished), text_bytes_max=room):
+                send(line)
+
+        on_progress = None if send is None else partial(report, send)
+        outcomes = await receiving.receive(replace(request, timeout_seconds=seconds, on_progress=on_progress))
+        return wire.encode_response(request, downgrade(outcomes, codes), text_bytes_max=room)
+
+    async def _read(self, _slot: Slot, claims: TokenClaims | None, body: bytes) -> bytes:
         try:
             _ = parse(body, limits=Limits(bytes_max=RECEIPT_BODY_BYTES_MAX, depth_max=2))
             request = ReceiptReadRequest.decode(body)

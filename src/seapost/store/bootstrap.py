@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import json
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from seapost.store.arrays import ByteaArray, TextArray, TimestampArray
-from seapost.store.calls import call
+from seapost.store.calls import Row, call
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
+    from uuid import UUID
 
     import psycopg
 
@@ -18,7 +20,22 @@ _TAKE: Final = "select * from seapost.bootstrap_take_v1(%b::int, %b, %b, %b, %b)
 _MOVE: Final = "select seapost.bootstrap_move_v1(%b::int, %b)"
 _COMPARE: Final = "select * from seapost.bootstrap_compare_v1(%b::int, %b, %b)"
 _STORED: Final = "select * from seapost.bootstrap_stored_v1(%b::int, %b)"
-_FINISH: Final = "select seapost.bootstrap_finish_v1(%b::int, %b, %b::bigint, %b::bigint, %b)"
+_FINISH: Final = "select seapost.bootstrap_finish_v2(%b::int, %b, %b::bigint, %b::bigint, %b, %b::text::jsonb)"
+_UNDELIVERED: Final = "select * from seapost.bootstrap_undelivered_v1(%b::int, %b)"
+_REUSED: Final = (
+    "select count(*) over (), legacy_key, aggregate_kind, aggregate_id, revision"
+    " from seapost.bootstrap_reused_revisions_v1(%b::int, %b, %b, %b, %b, %b::bigint[])"
+    " where is_quarantined = %b order by legacy_key limit %b"
+)
+_HELD: Final = (
+    "select g.key from unnest(%b::uuid[], %b, %b, %b, %b, %b::bigint[]) as g"
+    " (event_id, key, producer, kind, id, number)"
+    " where seapost.bootstrap_revision_holder_v1(g.producer, g.kind, g.id, g.number, g.event_id) is not null"
+)
+_CONFLICTING: Final = (
+    "select legacy_key, classification from seapost.outbox_bootstrap_quarantine where source_name = %b"
+    " and classification not in ('digest_conflict', 'identity_conflict')"
+)
 _MIGRATIONS: Final = (
     "select migration_id, source_name, source_table, delivery_set_version, started_at, cursor_key, moved_at,"
     " evidence, evidence_sha256, evidence_at from seapost.bootstrap_migrations order by migration_id"
@@ -32,8 +49,13 @@ _DEFINITIONS: Final = (
     "select delivery_set_version, delivery_set_definition_digest, status, candidate from seapost.delivery_set_versions"
 )
 _CLAIM: Final = (
-    "select pg_catalog.pg_try_advisory_lock(pg_catalog.hashtextextended('seapost.bootstrap/' || %b::text, 0))"
+    "select case when pg_catalog.pg_backend_pid() = %b::int and not %b then pg_catalog.pg_try_advisory_lock(k.key)"
+    " else pg_catalog.pg_try_advisory_xact_lock(k.key) end"
+    " from pg_catalog.hashtextextended('seapost.bootstrap/' || %b::text, 0) as k (key)"
 )
+
+Revision = tuple[str, str, str, int]
+"""Producer, aggregate kind, aggregate ID and revision."""
 
 
 class Migration(NamedTuple):
@@ -61,8 +83,9 @@ class Definition(NamedTuple):
 
 
 def claim(connection: psycopg.Connection[Any], *, source_name: str) -> bool:
-    """Try to take the backfill's lock, which is held until the session ends; return whether it was granted."""
-    [(granted,)] = call(connection, _CLAIM, (source_name,))
+    """Try to take the backfill's lock until the session ends, or behind a pooler until the transaction does."""
+    is_declared = getattr(connection, "is_pooled", False)
+    [(granted,)] = call(connection, _CLAIM, (connection.info.backend_pid, is_declared, source_name))
     return granted
 
 
@@ -138,15 +161,61 @@ def stored(connection: psycopg.Connection[Any], *, migration_id: int, keys: Sequ
 
 
 def finish(
-    connection: psycopg.Connection[Any], *, migration_id: int, version: str, passed: int, failed: int, actor: str
+    connection: psycopg.Connection[Any],
+    *,
+    migration_id: int,
+    version: str,
+    passed: int,
+    failed: int,
+    actor: str,
+    accepted: Sequence[Mapping[str, object]] = (),
 ) -> bytes:
     """Write and return the evidence; if nothing has changed, return the previous evidence.
 
     Raises:
         InvalidArgument: the golden run has not passed for every event.
     """
-    [(evidence,)] = call(connection, _FINISH, (migration_id, version, passed, failed, actor))
+    [(evidence,)] = call(connection, _FINISH, (migration_id, version, passed, failed, actor, json.dumps(accepted)))
     return evidence
+
+
+def undelivered(
+    connection: psycopg.Connection[Any], migration_id: int, destination: str | None
+) -> dict[tuple[str, str], int]:
+    """The numbers of imported events without a delivery to a destination, or to any, by type and schema version."""
+    return {(kind, schema): rows for kind, schema, rows in call(connection, _UNDELIVERED, (migration_id, destination))}
+
+
+def conflicting(connection: psycopg.Connection[Any], migration: Migration) -> dict[str, str]:
+    """The error class, by key, of quarantined rows, except those whose event ID is already in the outbox."""
+    return {row[0]: row[1] for row in call(connection, _CONFLICTING, (migration.source_name,))}
+
+
+def reused_revisions(
+    connection: psycopg.Connection[Any],
+    migration_id: int,
+    refused: Mapping[str, Revision],
+    *,
+    is_quarantined: bool,
+    limit: int,
+) -> tuple[int, list[Row]]:
+    """Count the rows whose revision another event has; also return key, kind, ID and revision of the first ones.
+
+    Args:
+        refused: the revisions of quarantined rows, by key.
+    """
+    rows = call(connection, _REUSED, (migration_id, *_columns(refused), is_quarantined, limit))
+    return rows[0][0] if rows else 0, [row[1:] for row in rows]
+
+
+def held(connection: psycopg.Connection[Any], revisions: Mapping[str, Revision], event_ids: Iterable[UUID]) -> set[str]:
+    """The keys of rows whose revision belongs to a stored event with another ID."""
+    return {key for (key,) in call(connection, _HELD, (TextArray(map(str, event_ids)), *_columns(revisions)))}
+
+
+def _columns(revisions: Mapping[str, Revision]) -> list[TextArray]:
+    """The keys, then each part of the revisions."""
+    return [TextArray(revisions), *(TextArray(str(one[part]) for one in revisions.values()) for part in range(4))]
 
 
 def migrations(connection: psycopg.Connection[Any]) -> list[Migration]:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, LiteralString, TypeVar
 from psycopg import AsyncCursor, Cursor
 from psycopg.rows import class_row, tuple_row
 
+from seapost.database.pooled import AsyncPooledCursor, PooledCursor, setup_of
 from seapost.database.sqlstates import translated
 from seapost.database.statement_monitor import announce
 
@@ -24,18 +25,22 @@ Row = tuple[Any, ...]
 RecordT = TypeVar("RecordT")
 
 
+def _cursor(connection: psycopg.Connection[Any]) -> Cursor[Row]:
+    return (PooledCursor if setup_of(connection) else Cursor)(connection, row_factory=tuple_row)
+
+
 def call(connection: psycopg.Connection[Any], query: LiteralString, arguments: Sequence[object] = ()) -> list[Row]:
     """Run one statement on a sync connection and return its rows."""
     announce(connection, query)
     with translated():
-        return Cursor(connection, row_factory=tuple_row).execute(query, arguments, binary=True).fetchall()
+        return _cursor(connection).execute(query, arguments, binary=True).fetchall()
 
 
 def send(connection: psycopg.Connection[Any], query: LiteralString, arguments: Sequence[object] = ()) -> None:
     """Run one statement and discard its result; in pipeline mode, return without waiting for it."""
     announce(connection, query)
     with translated():
-        _ = Cursor(connection, row_factory=tuple_row).execute(query, arguments, binary=True)
+        _ = _cursor(connection).execute(query, arguments, binary=True)
 
 
 async def call_async(
@@ -46,7 +51,7 @@ async def call_async(
     """Run one statement on an async connection and return its rows."""
     announce(connection, query)
     with translated():
-        cursor = AsyncCursor(connection, row_factory=tuple_row)
+        cursor = (AsyncPooledCursor if setup_of(connection) else AsyncCursor)(connection, row_factory=tuple_row)
         _ = await cursor.execute(query, arguments, binary=True)
         return await cursor.fetchall()
 

@@ -1,34 +1,90 @@
-"""Completeness proofs of projections (`functions/completeness/`). Each call needs a REPEATABLE READ transaction."""
+"""Completeness proofs of projections (`functions/completeness/`). `prove` and `query` need REPEATABLE READ."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from psycopg.types.json import Jsonb
 
+from seapost.model.delivery import UnroutedRevision
+from seapost.store.arrays import ByteaArray, Int8Array, TextArray, UuidArray
 from seapost.store.calls import call
+from seapost.store.projections import AggregateKey, Gap
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
+    from datetime import datetime
+    from uuid import UUID
 
     import psycopg
 
     from seapost.model.delivery_set import ProjectionTarget
 
-_PROVE: Final = "select seapost.completeness_prove_v1(%b, %b, %t, %b)"
+_PROVE: Final = "select seapost.completeness_prove_v2(%b, %b, %t, %b, %t)"
 _QUERY: Final = "select seapost.completeness_query_v1(%b, %b, %t)"
 _WATCH: Final = "select seapost.completeness_watch_v1(%b, %b)"
+_WAIVE: Final = "select seapost.completeness_waive_v1(%b, %b, %b, %b, %b, %b, %b)"
+_REVISIONS: Final = "select * from seapost.completeness_revisions_v1(%b, %b, %b, %b, %b)"
+_GAPS: Final = (
+    "select producer, aggregate_kind, aggregate_id, expected_revision, seen_revision from seapost.projection_gaps"
+    " where projection_name = %b and projection_version = %b and resolved_at is null"
+)
+_PRODUCED: Final = "select * from seapost.completeness_produced_v1(%b, %b, %b::int)"
+_ENVELOPES: Final = "select * from seapost.completeness_envelopes_v1(%b)"
+_FORGOTTEN: Final = "select * from seapost.completeness_forgotten_v1(%b::text[])"
+_ABSENT: Final = "select seapost.completeness_absent_v1(%b, %b, %b, %b)"
+_IS_SETTLED: Final = "select seapost.completeness_is_archive_settled_v1(%b, %b, %b, %b)"
+_ARCHIVE_READ: Final = "select from seapost.completeness_archive_read_v1(%b, %b, %b)"
+_PURGED: Final = "select * from seapost.completeness_purged_v1(%b, %b)"
+_ACCEPTED: Final = "select * from seapost.completeness_accepted_v1(%b, %b, %b, %b::int)"
+_KNOWN: Final = "select * from seapost.completeness_known_v1(%b)"
+_SET_ASIDE: Final = "select seapost.completeness_set_aside_v1(%b, %b::timestamptz)"
+_LEGACY_WAIVED: Final = "select seapost.completeness_legacy_waived_v1(%b)"
+_KEPT: Final = "select seapost.completeness_kept_v1(%b)"
+_HOLES: Final = "select * from seapost.completeness_holes_v1(%b, %b, %b::int)"
+# No type is routed to a version without a name, so this returns every type.
+_REVISION_TYPES: Final = "select * from seapost.projection_unrouted_v1('', '', %b, %b, %b, %b, %b, %b::int)"
+
+
+class NamedArchive(NamedTuple):
+    """An archive as its database records it."""
+
+    name: str
+    location: str
+    manifest_digest: bytes
+
+
+class Produced(NamedTuple):
+    """A producer's event, with its archive if it was purged."""
+
+    event_id: UUID
+    digest: bytes
+    archive: NamedArchive | None
+
+
+class Accepted(NamedTuple):
+    """An event from another database."""
+
+    event_id: UUID
+    producer: str
+    is_waived: bool
 
 
 def prove(
-    connection: psycopg.Connection[Any], *, target: ProjectionTarget, semantic: Mapping[str, str], rehash: bool
+    connection: psycopg.Connection[Any],
+    *,
+    target: ProjectionTarget,
+    semantic: Mapping[str, str],
+    rehash: bool,
+    producers: Sequence[Mapping[str, Any]] = (),
 ) -> bytes:
     """Check a version's completeness and store the manifest; return its canonical bytes (ORD-05, SEC-19).
 
     Raises:
         WrongIsolation: the transaction is not REPEATABLE READ.
     """
-    [(manifest,)] = call(connection, _PROVE, (target.name, target.version, Jsonb(dict(semantic)), rehash))
+    arguments = (target.name, target.version, Jsonb(dict(semantic)), rehash, Jsonb([dict(one) for one in producers]))
+    [(manifest,)] = call(connection, _PROVE, arguments)
     return manifest
 
 
@@ -45,3 +101,128 @@ def watch(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> i
     """Start maintaining checksums of the version's tables; return the number of newly tracked tables."""
     [(number,)] = call(connection, _WATCH, (target.name, target.version))
     return number
+
+
+def waive(
+    connection: psycopg.Connection[Any],
+    *,
+    target: ProjectionTarget,
+    kind: str,
+    subjects: Sequence[str],
+    case_id: str,
+    actor: str,
+    existing: Sequence[str] = (),
+) -> int:
+    """Let the version go without these events or archives, or without legacy rows; return the number of new waivers.
+
+    `existing` are the revisions whose events a producer has, which are never waived; or its legacy rows.
+
+    Raises:
+        InvalidArgument: an event has been applied, or there is nothing to waive.
+        SwitchUnderWay: a cutover has fixed the version's events.
+    """
+    arguments = (target.name, target.version, kind, TextArray(subjects), case_id, actor, TextArray(existing))
+    [(number,)] = call(connection, _WAIVE, arguments)
+    return number
+
+
+def produced(connection: psycopg.Connection[Any], *, kinds: Sequence[str], after: UUID, limit: int) -> list[Produced]:
+    """A producer's next due events of these kinds (type, space, schema version), in ID order."""
+    return [_produced(*row) for row in call(connection, _PRODUCED, (TextArray(kinds), after, limit))]
+
+
+def accepted(
+    connection: psycopg.Connection[Any], *, target: ProjectionTarget, after: UUID, limit: int
+) -> list[Accepted]:
+    """The next events of the version's types that came from other databases, in ID order."""
+    return [Accepted(*row) for row in call(connection, _ACCEPTED, (target.name, target.version, after, limit))]
+
+
+def known(connection: psycopg.Connection[Any], *, event_ids: Sequence[UUID]) -> dict[UUID, bool]:
+    """True for those of these events that a producer has or had, and False for those beyond its horizon."""
+    return {event_id: is_own for event_id, is_own in call(connection, _KNOWN, (UuidArray(event_ids),))}  # noqa: C416
+
+
+def set_aside(connection: psycopg.Connection[Any], *, kinds: Sequence[str], after: datetime | None) -> int:
+    """How many legacy rows of these kinds, or of an unknown one, a producer has set aside since then."""
+    [(number,)] = call(connection, _SET_ASIDE, (TextArray(kinds), after))
+    return number
+
+
+def legacy_waived(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> datetime | None:
+    """When the projection last waived legacy rows."""
+    [(moment,)] = call(connection, _LEGACY_WAIVED, (target.name,))
+    return moment
+
+
+def kept(connection: psycopg.Connection[Any], *, event_ids: Sequence[UUID]) -> set[UUID]:
+    """Those of these events that a producer has not purged."""
+    return {event_id for (event_id,) in call(connection, _KEPT, (UuidArray(event_ids),))}
+
+
+def holes(connection: psycopg.Connection[Any], *, target: ProjectionTarget, limit: int) -> list[Gap]:
+    """The revisions before the version's unapplied events, from the first one of an unknown type."""
+    rows = call(connection, _HOLES, (target.name, target.version, limit))
+    return [Gap(AggregateKey(producer, kind, id_), low, high) for producer, kind, id_, low, high in rows]
+
+
+def open_gaps(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> list[Gap]:
+    """The ranges of revisions that the version waits for."""
+    rows = call(connection, _GAPS, (target.name, target.version))
+    return [Gap(AggregateKey(producer, kind, id_), low, high) for producer, kind, id_, low, high in rows]
+
+
+def revisions(connection: psycopg.Connection[Any], *, gaps: Sequence[Gap]) -> list[tuple[str, Produced]]:
+    """A producer's events in these gaps, due or not, each after its PRODUCER/KIND/ID/REVISION."""
+    return [(subject, _produced(*rest)) for subject, *rest in call(connection, _REVISIONS, _columns(gaps))]
+
+
+def _produced(event_id: UUID, digest: bytes, name: str | None, location: str, manifest: bytes) -> Produced:
+    return Produced(event_id, digest, None if name is None else NamedArchive(name, location, manifest))
+
+
+def _columns(gaps: Sequence[Gap]) -> tuple[object, ...]:
+    keys = (TextArray(column) for column in zip(*(gap.key for gap in gaps), strict=True))
+    return (*keys, Int8Array(gap.expected for gap in gaps), Int8Array(gap.seen for gap in gaps))
+
+
+def revision_types(connection: psycopg.Connection[Any], *, gaps: Sequence[Gap], limit: int) -> list[UnroutedRevision]:
+    """A producer's events in each gap, up to the first revision that it does not know."""
+    rows = call(connection, _REVISION_TYPES, (*_columns(gaps), limit))
+    places = {place: gap.key for place, gap in enumerate(gaps, start=1)}
+    return [UnroutedRevision(*places[place], revision, event_type) for place, revision, event_type in rows]
+
+
+def envelopes(connection: psycopg.Connection[Any], *, event_ids: Sequence[UUID]) -> list[tuple[UUID, bytes]]:
+    """Those of a producer's events that it has not purged."""
+    return [(event_id, envelope) for event_id, envelope in call(connection, _ENVELOPES, (UuidArray(event_ids),))]
+
+
+def forgotten(connection: psycopg.Connection[Any], *, kinds: Sequence[str] | None) -> list[NamedArchive]:
+    """The archives that may hold events of these kinds, or of any, beyond the outbox's horizon."""
+    given = None if kinds is None else TextArray(kinds)
+    return [NamedArchive(*row) for row in call(connection, _FORGOTTEN, (given,))]
+
+
+def absent(
+    connection: psycopg.Connection[Any], *, target: ProjectionTarget, digests: Mapping[UUID, bytes]
+) -> list[UUID]:
+    """The events that this database does not hold with these digests, except waived ones."""
+    arguments = (target.name, target.version, UuidArray(digests), ByteaArray(digests.values()))
+    return [event_id for (event_id,) in call(connection, _ABSENT, arguments)]
+
+
+def is_archive_settled(connection: psycopg.Connection[Any], *, target: ProjectionTarget, archive: NamedArchive) -> bool:
+    """Whether the archive was read for the version, or is waived."""
+    [(found,)] = call(connection, _IS_SETTLED, (target.name, target.version, archive.name, archive.manifest_digest))
+    return found
+
+
+def archive_read(connection: psycopg.Connection[Any], *, target: ProjectionTarget, archive: NamedArchive) -> None:
+    """Record that this database holds every event of the archive that the version handles."""
+    _ = call(connection, _ARCHIVE_READ, (target.name, target.version, archive.manifest_digest))
+
+
+def purged(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> list[NamedArchive]:
+    """This database's archives with purged events that the version has yet to apply."""
+    return [NamedArchive(*row) for row in call(connection, _PURGED, (target.name, target.version))]

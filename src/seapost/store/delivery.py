@@ -46,7 +46,7 @@ class Settlement(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class RetryRequest:
-    """A retry to write: its delay, its reason, and which counters it increments (see `delivery_retry_v1`)."""
+    """A retry to write: its delay, its reason, and which counters it increments (see `delivery_retry_v2`)."""
 
     fence: Fence
     delay_seconds: float
@@ -54,6 +54,8 @@ class RetryRequest:
     reference: str | None
     counted: bool
     lost: bool
+    message: str | None = None
+    traceback: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +65,8 @@ class QuarantineRequest:
     fence: Fence
     code: str
     reference: str | None
+    message: str | None = None
+    traceback: str | None = None
 
 
 async def claim(
@@ -163,7 +167,7 @@ async def retry(connection: Connection, *, destination: str, retries: Sequence[R
     """Finish attempts as retryable and make their deliveries due again (DLV-04, DLV-13)."""
     return await _refusals(
         connection,
-        "select * from seapost.delivery_retry_v1(%b, %b, %b, %b, %b, %b, %b, %b, %b)",
+        "select * from seapost.delivery_retry_v2(%b, %b, %b, %b, %b, %b, %b, %b, %b, %b, %b)",
         (
             destination,
             *_fences([item.fence for item in retries]),
@@ -172,6 +176,8 @@ async def retry(connection: Connection, *, destination: str, retries: Sequence[R
             TextArray(item.reference for item in retries),
             BooleanArray(item.counted for item in retries),
             BooleanArray(item.lost for item in retries),
+            TextArray(item.message for item in retries),
+            TextArray(item.traceback for item in retries),
         ),
     )
 
@@ -182,12 +188,14 @@ async def quarantine(
     """Finish attempts as non-retryable and put their deliveries into quarantine (DLV-05, DLV-13)."""
     return await _refusals(
         connection,
-        "select * from seapost.delivery_quarantine_v1(%b, %b, %b, %b, %b, %b)",
+        "select * from seapost.delivery_quarantine_v2(%b, %b, %b, %b, %b, %b, %b, %b)",
         (
             destination,
             *_fences([item.fence for item in quarantines]),
             TextArray(item.code for item in quarantines),
             TextArray(item.reference for item in quarantines),
+            TextArray(item.message for item in quarantines),
+            TextArray(item.traceback for item in quarantines),
         ),
     )
 

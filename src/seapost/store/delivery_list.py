@@ -8,8 +8,8 @@ from uuid import UUID
 
 from psycopg import AsyncConnection
 
-from seapost.model.deliveries import DeliveryFilter, DeliveryGroup, DeliverySummary
-from seapost.store.calls import call_async, records_async
+from seapost.model.deliveries import DeliveryFilter, DeliveryGroup, DeliverySummary, MessageGroup
+from seapost.store.calls import call_async
 
 Connection = AsyncConnection[Any]
 
@@ -17,37 +17,54 @@ _PAGE: Final = """
 select l.event_id, l.state, e.event_type, e.aggregate_kind || '/' || e.aggregate_id,
        (select count(*) from seapost.outbox_delivery_attempt_starts as s
         where s.event_id = l.event_id and s.destination = %s),
-       l.since, l.available_at, l.error_code, l.error_ref, l.cause, l.reviewed_at
-from seapost.delivery_list_v1(%s, %s::text[], %s, %s, %s, %s, %s::int, %s::int) with ordinality as l
+       l.since, l.available_at, l.error_code, l.error_ref, l.cause, l.reviewed_at, l.error_message
+from seapost.delivery_list_v2(%s, %s::text[], %s, %s, %s, %s, %s, %s, %s, %s::int, %s::int) with ordinality as l
 left join lateral (
     select event_type, aggregate_kind, aggregate_id from seapost.outbox_event_summaries as e
     where e.event_id = l.event_id limit 1) as e on true
 order by l.ordinality"""
 _GROUPS: Final = """
-select destination, state, error_code, cause, count, is_capped, since
-from (select d.destination, s.state, s.place, l.error_code, l.cause, count(l.state), min(l.since) as since,
-             bool_or(bool_or(l.state is null)) over part as is_capped, sum(count(l.state)) over part as total
-      from unnest(%s::text[]) as d (destination)
-      cross join unnest(%s::text[]) with ordinality as s (state, place)
-      cross join lateral seapost.delivery_list_v1(d.destination, array[s.state], %s, %s, %s, %s, %s::int, 1000000) as l
-      group by 1, 2, 3, 4, 5 window part as (partition by d.destination, s.state)) as g
+select destination, state, error_code, cause, count, is_capped, since, messages
+from (select destination, state, place, error_code, cause, sum(count)::bigint as count, min(since) as since,
+             bool_or(bool_or(is_capped)) over part as is_capped, sum(sum(count)) over part as total,
+             (array_agg(json_build_array(message_id, error_message, count) order by count desc, error_message)
+                 filter (where message_id is not null))[:5] as messages
+      from (select d.destination, s.state, s.place, l.error_code, l.cause, l.message_id, l.error_message,
+                   count(l.state), min(l.since) as since, bool_or(l.state is null) as is_capped
+            from unnest(%s::text[]) as d (destination)
+            cross join unnest(%s::text[]) with ordinality as s (state, place)
+            cross join lateral seapost.delivery_list_v2(
+                d.destination, array[s.state], %s, %s, %s, %s, %s, %s, %s, %s::int, 1000000) as l
+            group by 1, 2, 3, 4, 5, 6, 7) as m
+      group by 1, 2, 3, 4, 5 window part as (partition by destination, state)) as g
 where count > 0 or total = 0
 order by count = 0, place, count desc, destination, cause, error_code"""
 
 
 async def page(
-    connection: Connection, destination: str, where: DeliveryFilter, *, after: UUID, scan: int, limit: int
+    connection: Connection,
+    destination: str,
+    where: DeliveryFilter,
+    *,
+    after: UUID,
+    scan: int,
+    limit: int,
+    messages: bool,
 ) -> tuple[list[DeliverySummary], UUID | None]:
     """A destination's next matches, and the last event ID examined, or None if all were."""
-    filters = list(where.states), where.event_type, where.error_code, where.cause
-    rows = await call_async(connection, _PAGE, (destination, destination, *filters, after, scan, limit))
+    arguments = destination, destination, *_filters(where), messages, after, scan, limit
+    rows = await call_async(connection, _PAGE, arguments)
     examined_to = rows.pop()[0] if rows and rows[-1][1] is None else None
     return [DeliverySummary(destination, *row) for row in rows], examined_to
 
 
 async def groups(
-    connection: Connection, destinations: Sequence[str], where: DeliveryFilter, *, scan: int
+    connection: Connection, destinations: Sequence[str], where: DeliveryFilter, *, scan: int, messages: bool
 ) -> list[DeliveryGroup]:
     """Count the first `scan` matches of each destination and state, in the order of `where.states`."""
-    filters = list(where.states), where.event_type, where.error_code, where.cause
-    return await records_async(connection, DeliveryGroup, _GROUPS, (list(destinations), *filters, UUID(int=0), scan))
+    rows = await call_async(connection, _GROUPS, (list(destinations), *_filters(where), messages, UUID(int=0), scan))
+    return [DeliveryGroup(*row[:-1], messages=tuple(MessageGroup(*one) for one in row[-1] or ())) for row in rows]
+
+
+def _filters(where: DeliveryFilter) -> tuple[object, ...]:
+    return list(where.states), where.event_type, where.error_code, where.cause, where.key, where.message_id

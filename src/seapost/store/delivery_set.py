@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
+from uuid import UUID
 
 from seapost.model.delivery_set import DefinitionQuad, Member, ProjectionTarget
 from seapost.store.calls import Row, call_async
@@ -13,6 +14,8 @@ if TYPE_CHECKING:
     import psycopg
 
     Connection = psycopg.AsyncConnection[Any]
+
+LOCK: Final = "select pg_advisory_xact_lock(hashtextextended('seapost.delivery_set.register', 0))"
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,9 +75,7 @@ async def versions(connection: Connection) -> list[RegisteredVersion]:
 
 async def lock(connection: Connection) -> None:
     """Exclude other registrations until the transaction ends. Appends are not blocked."""
-    _ = await call_async(
-        connection, "select pg_advisory_xact_lock(hashtextextended('seapost.delivery_set.register', 0))"
-    )
+    _ = await call_async(connection, LOCK)
 
 
 async def copy(connection: Connection, *, candidate: bytes, source_release: str, actor: str) -> None:
@@ -82,6 +83,28 @@ async def copy(connection: Connection, *, candidate: bytes, source_release: str,
     _ = await call_async(
         connection, "select seapost.delivery_set_copy_v1(%b, %s, %s)", (candidate, source_release, actor)
     )
+
+
+async def accept(connection: Connection, *, candidate: bytes, actor: str) -> None:
+    """Keep a copy of a definition that a dispatcher sent, unless it is known."""
+    _ = await call_async(connection, "select seapost.delivery_set_accept_v1(%b, %s)", (candidate, actor))
+
+
+async def candidates(connection: Connection, digests: list[str]) -> dict[str, bytes]:
+    """The canonical bytes of those definitions that are registered, by digest."""
+    rows = await call_async(
+        connection,
+        "select delivery_set_definition_digest, candidate from seapost.delivery_set_versions"
+        " where delivery_set_definition_digest = any (%s)",
+        (digests,),
+    )
+    return {row[0]: row[1] for row in rows}
+
+
+async def unhandled(connection: Connection, *, destination: str, event_ids: list[UUID], seconds: float) -> set[UUID]:
+    """Those deliveries that first met a process without their handler at least this long ago."""
+    query = "select seapost.delivery_unhandled_v1(%s, %s, make_interval(secs => %s))"
+    return {row[0] for row in await call_async(connection, query, (destination, event_ids, seconds))}
 
 
 async def copies(connection: Connection) -> list[RegisteredVersion]:

@@ -1,4 +1,4 @@
-"""Registers an idle dispatcher for notifications, on its LISTEN connection (`functions/dispatcher/`)."""
+"""How an idle dispatcher polls, and registers for notifications on its LISTEN connection (`functions/dispatcher/`)."""
 
 from __future__ import annotations
 
@@ -20,3 +20,9 @@ async def wake(connection: psycopg.AsyncConnection[Any], destination: str) -> bo
     """Undo `sleep`; return False if this session was not registered."""
     [(withdrawn,)] = await call_async(connection, "select seapost.dispatcher_wake_v1(%s)", (destination,))
     return withdrawn
+
+
+async def due(connection: psycopg.AsyncConnection[Any], destinations: list[str]) -> list[str]:
+    """Those of the destinations for which a claim may find work."""
+    rows = await call_async(connection, "select seapost.dispatcher_due_v1(%s::text[])", (destinations,))
+    return [name for (name,) in rows]

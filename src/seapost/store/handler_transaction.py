@@ -13,6 +13,7 @@ from uuid import UUID
 
 from psycopg import AsyncConnection, Connection
 
+from seapost.database.pooled import setup_of
 from seapost.database.sqlstates import DatabaseReadOnly
 from seapost.database.statement_monitor import OWN_STATEMENT
 from seapost.store.arrays import ByteaArray, TextArray, UuidArray, columns
@@ -31,9 +32,10 @@ _BEGIN: Final = (  # offset 0: the values are read before the function changes l
 _FINISH: Final = f"select {_VALUES}, seapost.inbox_finish_v1(%b, %b, %b, %b, %b)"
 _READ: Final = f"select {_VALUES}"
 _RESTORE: Final = f"""{OWN_STATEMENT}
-select p.name, pg_catalog.set_config(p.name, p.wanted, false),
-    case when p.name = any (%b::text[]) then pg_catalog.set_config(p.name, p.found, true) end
-from (select g.*, coalesce(pg_catalog.current_setting(g.name, true), '') as found
+select p.name, pg_catalog.set_config(p.name, case when not p.is_local then p.wanted end, false),
+    case when p.name = any (%b::text[]) then pg_catalog.set_config(p.name, p.found, true)
+         when p.is_local then pg_catalog.set_config(p.name, p.wanted, true) end
+from (select g.*, coalesce(pg_catalog.current_setting(g.name, true), '') as found, g.name = any (%b::text[]) as is_local
       from unnest(%b::text[], %b::text[]) as g (name, wanted) offset 0) as p
 where p.found <> coalesce(p.wanted, '')"""  # noqa: S608 - constants
 IDLE_LOCK_KEY: Final = "pg_catalog.hashtextextended('seapost.idle/' || %b::text, 0)"
@@ -84,9 +86,11 @@ async def read(connection: AnyConnection, parameters: Sequence[str]) -> list[str
 async def restore(connection: AnyConnection, values: Mapping[str, str | None], *, at_commit: Sequence[str]) -> set[str]:
     """Set parameters back to `values` (None: their default); return those that differed.
 
-    Those named in `at_commit` keep their present value until the transaction ends.
+    Those named in `at_commit` keep their present value until the transaction ends. Behind a pooler, the values of our
+    own `SET LOCAL` are restored for this transaction only.
     """
-    rows = await _fetch(connection, _RESTORE, TextArray(at_commit), TextArray(values), TextArray(values.values()))
+    local = setup.names if (setup := setup_of(connection)) else ()
+    rows = await _fetch(connection, _RESTORE, *map(TextArray, (at_commit, local, values, values.values())))
     return {row[0] for row in rows}
 
 

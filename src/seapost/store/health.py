@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import socket
+from collections.abc import Iterable
 from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
 from uuid import UUID
@@ -38,6 +39,11 @@ where greatest(h.write_age, h.read_age) is not null
       and m.transaction_id < pg_snapshot_xmax(pg_current_snapshot())
     order by m.minute_at desc limit 1))
 order by greatest(h.write_age, h.read_age) desc, h.write_age desc nulls last limit 1"""
+_REPORT: Final = """
+select seapost.dispatcher_report_v1(
+    r.destination, %s, %s, %s::int, r.lanes, r.state, r.acknowledged, r.failed, r.sample, r.failed_event_id)
+from json_to_recordset(%s::json) as r (
+    destination text, lanes int, state text, acknowledged bigint, failed bigint, sample uuid[], failed_event_id uuid)"""
 _IDLE_HANDLERS: Final = f"""
 select true from pg_catalog.pg_locks as l
 where l.locktype = 'advisory' and l.objsubid = 1 and (l.classid::bigint << 32) | l.objid::bigint = {IDLE_LOCK_KEY}
@@ -70,34 +76,35 @@ class Period(NamedTuple):
     latencies: list[dict[str, float]]
 
 
-async def report(
-    connection: Connection,
-    *,
-    destination: str,
-    owner: str,
-    lanes: int,
-    state: str,
-    acknowledged: int,
-    failed: int,
-    sample: list[UUID],
-    failed_event_id: UUID | None,
-) -> None:
-    """Record this process's heartbeat for a destination."""
-    process = (owner, socket.gethostname(), os.getpid(), lanes)
-    _ = await call_async(
-        connection,
-        "select seapost.dispatcher_report_v1(%s, %s, %s, %s::int, %s::int, %s, %s::bigint, %s::bigint, %s::uuid[], %s)",
-        (destination, *process, state, acknowledged, failed, sample, failed_event_id),
-    )
+class Report(NamedTuple):
+    """A dispatcher's state for one destination, and what it has finished since its last report."""
+
+    destination: str
+    lanes: int
+    state: str
+    acknowledged: int
+    failed: int
+    sample: list[UUID]
+    failed_event_id: UUID | None
 
 
-async def workers(connection: Connection, destination: str) -> list[WorkerRecord]:
-    """A destination's live dispatchers, oldest first."""
+async def report(connection: Connection, owner: str, reports: Iterable[Report]) -> None:
+    """Record this process's heartbeats in one transaction; sorted, so that two processes cannot deadlock."""
+    rows = orjson.dumps([one._asdict() for one in sorted(reports)], default=str).decode()
+    _ = await call_async(connection, _REPORT, (owner, socket.gethostname(), os.getpid(), rows))
+
+
+async def workers(connection: Connection, destinations: list[str]) -> dict[str, list[WorkerRecord]]:
+    """The live dispatchers of each destination, oldest first."""
     query = (
-        "select destination, owner, host, process_id, lanes, state, started_at, seen_at from seapost.live_dispatchers"
-        " where destination = %s order by started_at, owner limit %s"
+        "select destination, owner, host, process_id, lanes, state, started_at, seen_at from ("
+        " select d.*, row_number() over (partition by destination order by started_at, owner) as place"
+        " from seapost.live_dispatchers as d where destination = any (%s)) as w where place <= %s order by place"
     )
-    return await records_async(connection, WorkerRecord, query, (destination, WORKERS_MAX))
+    found: dict[str, list[WorkerRecord]] = {name: [] for name in destinations}
+    for worker in await records_async(connection, WorkerRecord, query, (destinations, WORKERS_MAX)):
+        found[worker.destination].append(worker)
+    return found
 
 
 async def failure(connection: Connection, destination: str) -> Failure | None:

@@ -206,8 +206,13 @@ async def legal_holds(connection: Connection, before: int, limit: int) -> list[H
 
 async def audit_log(connection: Connection, before: int, limit: int) -> list[AuditRecord]:
     """Audit records, newest first."""
-    query = (
-        "select audit_id, occurred_at, actor, action, subject_ref from seapost.audit_records where audit_id < %s"
-        " order by audit_id desc limit %s"
-    )
+    query = """
+        select a.audit_id, a.occurred_at, a.actor, a.action, a.subject_ref, coalesce(
+            (select j.selection ->> 'destination' from seapost.redelivery_jobs as j where j.job_id = s.id),
+            (select u.destination from seapost.redelivery_authorizations as u where u.authorization_id = s.id)
+        ) as destination
+        from seapost.audit_records as a,
+            lateral (select case when starts_with(a.action, 'redelivery.')
+                                 then substring(a.subject_ref from '^[0-9a-f-]{36}')::uuid end as id) as s
+        where a.audit_id < %s order by a.audit_id desc limit %s"""
     return await records_async(connection, AuditRecord, query, (before, limit))

@@ -24,12 +24,11 @@ TEXT_LENGTH_MAX: Final = 1_100_000
 """The characters read per value. This exceeds the envelope limit, so a truncated value is always rejected."""
 
 ROW: Final = sql.Identifier("seapost_legacy_row")
-_PREPARE: Final = (
-    "select set_config(s.name, s.value, false) from (values ('datestyle', 'ISO, YMD'), ('intervalstyle', 'postgres'),"
-    " ('timezone', 'UTC'), ('extra_float_digits', '1'), ('bytea_output', 'hex'), ('enable_hashjoin', 'off'),"
-    " ('enable_mergejoin', 'off'), ('enable_seqscan', 'off'), ('enable_bitmapscan', 'off')) as s (name, value)"
+_CONFIGURE: Final = (
+    "select set_config(s.name, s.value, true) from (values ('datestyle', 'ISO, YMD'), ('intervalstyle', 'postgres'),"
+    " ('timezone', 'UTC'), ('extra_float_digits', '1'), ('bytea_output', 'hex'), ('enable_hashjoin', %s),"
+    " ('enable_mergejoin', 'off'), ('enable_seqscan', %s), ('enable_bitmapscan', 'off')) as s (name, value)"
 )
-_ENABLE_FULL_SCANS: Final = "select set_config('enable_hashjoin', 'on', true), set_config('enable_seqscan', 'on', true)"
 _COLUMNS: Final = (
     "select a.attname::text from pg_catalog.pg_attribute as a"
     " where a.attrelid = pg_catalog.to_regclass(%b) and a.attnum > 0 and not a.attisdropped order by a.attnum"
@@ -63,18 +62,17 @@ class LegacyTable:
     def __init__(self, name: str, key: str) -> None:
         self.columns: tuple[str, ...] = ()
         self.key = key
-        self._quoted = sql.Identifier(*name.split("."))
+        self.quoted = sql.Identifier(*name.split("."))
         self._key = sql.SQL("{}.{}").format(ROW, sql.Identifier(key))
 
     def open(self, connection: psycopg.Connection[Any]) -> None:
-        """Read the columns, if the table exists, and pin the session's output formats and planner settings."""
-        _ = call(connection, _PREPARE)
-        rows = call(connection, _COLUMNS, (self._quoted.as_string(connection),))
+        """Read the columns, if the table exists."""
+        rows = call(connection, _COLUMNS, (self.quoted.as_string(connection),))
         self.columns = tuple(name for (name,) in rows)
 
     def has_unique_key(self, connection: psycopg.Connection[Any]) -> bool:
         """Whether the key is unique, according to an index or else to a count of the rows."""
-        [(is_unique,)] = call(connection, _UNIQUE, (self._quoted.as_string(connection), self.key))
+        [(is_unique,)] = call(connection, _UNIQUE, (self.quoted.as_string(connection), self.key))
         if is_unique:
             return True
         query = sql.SQL("select count(*) = count(distinct {key}) from {table} as {row}")
@@ -126,8 +124,7 @@ class LegacyTable:
             "select count(*) from {table} as {row} where not exists (select from seapost.bootstrap_rows as r"
             " where r.migration_id = %s::int and r.legacy_key = {key}::text)"
         )
-        with _full_scans(connection):
-            return self._run(connection, query, (migration_id,))[0][0]
+        return self._run(connection, query, (migration_id,), full_scans=True)[0][0]
 
     def gone(self, connection: psycopg.Connection[Any], *, migration_id: int, after: str, limit: int) -> list[str]:
         """The next keys, in text order, of imported events whose legacy rows no longer exist."""
@@ -137,46 +134,39 @@ class LegacyTable:
             " (select from {table} as {row} where {key}::text = r.legacy_key)"
             " order by r.legacy_key limit %s::int"
         )
-        with _full_scans(connection):
-            return [key for (key,) in self._run(connection, query, (migration_id, after, limit))]
+        return [key for (key,) in self._run(connection, query, (migration_id, after, limit), full_scans=True)]
 
     def set_aside(self, connection: psycopg.Connection[Any], rows: Sequence[Outside], *, migration_id: int) -> None:
         """Copy whole rows into the backfill's quarantine, on the server side."""
         query = sql.SQL(
             "select seapost.bootstrap_set_aside_v1(%s::int, {key}::text, %s::uuid, %s, %s, %s, %s,"
             " convert_to({row}::text, 'UTF8')) from {table} as {row} where {key} = %s"
-        ).format(key=self._key, row=ROW, table=self._quoted)
+        ).format(key=self._key, row=ROW, table=self.quoted)
         # Highest ID first, so that the row with the upper bound of reserved IDs is updated only once.
         ordered = sorted(rows, key=lambda row: row.event_id, reverse=True)
-        with translated():
+        with configured(connection), translated():
             Cursor(connection).executemany(query, [(migration_id, *row[1:], row.key) for row in ordered])
-
-    def writers(self, connection: psycopg.Connection[Any]) -> int:
-        """The number of other sessions that are currently writing to the table."""
-        query = (
-            "select count(distinct l.pid) from pg_catalog.pg_locks as l where l.relation = pg_catalog.to_regclass(%b)"
-            " and l.pid <> pg_catalog.pg_backend_pid() and l.mode in ('RowExclusiveLock', 'ShareRowExclusiveLock',"
-            " 'ExclusiveLock', 'AccessExclusiveLock') and l.granted"
-            " and l.database = (select d.oid from pg_catalog.pg_database as d where d.datname = current_database())"
-        )
-        [(number,)] = call(connection, query, (self._quoted.as_string(connection),))
-        return number
 
     def _run(
         self,
         connection: psycopg.Connection[Any],
         query: sql.SQL,
         arguments: Sequence[object] = (),
+        *,
+        full_scans: bool = False,
         **parts: sql.Composable,
     ) -> list[Row]:
-        composed = query.format(table=self._quoted, row=ROW, key=self._key, **parts)
-        with translated():
+        composed = query.format(table=self.quoted, row=ROW, key=self._key, **parts)
+        with configured(connection, full_scans=full_scans), translated():
             return Cursor(connection, row_factory=tuple_row).execute(composed, arguments).fetchall()
 
 
 @contextmanager
-def _full_scans(connection: psycopg.Connection[Any]) -> Generator[None]:
-    """Allow full scans, for a query over all rows. Batch queries must never scan the whole joined table."""
+def configured(connection: psycopg.Connection[Any], *, full_scans: bool = False) -> Generator[None]:
+    """Pin the output formats and planner settings until the transaction ends, so that none stays behind a pooler.
+
+    Batch queries must never scan the whole joined table; `full_scans` is for a query over all rows.
+    """
     with connection.transaction():
-        _ = call(connection, _ENABLE_FULL_SCANS)
+        _ = call(connection, _CONFIGURE, ("on" if full_scans else "off",) * 2)
         yield

@@ -25,9 +25,14 @@ APPEND_NAMED: Final = (
 """For SQLAlchemy's `text`; the parameters are those of `store.outbox.append`."""
 APPEND_FORMAT: Final = "select seapost.outbox_append_prepared_v3(%s, %s, %s::timestamptz[], %s, %s, %s)"
 """For Django's cursor, over psycopg 3 or psycopg2; the parameters are those of `store.outbox.append`."""
-INGEST_NAMED: Final = "select seapost.outbox_ingest_v1(:source, :message_id, :envelope, :generated, :not_before)"
+INGEST_NAMED: Final = (
+    "select seapost.outbox_ingest_v2("
+    ":source, :message_id, :envelope, :generated, :not_before, :compare_content, cast(:fields as text)::jsonb, true)"
+)
 
 _APPEND: Final = "select seapost.outbox_append_prepared_v3($1, $2, $3, $4, $5, $6)"
+# Through text, because the application may have given its connections a codec for jsonb.
+_INGEST: Final = "select seapost.outbox_ingest_v2($1, $2, $3, $4, $5, $6, $7::text::jsonb, true)"
 _RECEIVE_AT: Final = (
     "select seapost.inbox_committed_at_v1(), r.* from (values (1)) as one (n)"
     " left join seapost.inbox_receive_v1($1, $2, $3, $4, $5) as r on true"
@@ -85,7 +90,7 @@ async def append(connection: AsyncpgConnection, batch: Batch) -> int:
 async def ingest(connection: AsyncpgConnection, arguments: Sequence[object]) -> UUID | None:
     """`store.outbox.ingest_async` on an asyncpg connection."""
     with translated_cause():
-        return await connection.fetchval("select seapost.outbox_ingest_v1($1, $2, $3, $4, $5)", *arguments)
+        return await connection.fetchval(_INGEST, *arguments)
 
 
 async def receive_at(

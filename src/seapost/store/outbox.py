@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     import psycopg
 
 _APPEND: Final = "select seapost.outbox_append_prepared_v3(%b, %s, %s::timestamptz[], %s, %s, %b)"
-INGEST: Final = "select seapost.outbox_ingest_v1(%s, %s, %s, %s, %s)"
+INGEST: Final = "select seapost.outbox_ingest_v2(%s, %s, %s, %s, %s, %s, %s::text::jsonb, true)"
 
 
 class Batch(NamedTuple):

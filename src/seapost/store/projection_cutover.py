@@ -28,11 +28,22 @@ _UNDER_WAY: Final = (
     "select token, from_version, to_version, phase, producers, activated from seapost.projection_switches"
     " where projection_name = %b and producers is not null"
 )
+_LAST_OUTCOME: Final = (
+    "select phase from seapost.projection_switches where projection_name = %b order by moved_at desc limit 1"
+)
 _DIGEST: Final = (
     "select pg_catalog.decode(delivery_set_definition_digest, 'hex') from seapost.delivery_set_versions"
     " where delivery_set_version = %b"
 )
 _CURRENT: Final = "select seapost.projection_current(%b)"
+_APPLIED_BY_CURRENT: Final = (
+    "select coalesce(sum(applied_count), 0)::bigint from seapost.projection_versions"
+    " where projection_name = %b and is_current"
+)
+_IS_FOLLOWED: Final = (
+    "select exists (select from seapost.projection_versions"
+    " where projection_name = %b and projection_version = %b and followed_until > pg_catalog.clock_timestamp())"
+)
 _APPLIED: Final = "select * from seapost.projection_applied_v1(%b, %b)"
 
 
@@ -58,8 +69,8 @@ def begin(
     connection: psycopg.Connection[Any],
     *,
     target: ProjectionTarget,
-    delivery_set_version: str,
-    definition_digest: bytes,
+    delivery_set_version: str | None,
+    definition_digest: bytes | None,
     producers: Sequence[str],
     actor: str,
 ) -> UUID:
@@ -132,10 +143,27 @@ def under_way(connection: psycopg.Connection[Any], *, name: str) -> UnderWay | N
     return UnderWay(*rows[0]) if rows else None
 
 
+def was_abandoned(connection: psycopg.Connection[Any], *, name: str) -> bool:
+    """Whether the projection's latest cutover was abandoned."""
+    return call(connection, _LAST_OUTCOME, (name,)) == [("abandoned",)]
+
+
 def current(connection: psycopg.Connection[Any], *, name: str) -> str | None:
     """The version that currently serves reads."""
     [(version,)] = call(connection, _CURRENT, (name,))
     return version
+
+
+def applied_by_current(connection: psycopg.Connection[Any], *, name: str) -> int:
+    """How many events the version that serves reads has applied."""
+    [(count,)] = call(connection, _APPLIED_BY_CURRENT, (name,))
+    return count
+
+
+def is_followed(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> bool:
+    """Whether a process that serves this version beside another one holds the lease to follow it."""
+    [(found,)] = call(connection, _IS_FOLLOWED, (target.name, target.version))
+    return found
 
 
 def applied(connection: psycopg.Connection[Any], *, name: str, event_ids: Sequence[UUID]) -> tuple[str | None, bool]:

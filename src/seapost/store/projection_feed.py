@@ -10,6 +10,7 @@ from seapost.store.calls import call
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
+    from datetime import timedelta
 
     import psycopg
 
@@ -19,8 +20,11 @@ FIRST: Final = UUID(int=0)
 """Sorts before every event ID."""
 
 _CLAIM: Final = "select seapost.projection_claim_v1(%b, %b, %b)"
+_FOLLOW: Final = "select seapost.projection_follow_v1(%b, %b, %b, %b)"
 _PAUSE: Final = "select seapost.projection_pause_v1(%b, %b, %b)"
 _FEED: Final = "select * from seapost.projection_feed_v1(%b, %b, %b, %b, %b::int, %b::int, %b::int, %b)"
+_FETCHED: Final = "select from seapost.projection_fetched_v1(%b, %b, %b::boolean)"
+_HELD_AFTER: Final = "select seapost.projection_held_after_v1(%b, %b)"
 _MISSING: Final = "select seapost.projection_missing_v1(%b, %b, %b, %b)"
 _PROGRESS: Final = "select seapost.projection_progress_v1(%b, %b, %b, %b, %b::bigint, %b::bigint, %b)"
 _STALL: Final = "select seapost.projection_stall_v1(%b, %b, %b, %b, %b)"
@@ -66,6 +70,14 @@ def claim(connection: psycopg.Connection[Any], *, target: ProjectionTarget, acto
     return token
 
 
+def follow(
+    connection: psycopg.Connection[Any], *, target: ProjectionTarget, follower: UUID, lease: timedelta
+) -> UUID | None:
+    """Take or renew the lease to follow a version; return the claim's token, or None if it is not this one's turn."""
+    [(token,)] = call(connection, _FOLLOW, (target.name, target.version, follower, lease))
+    return token
+
+
 def pause(connection: psycopg.Connection[Any], *, target: ProjectionTarget, actor: str) -> None:
     """End the shadow claim of a version. No transaction under it is in flight afterwards."""
     _ = call(connection, _PAUSE, (target.name, target.version, actor))
@@ -88,6 +100,17 @@ def feed(
     """
     arguments = (target.name, target.version, token, after, limit, slot.number, slot.slots, is_bounded)
     return [SourceEvent(*row) for row in call(connection, _FEED, arguments)]
+
+
+def fetched(connection: psycopg.Connection[Any], *, target: ProjectionTarget, is_whole: bool | None) -> None:
+    """Record a fetch from the version's producers in other databases; None if it goes without any."""
+    _ = call(connection, _FETCHED, (target.name, target.version, is_whole))
+
+
+def held_after(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> UUID | None:
+    """Where the version's feed ends until the next fetch, if some of its types are not delivered."""
+    [(found,)] = call(connection, _HELD_AFTER, (target.name, target.version))
+    return found
 
 
 def missing(

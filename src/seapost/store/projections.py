@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from uuid import UUID
 
-from seapost.store.arrays import ByteaArray, Int8Array, TextArray, UuidArray
+from seapost.model.delivery import UnroutedRevision
+from seapost.store.arrays import ByteaArray, Int8Array, TextArray, UuidArray, columns
 from seapost.store.calls import call, call_async
 
 if TYPE_CHECKING:
@@ -16,6 +17,7 @@ if TYPE_CHECKING:
     from seapost.model.delivery_set import ProjectionTarget
 
 _REGISTER: Final = "select seapost.projection_register_v2(%b, %b, %b, %b, %b, %b, %b, %b)"
+_OFFER: Final = "select from seapost.projection_offer_v1(%b, %b, %b, %b)"
 _VERSIONS: Final = (
     "select projection_name, projection_version, state, is_current, is_fed, applied_count, open_gaps,"
     " stalled_event_id, stalled_reason from seapost.projection_versions order by 1, registered_at, 2"
@@ -25,7 +27,12 @@ _IS_REGISTERED: Final = (
 )
 _MEET: Final = "select * from seapost.projection_meet_v2(%b, %b, %b, %b, %b, %b, %b)"
 _ACCEPT: Final = "select seapost.projection_accept_v1(%b, %b)"
-_ADVANCE: Final = "select seapost.projection_advance_v1(%b, %b, %b, %b, %b, %b, %b, %b)"
+_ADVANCE: Final = "select seapost.projection_advance_v2(%b, %b, %b, %b, %b, %b, %b, %b, %b, %b)"
+_AWAITED: Final = (
+    "select revision, is_delayed from seapost.projection_awaited_v1(%b, %b, %b, %b, %b, %b, %b) order by place"
+)
+_UNROUTED: Final = "select * from seapost.projection_unrouted_v1(%b, %b, %b, %b, %b, %b, %b, %b::int)"
+_NOTE: Final = "select seapost.projection_note_revisions_v1(%b, %b, %b, %b, %b)"
 _WAIT: Final = "select seapost.projection_wait_v1(%b, %b, %b, %b, %b, %b, %b)"
 
 
@@ -38,12 +45,25 @@ class AggregateKey(NamedTuple):
 
 
 class Advance(NamedTuple):
-    """An aggregate's new applied revision; `event_id` is the event of `to_revision`."""
+    """An aggregate's new applied revision; `event_id` is the event of `to_revision`.
+
+    Attributes:
+        passed_count, passed_sum: the number and sum of the revisions in between that were passed over.
+    """
 
     key: AggregateKey
     from_revision: int
     to_revision: int
     event_id: UUID
+    passed_count: int = 0
+    passed_sum: int = 0
+
+
+class Awaited(NamedTuple):
+    """The first revision of a range that cannot be passed over, and whether its event is not due yet."""
+
+    revision: int
+    is_delayed: bool
 
 
 class Gap(NamedTuple):
@@ -117,6 +137,14 @@ def accept(connection: psycopg.Connection[Any], *, events: Sequence[tuple[UUID, 
     return kept
 
 
+async def offer(
+    connection: psycopg.AsyncConnection[Any], *, target: ProjectionTarget, events: Sequence[tuple[UUID, bytes]]
+) -> None:
+    """Like `accept`, for delivered events that the version did not apply."""
+    arguments = (UuidArray(event_id for event_id, _ in events), ByteaArray(envelope for _, envelope in events))
+    _ = await call_async(connection, _OFFER, (target.name, target.version, *arguments))
+
+
 def advance(
     connection: psycopg.Connection[Any], *, target: ProjectionTarget, advances: Sequence[Advance]
 ) -> int | None:
@@ -134,6 +162,8 @@ def advance(
             Int8Array(item.from_revision for item in advances),
             Int8Array(item.to_revision for item in advances),
             UuidArray(item.event_id for item in advances),
+            Int8Array(item.passed_count for item in advances),
+            Int8Array(item.passed_sum for item in advances),
         ),
     )
     return open_gaps
@@ -141,18 +171,34 @@ def advance(
 
 def wait(connection: psycopg.Connection[Any], *, target: ProjectionTarget, gaps: Sequence[Gap]) -> int:
     """Record revisions that arrived out of order; return the number of open gaps (OPS-11)."""
-    [(open_gaps,)] = call(
-        connection,
-        _WAIT,
-        (
-            target.name,
-            target.version,
-            *_columns([item.key for item in gaps]),
-            Int8Array(item.expected for item in gaps),
-            Int8Array(item.seen for item in gaps),
-        ),
-    )
+    [(open_gaps,)] = call(connection, _WAIT, _gap_arguments(target, gaps))
     return open_gaps
+
+
+def awaited(connection: psycopg.Connection[Any], *, target: ProjectionTarget, gaps: Sequence[Gap]) -> list[Awaited]:
+    """For each gap, the first revision that the version needs; `seen` if it can pass over the whole gap."""
+    return [Awaited(*row) for row in call(connection, _AWAITED, _gap_arguments(target, gaps))]
+
+
+async def unrouted(
+    connection: psycopg.AsyncConnection[Any], *, target: ProjectionTarget, gaps: Sequence[Gap], limit: int
+) -> list[UnroutedRevision]:
+    """In a producer's database: the events in these gaps that are not routed to the version."""
+    rows = await call_async(connection, _UNROUTED, (*_gap_arguments(target, gaps), limit))
+    keys = {place: gap.key for place, gap in enumerate(gaps, start=1)}
+    return [UnroutedRevision(*keys[place], revision, event_type) for place, revision, event_type in rows]
+
+
+def note_revisions(connection: psycopg.Connection[Any], *, revisions: Sequence[UnroutedRevision]) -> None:
+    """Store the types of events that only another database has."""
+    _ = call(connection, _NOTE, _revision_arguments(revisions))
+
+
+async def note_revisions_async(
+    connection: psycopg.AsyncConnection[Any], *, revisions: Sequence[UnroutedRevision]
+) -> None:
+    """Like `note_revisions`."""
+    _ = await call_async(connection, _NOTE, _revision_arguments(revisions))
 
 
 async def count_gaps(connection: psycopg.AsyncConnection[Any], *, target: ProjectionTarget) -> int:
@@ -160,6 +206,16 @@ async def count_gaps(connection: psycopg.AsyncConnection[Any], *, target: Projec
     query = "select seapost.projection_count_gaps_v1(%b, %b)"
     [(number,)] = await call_async(connection, query, (target.name, target.version))
     return number
+
+
+def _gap_arguments(target: ProjectionTarget, gaps: Sequence[Gap]) -> tuple[object, ...]:
+    expected, seen = Int8Array(item.expected for item in gaps), Int8Array(item.seen for item in gaps)
+    return (target.name, target.version, *_columns([item.key for item in gaps]), expected, seen)
+
+
+def _revision_arguments(revisions: Sequence[UnroutedRevision]) -> tuple[object, ...]:
+    producers, kinds, ids, numbers, types = columns(revisions, len(UnroutedRevision._fields))
+    return (TextArray(producers), TextArray(kinds), TextArray(ids), Int8Array(numbers), TextArray(types))
 
 
 def _columns(keys: Sequence[AggregateKey]) -> tuple[TextArray, TextArray, TextArray]:

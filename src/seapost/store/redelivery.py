@@ -196,6 +196,15 @@ async def routes(connection: Connection, destination: str) -> list[RouteRecord]:
     )
 
 
+async def replaced_routes(connection: Connection, destination: str) -> list[tuple[str, str, datetime]]:
+    """The event type, former destination and time of each route that a destination took over from another consumer."""
+    query = (
+        "select event_type, former_destination, max(replaced_at) from seapost.replaced_routes"
+        " where destination = %s and not is_same_consumer group by 1, 2 order by 1, 2"
+    )
+    return [(row[0], row[1], row[2]) for row in await call_async(connection, query, (destination,))]
+
+
 async def former_routes(connection: Connection, destination: str) -> set[tuple[str, ...]]:
     """Destination, delivery set digest, event type and schema version of a renamed destination's earlier routes."""
     query = (

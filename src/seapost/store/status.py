@@ -89,7 +89,11 @@ class DeliveryRecord:
 
 @dataclass(frozen=True, slots=True)
 class AttemptRecord:
-    """One attempt: its start, and its finish once there is one (STO-09, STO-10)."""
+    """One attempt: its start, and its finish once there is one (STO-09, STO-10).
+
+    Attributes:
+        error_message, error_traceback: set only if messages were requested. Archives keep neither.
+    """
 
     attempt_id: int
     attempt_number: int
@@ -99,6 +103,8 @@ class AttemptRecord:
     outcome: str | None
     normalized_error_code: str | None
     sanitized_error_ref: str | None
+    error_message: str | None = None
+    error_traceback: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -245,19 +251,23 @@ async def delivery(connection: Connection, *, event_id: UUID, destination: str) 
     )
 
 
-async def attempts(connection: Connection, *, event_id: UUID, destination: str, limit: int) -> list[AttemptRecord]:
+async def attempts(
+    connection: Connection, *, event_id: UUID, destination: str, limit: int, messages: bool = False
+) -> list[AttemptRecord]:
     """The latest `limit` attempts of one delivery, in chronological order."""
     return (
         await records_async(
             connection,
             AttemptRecord,
             "select s.attempt_id, s.attempt_number, s.lease_owner, s.started_at, f.finished_at, f.outcome,"
-            " f.normalized_error_code, f.sanitized_error_ref"
+            " f.normalized_error_code, f.sanitized_error_ref, e.error_message, e.error_traceback"
             " from seapost.outbox_delivery_attempt_starts as s"
             " left join seapost.outbox_delivery_attempt_finishes as f"
             " on f.event_id = s.event_id and f.attempt_id = s.attempt_id"
+            " left join seapost.outbox_delivery_errors as e"
+            " on %s and e.event_id = s.event_id and e.attempt_id = s.attempt_id"
             " where s.event_id = %s and s.destination = %s order by s.attempt_number desc limit %s",
-            (event_id, destination, limit),
+            (messages, event_id, destination, limit),
         )
     )[::-1]
 

@@ -61,6 +61,12 @@ RECEIPTS_LOST: Final = Metric(
     "1 if the consumer has lost receipts, as after a restore, until `seapost destination reconcile` has run.",
     ("destination",),
 )
+ROUTE_DIFFERENCES: Final = Metric(
+    "seapost_route_differences",
+    Kind.GAUGE,
+    "Routes in which this process's code differs from the database, or that missed events; `state` is the kind.",
+    ("destination", "state"),
+)
 STREAM_STATE: Final = Metric(
     "seapost_stream_state",
     Kind.GAUGE,
@@ -207,6 +213,7 @@ METRICS: Final = (
     OLDEST_PENDING,
     STARVED,
     RECEIPTS_LOST,
+    ROUTE_DIFFERENCES,
     STREAM_STATE,
     STREAM_LAG,
     STREAM_MISSING,
@@ -265,6 +272,8 @@ class LogEvent(StrEnum):
     LISTENER_CONNECTED = "listener.connected"
     LISTENER_LOST = "listener.lost"
     TRANSPORT_FAILED = "transport.failed"
+    TRANSPORT_REPLACED = "transport.replaced"
+    DESTINATION_STALLED = "transport.stalled"
     TRANSPORT_RESPONSE_REFUSED = "transport.response_refused"
     TRANSPORT_ADDRESS_REFUSED = "transport.address_refused"
     TRANSPORT_LIMIT_LEARNED = "transport.limit_learned"
@@ -282,6 +291,9 @@ class LogEvent(StrEnum):
     INBOX_ABANDONED = "inbox.work_abandoned"
     SHARING_STOPPED = "inbox.sharing_stopped"
     HANDLERS_IDLE = "inbox.handlers_idle"
+    FOLLOWING_FAILED = "inbox.following_failed"
+    DEFINITION_UNREADABLE = "routes.definition_unreadable"
+    ROUTES_DIFFER = "routes.differ"
     ROUTE_REMOVED = "routes.removed"
     ROUTES_MAY_STALL = "routes.may_stall"
     BREAKING_CHANGE = "routes.breaking_change"

@@ -1,9 +1,10 @@
 """Structured logs: one JSON object per line on standard error, without payloads and secrets (RTY-05, SEC-17).
 
-The loggers are Seapost's own and leave the host application's logging alone. Whatever a value holds, a
-record stays one line of ASCII: control characters, line separators and terminal sequences are escaped.
+The loggers are Seapost's own. A handler's failure also goes to Python's `logging`, and after `use_python_logging`
+every record goes there instead. Whatever a value holds, a record stays one line of ASCII: control characters, line
+separators and terminal sequences are escaped.
 
-Exception messages may quote a row or a payload, so they are written at log level `debug` only. At the other levels
+Exception messages may quote a row or a payload, so they need `log.error_details` or log level `debug`. Otherwise
 an exception is described by type and location, and the record names the setting that shows its message.
 """
 
@@ -26,6 +27,8 @@ import structlog
 from structlog.typing import FilteringBoundLogger, WrappedLogger
 
 from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.error_details import shows_details
+from seapost.telemetry.forwarding import FAILURES, forward
 from seapost.telemetry.sink import SINK
 
 LEVELS: Final = {"debug": 10, "info": 20, "warning": 30, "error": 40}
@@ -35,7 +38,7 @@ FRAMES_MAX: Final = 20
 CAUSES_MAX: Final = 5
 DEPTH_MAX: Final = 4
 WITHHELD: Final = "(withheld)"
-MESSAGES_HINT: Final = "withheld; set the log level to debug (--log-level debug) to see them"
+MESSAGES_HINT: Final = "withheld; to see them, use --log-level debug, or log.error_details in a Seapost worker"
 GROUP_DEPTH_MAX: Final = 2
 
 _CREDENTIALS: Final = re.compile(r"(?i)(://[^\s:/@]*:)[^\s/]+(?=@)|(password\s*=\s*|bearer\s+)(?:'[^']*'?|\S+)")
@@ -66,6 +69,7 @@ class _Sink(NamedTuple):
     level: int
     stream: TextIO | None
     readable: bool = False
+    to_python: bool = False
 
 
 class _Output:
@@ -102,6 +106,11 @@ def configure(level: str = "info", stream: TextIO | None = None, *, readable: bo
         raise ValueError(f"The log level must be one of {', '.join(LEVELS)}, not {level!r}")
     SINK.flush()
     _OUTPUT.sink = _Sink(LEVELS[level], stream, readable)
+
+
+def use_python_logging() -> None:
+    """Until the next `configure`, send records to Python's `logging`, and write only those that find no handler."""
+    _OUTPUT.sink = _OUTPUT.sink._replace(to_python=True)
 
 
 @contextmanager
@@ -221,11 +230,17 @@ def _compose(_logger: WrappedLogger, method: str, record: MutableMapping[str, An
     is_shown = error is not None and bool(_OUTPUT.tests)
     is_text = _OUTPUT.sink.readable or (is_shown and _OUTPUT.sink.stream is None)
     if error is not None and not is_text:
-        line["error"] = _describe(error, 0, messages=shows_messages(), database_messages=database_messages)
-        if not shows_messages():
+        messages = shows_messages() or shows_details()
+        line["error"] = _describe(error, 0, messages=messages, database_messages=database_messages)
+        if not messages:
             line["error_messages"] = MESSAGES_HINT
     for name, value in list(record.items())[:FIELDS_MAX]:
         line.setdefault(name, WITHHELD if name.lower() in _SECRET_FIELDS else _safe(value, 0))
+    if event in FAILURES or _OUTPUT.sink.to_python:
+        # Other exceptions are never attached: their messages and local variables may hold a connection string.
+        attached = error if event in FAILURES and shows_details() else None
+        if forward(LEVELS[line["level"]], line, attached) and _OUTPUT.sink.to_python:
+            raise structlog.DropEvent
     if is_shown and _OUTPUT.sink.stream is not None:
         SINK.write(sys.stderr, _as_text(line, error))
     if is_text:

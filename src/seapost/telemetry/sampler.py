@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Hashable, Mapping
-from contextlib import ExitStack, suppress
+from collections.abc import Awaitable, Callable, Generator, Hashable, Mapping
+from contextlib import ExitStack, contextmanager, suppress
+from contextvars import ContextVar
 from typing import Final, Self
 
 from seapost.telemetry.catalog import REFRESHED, LogEvent
@@ -20,6 +21,26 @@ CANCEL_SECONDS: Final = 1.0
 Read = Callable[[Gauges], Awaitable[None]]
 
 _log = get_logger("seapost.monitor")
+_deferred: ContextVar[list[Callable[[], Awaitable[None]]] | None] = ContextVar("deferred_samplers", default=None)
+
+
+@contextmanager
+def deferred_sampling() -> Generator[Callable[[], Awaitable[None]]]:
+    """Keep the samplers that this block creates from querying a database for metrics that may never be scraped.
+
+    Yields a function to await before each scrape. Its first call starts them, and waits briefly for their values.
+    """
+    starts: list[Callable[[], Awaitable[None]]] = []
+
+    async def start_all() -> None:
+        await asyncio.gather(*(start() for start in starts))
+        starts.clear()
+
+    token = _deferred.set(starts)
+    try:
+        yield start_all
+    finally:
+        _deferred.reset(token)
 
 
 class Sampler:
@@ -49,6 +70,10 @@ class Sampler:
         self._sampled = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
         self._is_closed = False
+        starts = _deferred.get()
+        self._is_deferred = starts is not None
+        if starts is not None:
+            starts.append(self._start)
 
     async def __aenter__(self) -> Self:
         try:
@@ -62,7 +87,13 @@ class Sampler:
         await self.aclose()
 
     async def start(self) -> None:
-        """Start sampling unless it has started, and wait briefly for the first values."""
+        """Start sampling unless it has started or is deferred, and wait briefly for the first values."""
+        if not self._is_deferred:
+            await self._start()
+
+    async def _start(self) -> None:
+        if self._is_closed:
+            return
         if self._task is None:
             self._task = asyncio.create_task(self._run(), name="seapost-sampler")
         with suppress(TimeoutError):

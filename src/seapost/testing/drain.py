@@ -34,9 +34,10 @@ from seapost.inbox.receive import Receiving, needs_sync_pool
 from seapost.model.delivery import Claim
 from seapost.model.outcome import Outcome, Retryable
 from seapost.store.destination import shorten_waits
+from seapost.telemetry.error_details import showing_details
 from seapost.telemetry.logging import showing_tracebacks
 from seapost.testing.consumer import FakeConsumer
-from seapost.testing.isolation import require_test_database
+from seapost.testing.isolation import own_connections, require_test_database, require_this_loop
 from seapost.transport.inprocess import InProcessTransport
 from seapost.transport.protocol import Receiver
 
@@ -89,8 +90,12 @@ def run_until_idle(
         advance: first shorten these consumers' delays (`not_before`) and retry waits by this much.
 
     Raises:
-        InvalidSetting: the `transactions` adapter of an inbox does not use a test database. Nothing is delivered.
+        InvalidSetting: the `transactions` adapter of an inbox does not use a test database, or has an asyncpg pool of
+            another event loop. Nothing is delivered.
     """
+    for consumer in consumers:
+        if isinstance(consumer, Inbox):
+            require_this_loop(consumer)
     return asyncio.run(
         run_until_idle_async(
             database,
@@ -115,15 +120,17 @@ async def run_until_idle_async(
 ) -> Drained:
     """The same as `run_until_idle`, inside an event loop."""
     consumer_database = consumer_database or database
-    for consumer in consumers:
-        if isinstance(consumer, Inbox):
-            await require_test_database(consumer, (consumer_database, database))
-    if advance is not None:
-        await _advance(database, [consumer.destination for consumer in consumers], advance)
     role = _role(database, "seapost_dispatcher") if set_roles else None
     consumer_role = _role(consumer_database, "seapost_consumer") if set_roles else None
     async with AsyncExitStack() as stack:
+        for consumer in consumers:
+            if isinstance(consumer, Inbox):
+                await stack.enter_async_context(own_connections(consumer))
+                await require_test_database(consumer, (consumer_database, database))
+        if advance is not None:
+            await _advance(database, [consumer.destination for consumer in consumers], advance)
         stack.enter_context(showing_tracebacks())
+        stack.enter_context(showing_details())
         pool = await stack.enter_async_context(open_pool(database.dsn, part="testing", role=role, size_max=CONNECTIONS))
         context = drain_context(pool, receipts)
         lines = [
@@ -204,6 +211,7 @@ class Line:
             backoff_base_seconds=AT_ONCE_SECONDS,
             backoff_max_seconds=AT_ONCE_SECONDS,
             retry_after_max_seconds=DAY_SECONDS,
+            rollout_seconds=0.0,  # no other process can have the handler
         )
         self._batch_size = settings.batch_size
         self._claimer = Claimer(self.context, settings)

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractAsyncContextManager, nullcontext
 from datetime import datetime
 from typing import Final, Protocol, runtime_checkable
 
@@ -22,11 +24,38 @@ _ADVICE: Final = (
     "`Session.configure(bind=create_engine(seapost_database.url()))` or "
     "`asyncpg.create_pool(seapost_database.url('postgresql'))`."
 )
+_LOOP_ERROR: Final = re.compile("different (event )?loop|Event loop is closed")
+_OTHER_LOOP: Final = (
+    "belong to another event loop. Call `run_until_idle_async` in the loop that opened its pool; inside "
+    "`with TestClient(app) as client`, that is `client.portal.call(run_until_idle_async, seapost_database, inbox)`."
+)
 
 
 @runtime_checkable
 class _Configured(Protocol):
     def database_names(self) -> set[str]: ...
+
+
+@runtime_checkable
+class _Pooled(Protocol):
+    def own_connections(self) -> AbstractAsyncContextManager[None]: ...
+
+
+@runtime_checkable
+class _LoopBound(Protocol):
+    def needs_another_loop(self) -> bool: ...
+
+
+def require_this_loop(inbox: Inbox) -> None:
+    """Refuse a pool of another event loop without using it: asyncpg can crash when two threads share a connection."""
+    if isinstance(inbox.transactions, _LoopBound) and inbox.transactions.needs_another_loop():
+        raise InvalidSetting(f"The connections of the inbox {inbox.name} {_OTHER_LOOP}")
+
+
+def own_connections(inbox: Inbox) -> AbstractAsyncContextManager[None]:
+    """In the block, the inbox's engine shares no connection with other event loops, such as that of a `TestClient`."""
+    adapter = inbox.transactions
+    return adapter.own_connections() if isinstance(adapter, _Pooled) else nullcontext()
 
 
 def environment_for(database: TestDatabase) -> dict[str, str]:
@@ -50,6 +79,7 @@ async def require_test_database(inbox: Inbox, databases: Sequence[TestDatabase])
     """
     if (adapter := inbox.transactions) is None:  # its handlers use the pools of the test
         return
+    require_this_loop(inbox)
     try:
         names = adapter.database_names() if isinstance(adapter, _Configured) else set[str]()
         if foreign := {name for name in names if not any(_is_allowed(name, one) for one in databases)}:
@@ -59,8 +89,19 @@ async def require_test_database(inbox: Inbox, databases: Sequence[TestDatabase])
         else:
             problem = "does not use a test database"
     except Exception as error:
+        if _is_of_another_loop(error):
+            raise InvalidSetting(f"The connections of the inbox {inbox.name} {_OTHER_LOOP}") from error
         raise InvalidSetting(f"The inbox {inbox.name} cannot query a test database. {_ADVICE}") from error
     raise InvalidSetting(f"The inbox {inbox.name} {problem}. {_ADVICE}")
+
+
+def _is_of_another_loop(error: BaseException | None) -> bool:
+    """The driver's clean-up fails too, so asyncio's own error is somewhere in the context."""
+    while error is not None:
+        if isinstance(error, RuntimeError) and _LOOP_ERROR.search(str(error)):
+            return True
+        error = error.__context__
+    return False
 
 
 async def _appears(adapter: Transactions | AsyncTransactions, databases: Sequence[TestDatabase]) -> bool:

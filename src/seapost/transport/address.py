@@ -90,8 +90,8 @@ class AddressPolicy:
             raise AddressRefused("The destination's IP address is malformed") from None
         if not self._is_allowed(candidate):
             raise AddressRefused(
-                "The destination resolves to an address in a private network; add it to the allowed networks to "
-                "permit it"
+                "The destination resolves to an address in a private network; to permit it, add the host or its "
+                "network to the destination's allow_networks"
             )
 
     def _is_allowed(self, address: IPAddress) -> bool:

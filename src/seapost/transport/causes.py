@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import socket
 import ssl
 from typing import Final
 
 CHAIN_MAX: Final = 10
+_EXHAUSTED: Final = frozenset(map(os.strerror, (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)))
 
 
 def network_cause(error: BaseException | None) -> str | None:
@@ -16,6 +18,8 @@ def network_cause(error: BaseException | None) -> str | None:
         match error:
             case None:
                 break
+            case OSError(__cause__=OSError() as cause):
+                error = cause  # a library's wrapper keeps the number, but not the kind
             case ssl.SSLCertVerificationError():
                 return f"certificate verification failed: {getattr(error, 'verify_message', 'no reason given')}"
             case ssl.SSLWantReadError() | ssl.SSLWantWriteError():
@@ -29,3 +33,8 @@ def network_cause(error: BaseException | None) -> str | None:
             case _:
                 error = error.__cause__ or error.__context__
     return None
+
+
+def is_exhaustion(error: BaseException | None) -> bool:
+    """Whether this process has run out of sockets or memory."""
+    return network_cause(error) in _EXHAUSTED

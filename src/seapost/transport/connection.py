@@ -1,163 +1,201 @@
-"""HTTP connections that enforce the address policy and report whether the request was sent.
+"""The HTTP client of one destination, on aiohttp, which releases a connection wherever a request is cancelled.
 
-A thin `httpx` transport over an `httpcore` connection pool with a custom network backend. Environment
-variables and redirects are ignored, so only an explicit proxy can send the request elsewhere.
+Environment variables and redirects are ignored, so only an explicit proxy can send the request elsewhere.
 """
 
 from __future__ import annotations
 
+import asyncio
+import os
 import ssl
-import time
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from functools import partial
-from typing import Any, Final, cast
+from base64 import b64encode
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager, nullcontext
+from functools import lru_cache
+from typing import Any, Final, Self
+from urllib.parse import quote, urljoin, urlsplit
 
-import httpcore
-import httpx
+import aiohttp
+import certifi
+from yarl import URL
 
-from seapost.model.errors import AddressRefused, InvalidSetting
+from seapost.model.errors import InvalidSetting
 from seapost.transport.address import SCHEMES, AddressPolicy
+from seapost.transport.connector import SENDING, CheckedConnector, CheckedResolver
+from seapost.transport.exchange import Post, Response, Unreachable
 
-# Shorter than the keep-alive of common servers (5 seconds), so that we seldom write into a closing connection.
-KEEPALIVE_SECONDS: Final = 4.0
 CONNECT_SECONDS_MAX: Final = 5.0
+HEADER_BYTES_MAX: Final = 65_536
+HEADERS_MAX: Final = 256
+PIECE_BYTES: Final = 65_536
+_UNQUOTED: Final = "!$%&'()*+,/:;=@[]^|"
 
-SocketOptions = Iterable[tuple[int, int, int] | tuple[int, int, bytes | bytearray] | tuple[int, int, None, int]]
 
+class CheckedClient:
+    """A `Client` for the host of `url` that enforces the address policy.
 
-class CheckedBackend(httpcore.AsyncNetworkBackend):
-    """Resolves names itself and connects to a checked address only.
+    A few seconds after its last request it has no socket, thread or timer.
 
-    Names are resolved in threads of its own, at most `connections_max`: a name server that hangs for one destination
-    must not use up the threads in which those of others are resolved (F23).
+    Args:
+        idle_max: connections that are kept for later requests.
+        connections_max: requests beyond this number wait; None is no limit.
     """
-
-    def __init__(self, policy: AddressPolicy, *, connections_max: int = 1) -> None:
-        self._policy = policy
-        self._resolving = ThreadPoolExecutor(connections_max, "seapost-resolve")
-        self._plain = cast("Callable[[], httpcore.AsyncNetworkBackend]", httpcore.AnyIOBackend)()
-
-    async def connect_tcp(
-        self,
-        host: str,
-        port: int,
-        timeout: float | None = None,  # noqa: ASYNC109 - the interface of httpcore
-        local_address: str | None = None,
-        socket_options: SocketOptions | None = None,
-    ) -> httpcore.AsyncNetworkStream:
-        """Connect to the first of the checked addresses that answers, and check the peer once more."""
-        addresses = await self.resolve(host, port)
-        failure: Exception | None = None
-        for address in addresses:
-            try:
-                stream = await self._plain.connect_tcp(address, port, timeout, local_address, socket_options)
-            except (httpcore.ConnectError, httpcore.ConnectTimeout) as error:
-                failure = error
-                continue
-            peer = cast("tuple[Any, ...]", stream.get_extra_info("server_addr"))
-            try:
-                self._policy.check_address(host, str(peer[0]))
-            except AddressRefused:
-                await stream.aclose()
-                raise
-            return stream
-        raise failure or httpcore.ConnectError("the destination has no address")
-
-    async def resolve(self, host: str, port: int) -> Sequence[str]:
-        """The addresses of `host`, if the policy allows them all."""
-        try:
-            return await self._policy.resolve(host, port, self._resolving)
-        except OSError as error:
-            raise httpcore.ConnectError("the destination's name does not resolve") from error
-
-    def close(self) -> None:
-        """Stop resolving names. A lookup in progress is left to finish."""
-        self._resolving.shutdown(wait=False, cancel_futures=True)
-
-
-class CheckedTransport(httpx.AsyncBaseTransport):
-    """The httpx transport over `CheckedBackend`; raises the exceptions of httpcore and `AddressRefused`."""
 
     def __init__(
         self,
+        url: str,
         policy: AddressPolicy,
         *,
-        connections_max: int,
+        idle_max: int,
+        connections_max: int | None = None,
         ssl_context: ssl.SSLContext | None = None,
         proxy: str | None = None,
     ) -> None:
-        self._backend = CheckedBackend(policy, connections_max=connections_max)
-        self._policy, self._is_proxied = policy, proxy is not None
-        self._answered_at = time.monotonic()
-        pool = (
-            partial(httpcore.AsyncConnectionPool, network_backend=self._backend) if proxy is None else _through(proxy)
-        )
-        self._pool = pool(
-            ssl_context=ssl_context,
-            max_connections=connections_max,
-            max_keepalive_connections=connections_max,
-            keepalive_expiry=KEEPALIVE_SECONDS,
-        )
+        parts = urlsplit(url)
+        host, is_tls = parts.hostname or "", parts.scheme == "https"
+        self._idle_max = idle_max
+        self._slots = nullcontext() if connections_max is None else asyncio.Semaphore(connections_max)
+        self._resolver = self._first_hop = CheckedResolver(policy, host)
+        self._resolves_each_request = proxy is not None and host.rstrip(".") not in policy.hosts
+        self._headers: dict[str, str] = {}
+        self._options: dict[str, Any] = {"ssl": ssl_context or _default_tls()} if is_tls else {}
+        if proxy is not None:
+            through, name, credentials = _proxy(proxy)
+            # The operator chose the proxy's address, which may be private.
+            self._first_hop = CheckedResolver(AddressPolicy(hosts=frozenset({name.rstrip(".")})), name)
+            self._options["proxy"] = through
+            if is_tls:
+                self._options["proxy_headers"] = credentials
+            else:
+                self._headers = credentials
+            if through.scheme == "https":
+                self._options["ssl"] = _TlsByHost(host, self._options.get("ssl"))
+        self._open: tuple[aiohttp.ClientSession, CheckedConnector] | None = None
+        self._is_closed = False
 
-    async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
-        """Send one request; the response body is still to be read."""
-        if self._is_proxied and (host := request.url.raw_host.decode()).rstrip(".") not in self._policy.hosts:
-            _ = await self._backend.resolve(host, 0)  # best effort: the proxy resolves the name again
-        await self._close_doubtful(request.extensions.get("timeout", {}).get("read"))
-        answer = await self._pool.handle_async_request(
-            httpcore.Request(
-                method=request.method,
-                url=httpcore.URL(
-                    scheme=request.url.raw_scheme,
-                    host=request.url.raw_host,
-                    port=request.url.port,
-                    target=request.url.raw_path,
-                ),
-                headers=request.headers.raw,
-                content=request.stream,
-                extensions=request.extensions,
+    @asynccontextmanager
+    async def send(self, post: Post) -> AsyncGenerator[Response]:
+        """See `Client`."""
+        async with self._slots:
+            if self._resolves_each_request:  # best effort: the proxy resolves the name again
+                try:
+                    _ = await self._resolver.addresses()
+                except OSError as error:
+                    raise Unreachable from error
+            async with await self._start(post) as response:
+                yield Response(response.status, response.headers, response.content.readany)
+
+    async def _start(self, post: Post) -> aiohttp.ClientResponse:
+        session, connector = self._session()
+        upload = _Upload(post.body) if len(post.body) >= PIECE_BYTES else None
+        sending = SENDING.set(post)
+        try:
+            response = await session.post(
+                _target(post.url),
+                data=upload or post.body,
+                headers={**post.headers, **self._headers, "content-length": str(len(post.body))},
+                allow_redirects=False,
+                **self._options,
             )
-        )
-        self._answered_at = time.monotonic()
-        stream = cast("AsyncIterator[bytes]", answer.stream)
-        return httpx.Response(status_code=answer.status, headers=answer.headers, stream=_Body(stream))
+        except aiohttp.ClientConnectionError:
+            post.is_cut = upload is not None and not upload.is_complete
+            raise
+        finally:
+            SENDING.reset(sending)
+        connector.answered(response.status)
+        return response
 
-    async def _close_doubtful(self, timeout_seconds: float | None) -> None:
-        """Close idle connections after half a timeout without a response; a dead one would cost another timeout."""
-        if timeout_seconds is not None and time.monotonic() - self._answered_at > timeout_seconds / 2:
-            for connection in self._pool.connections:
-                if connection.is_idle():
-                    await connection.aclose()
+    def _session(self) -> tuple[aiohttp.ClientSession, CheckedConnector]:
+        """Built on first use, because it needs the event loop."""
+        if self._is_closed:
+            raise Unreachable
+        if self._open is None:
+            connector = CheckedConnector(self._first_hop, self._idle_max)
+            session = aiohttp.ClientSession(
+                connector=connector,
+                timeout=aiohttp.ClientTimeout(sock_connect=CONNECT_SECONDS_MAX),
+                cookie_jar=aiohttp.DummyCookieJar(),
+                skip_auto_headers=("accept", "accept-encoding"),
+                auto_decompress=False,
+                max_line_size=HEADER_BYTES_MAX,
+                max_field_size=HEADER_BYTES_MAX,
+                max_headers=HEADERS_MAX,
+            )
+            self._open = session, connector
+        return self._open
 
     async def aclose(self) -> None:
-        """Close every connection."""
-        await self._pool.aclose()
-        self._backend.close()
+        """See `Client`."""
+        self._is_closed = True
+        await self._resolver.close()
+        await self._first_hop.close()
+        if self._open is not None:
+            session, connector = self._open
+            connector.abort()
+            await session.close()
 
 
-def _through(proxy: str) -> Callable[..., httpcore.AsyncConnectionPool]:
-    """A pool that connects only to the proxy, whose address the operator chose and may be private."""
+class _Upload:
+    """A large body in pieces, which shows whether the connection took all of it."""
+
+    def __init__(self, body: bytes) -> None:
+        self._body, self._offset = body, 0
+        self.is_complete = False
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> bytes:
+        if self._offset >= len(self._body):
+            self.is_complete = True
+            raise StopAsyncIteration
+        self._offset += PIECE_BYTES
+        return self._body[self._offset - PIECE_BYTES : self._offset]
+
+
+class _TlsByHost(ssl.SSLContext):
+    """Verifies a proxy with the default authorities and the endpoint with its own; aiohttp takes one context."""
+
+    def __new__(cls, host: str, endpoint: ssl.SSLContext | None) -> Self:  # noqa: ARG004 - as `__init__`
+        return super().__new__(cls, ssl.PROTOCOL_TLS_CLIENT)
+
+    def __init__(self, host: str, endpoint: ssl.SSLContext | None) -> None:
+        self._host, self._proxy = host.rstrip("."), _default_tls()
+        self._endpoint = endpoint or self._proxy
+
+    def wrap_bio(self, *args: Any, **options: Any) -> ssl.SSLObject:
+        is_endpoint = options["server_hostname"].lower().rstrip(".") == self._host
+        return (self._endpoint if is_endpoint else self._proxy).wrap_bio(*args, **options)
+
+
+def _default_tls() -> ssl.SSLContext:
+    """The system's authorities and certifi's, loaded once per process."""
+    return _loaded_tls(os.environ.get("SSL_CERT_FILE"), os.environ.get("SSL_CERT_DIR"))
+
+
+@lru_cache(1)
+def _loaded_tls(*_environment: str | None) -> ssl.SSLContext:
+    context = ssl.create_default_context()
+    context.load_verify_locations(certifi.where())
+    return context
+
+
+@lru_cache(1024)
+def _target(url: str) -> URL:
+    """The URL with its escapes unchanged, because they may be part of a signature."""
+    parts = urlsplit(url)
+    path = urljoin("http://host", f"/.{parts.path}").removeprefix("http://host") if "/." in parts.path else parts.path
+    path, query = quote(path, _UNQUOTED), quote(parts.query, _UNQUOTED + "?`{}")
+    return URL(parts._replace(netloc=parts.netloc.lower(), path=path or "/", query=query).geturl(), encoded=True)
+
+
+def _proxy(proxy: str) -> tuple[URL, str, dict[str, str]]:
+    """The proxy's URL without credentials, its host, and the header that carries the credentials."""
     try:
-        parsed = httpx.Proxy(proxy)
-    except (ValueError, httpx.InvalidURL):
-        parsed = None
-    if parsed is None or parsed.url.scheme not in SCHEMES or not parsed.url.host:
+        url = URL(proxy)
+    except ValueError:
+        url = URL()
+    if url.scheme not in SCHEMES or not url.raw_host:
         raise InvalidSetting("proxy: must be an http:// or https:// URL with a host.")
-    return partial(httpcore.AsyncHTTPProxy, str(parsed.url), parsed.raw_auth)
-
-
-class _Body(httpx.AsyncByteStream):
-    """Streams the response body. Closing it releases the connection, or closes it if unread bytes remain."""
-
-    def __init__(self, stream: AsyncIterator[bytes]) -> None:
-        self._stream = stream
-
-    async def __aiter__(self) -> AsyncIterator[bytes]:
-        async for part in self._stream:
-            yield part
-
-    async def aclose(self) -> None:
-        closer = getattr(self._stream, "aclose", None)
-        if closer is not None:
-            await closer()
+    basic = b64encode(f"{url.user or ''}:{url.password or ''}".encode()).decode()
+    return url.origin(), url.raw_host, {"proxy-authorization": f"Basic {basic}"} if url.user or url.password else {}

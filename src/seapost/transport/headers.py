@@ -18,6 +18,12 @@ TIMEOUT: Final = "seapost-timeout-ms"
 ACCEPT_CODES: Final = "seapost-accept-codes"
 """Request: the optional error codes that the caller understands, separated by commas."""
 
+PROGRESS: Final = "seapost-progress"
+"""Request: with the value 1, the caller accepts a streamed response that starts with progress reports."""
+
+ERROR_TEXT_BYTES: Final = "seapost-error-text-bytes"
+"""Request: the caller accepts a `message` and a `traceback` of this many bytes of JSON in each failed result."""
+
 DELIVERIES_MAX: Final = "seapost-deliveries-max"
 """Response: the request was refused because it had more deliveries than this."""
 

@@ -1,7 +1,8 @@
 """Delivery over HTTP: one POST per batch, with strict validation of the response.
 
 Only a complete 200 response of type `application/json`, within the size and time limits, with one result per
-delivery in order, is accepted. No other response counts as a receipt (DLV-06); `statuses` maps it to an outcome.
+delivery in order, is accepted, alone or after progress reports. No other response counts as a receipt (DLV-06);
+`statuses` maps it to an outcome.
 The body is streamed, uncompressed, up to a limit, so an endless, slow or oversized response costs bounded
 memory and time. Redirects are never followed.
 """
@@ -11,28 +12,36 @@ from __future__ import annotations
 import asyncio
 import ssl
 from collections import deque
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, fields, replace
 from datetime import UTC, datetime
-from typing import Final, Self
+from http import HTTPStatus
+from typing import TYPE_CHECKING, Final, Self
 from urllib.parse import urlsplit
 
-import httpcore
-import httpx
-
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
+from seapost.model.causes import STALLED
 from seapost.model.delivery import Claim
 from seapost.model.errors import AddressRefused, ContractError, InvalidSetting
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
-from seapost.transport import token
+from seapost.transport import progress_wire, token
 from seapost.transport.address import PUBLIC_ONLY, AddressPolicy
-from seapost.transport.causes import network_cause
-from seapost.transport.connection import CONNECT_SECONDS_MAX, CheckedTransport
+from seapost.transport.causes import is_exhaustion, network_cause
 from seapost.transport.deadline import NOT_SENT, Deadline
-from seapost.transport.headers import ACCEPT_CODES, DELIVERIES_MAX, OPTIONAL_CODES, TIMEOUT, positive_integer
+from seapost.transport.exchange import Client, Post, Response, Unreachable
+from seapost.transport.headers import (
+    ACCEPT_CODES,
+    DELIVERIES_MAX,
+    ERROR_TEXT_BYTES,
+    OPTIONAL_CODES,
+    PROGRESS,
+    TIMEOUT,
+    positive_integer,
+)
 from seapost.transport.http_lookup import HttpLookup
+from seapost.transport.progress import OnProgress
 from seapost.transport.protocol import DeliveryRequest, pack
 from seapost.transport.request_limit import RequestLimit
 from seapost.transport.retry_after import parse_retry_after
@@ -40,43 +49,35 @@ from seapost.transport.statuses import NO_RECEIPT, Meaning, meaning_of
 from seapost.transport.token import TokenSigner
 from seapost.transport.wire import MEDIA_TYPE, PATH, decode_response, encode_request
 
+if TYPE_CHECKING:
+    import httpx
+
 _log = get_logger("seapost.transport.http")
 
-CUT_UPLOAD_BYTES_MIN: Final = 65_536
-"""A smaller upload that is interrupted is treated as a lost connection, not as a body limit."""
-
-_NEVER_SENT: Final = (
-    AddressRefused,
-    httpcore.ConnectError,
-    httpcore.ConnectTimeout,
-    httpcore.PoolTimeout,
-    httpcore.ProxyError,
-    httpcore.UnsupportedProtocol,
-    httpx.ConnectError,
-    httpx.ConnectTimeout,
-    httpx.PoolTimeout,
-)
-_TIMEOUTS: Final = (TimeoutError, httpcore.TimeoutException, httpx.TimeoutException)
+IDLE_CONNECTIONS_MAX: Final = 32
+FAILURE_BYTES_MAX: Final = 512
+"""A failed result without its message and traceback."""
 
 
 @dataclass(frozen=True, slots=True)
 class HttpLimits:
-    """Size limits of one call.
+    """The limits of a transport and of one call.
 
     Attributes:
+        connections_max: concurrent requests; by default, the caller alone limits them.
         envelope_bytes_max: envelopes in one request; a larger batch goes out in several requests.
         response_bytes_base, response_bytes_per_delivery: together the largest response that is read.
     """
 
-    connections_max: int = 8
+    connections_max: int | None = None
     envelope_bytes_max: int = 8_388_608
     response_bytes_base: int = 65_536
     response_bytes_per_delivery: int = 16_384
 
     def __post_init__(self) -> None:
         """Refuse limits below 1."""
-        for name in ("connections_max", "envelope_bytes_max", "response_bytes_base", "response_bytes_per_delivery"):
-            if (value := getattr(self, name)) < 1:
+        for name in (field.name for field in fields(self)):
+            if (value := getattr(self, name)) is not None and value < 1:
                 raise InvalidSetting(f"{name}: must be at least 1, not {value}.")
 
 
@@ -93,32 +94,6 @@ class _TooLarge(Exception):
     def __init__(self, deliveries_max: int | None = None) -> None:
         self.deliveries_max = deliveries_max
         super().__init__()
-
-
-class _Progress:
-    """Whether any byte of the request may have reached the consumer, and whether the upload was interrupted."""
-
-    __slots__ = ("_deadline", "is_cut", "is_sent")
-
-    def __init__(self, deadline: Deadline, *, is_sent: bool) -> None:
-        self._deadline = deadline
-        self.is_sent = is_sent
-        self.is_cut = False
-
-    async def trace(self, name: str, info: Mapping[str, object]) -> None:
-        """Called by httpcore at each step of the exchange."""
-        if name.endswith("send_request_body.failed"):
-            self.is_cut = True
-        elif name.endswith("send_request_headers.started"):
-            self.is_sent = True
-            if isinstance(request := info.get("request"), httpcore.Request):
-                # Waiting for a connection has used some of the consumer's time.
-                key, left = TIMEOUT.encode(), _timeout_header(self._deadline).encode()
-                request.headers = [(field, left if field == key else value) for field, value in request.headers]
-
-
-def _timeout_header(deadline: Deadline) -> str:
-    return str(round(deadline.answer_seconds() * 1000))
 
 
 class HttpTransport:
@@ -153,12 +128,23 @@ class HttpTransport:
         self._limits = limits
         self._learned = RequestLimit()
         self._last_hold: Retryable | None = None
-        self._is_traced = transport is None
-        # No `httpx.AsyncClient`: its redirect and cookie handling is unwanted and would dominate the cost.
-        self._transport = transport or CheckedTransport(
-            policy, connections_max=limits.connections_max, ssl_context=ssl_context, proxy=proxy
-        )
-        self.has_receipt = HttpLookup(self._url, signer, self._transport)
+        self._client: Client
+        if transport is None:
+            from seapost.transport.connection import CheckedClient  # noqa: PLC0415 - loads aiohttp
+
+            self._client = CheckedClient(
+                url,
+                policy,
+                idle_max=limits.connections_max or IDLE_CONNECTIONS_MAX,
+                connections_max=limits.connections_max,
+                ssl_context=ssl_context,
+                proxy=proxy,
+            )
+        else:
+            from seapost.transport.http_supplied import SuppliedClient  # noqa: PLC0415 - loads httpx
+
+            self._client = SuppliedClient(transport)
+        self.has_receipt = HttpLookup(self._url, signer, self._client)
 
     async def __aenter__(self) -> Self:
         return self
@@ -168,9 +154,11 @@ class HttpTransport:
 
     async def aclose(self) -> None:
         """Close the connections."""
-        await self._transport.aclose()
+        await self._client.aclose()
 
-    async def deliver(self, claims: Sequence[Claim], *, timeout_seconds: float) -> Sequence[Outcome]:
+    async def deliver(
+        self, claims: Sequence[Claim], *, timeout_seconds: float, on_progress: OnProgress | None = None
+    ) -> Sequence[Outcome]:
         """One outcome for each claim, in order, within `timeout_seconds`; never raises for a bad peer."""
         hooks = [claim.member.receipt_type in DISPATCHER_RECEIPTS for claim in claims]
         if any(hooks):  # a third party must get neither a batch nor the workload's token
@@ -191,7 +179,7 @@ class HttpTransport:
             if rest is not None:
                 waiting.appendleft(rest)
             try:
-                answers = await self._call(parcel.request, deadline)
+                answers = await self._call(replace(parcel.request, on_progress=on_progress), deadline)
             except _TooLarge as refusal:
                 self._learn(parcel.request, refusal.deliveries_max)
                 waiting.appendleft(parcel)
@@ -214,21 +202,23 @@ class HttpTransport:
 
     async def _call(self, request: DeliveryRequest, deadline: Deadline) -> list[Outcome]:
         """Send one request. Any failure except `_TooLarge` gives all of its deliveries the same outcome."""
-        progress = _Progress(deadline, is_sent=not self._is_traced)
+        post: Post | None = None
         try:
+            post = self._post(request, deadline)
             async with asyncio.timeout_at(deadline.at):
-                return await self._exchange(request, progress, deadline)
+                return await self._exchange(request, post)
         except _TooLarge:
             raise
-        except _NEVER_SENT as error:
+        except (AddressRefused, Unreachable) as error:
             # The consumer was never reached, so no delivery of this batch can have been the cause.
             event = (
                 LogEvent.TRANSPORT_ADDRESS_REFUSED if isinstance(error, AddressRefused) else LogEvent.TRANSPORT_FAILED
             )
             outcome = _failed(request, event, Meaning(ErrorCode.DEPENDENCY_UNAVAILABLE, answered=True), error)
-        except _TIMEOUTS as error:
-            meaning = Meaning(ErrorCode.TIMEOUT, answered=not progress.is_sent)
-            outcome = _failed(request, LogEvent.TRANSPORT_FAILED, meaning, error)
+        except TimeoutError as error:
+            meaning = Meaning(ErrorCode.TIMEOUT, answered=post is None or not post.is_sent)
+            is_own = post is not None and not (post.is_attempted or post.is_sent)
+            outcome = _failed(request, LogEvent.TRANSPORT_FAILED, meaning, error, is_own=is_own)
         except (_InvalidResponse, ContractError) as error:
             outcome = _failed(request, LogEvent.TRANSPORT_RESPONSE_REFUSED, NO_RECEIPT, error)
         except Exception as error:  # noqa: BLE001 - no peer or library error may stop the dispatcher
@@ -236,43 +226,34 @@ class HttpTransport:
             outcome = _failed(request, LogEvent.TRANSPORT_FAILED, meaning, error)
         return [outcome] * len(request.deliveries)
 
-    async def _exchange(self, request: DeliveryRequest, progress: _Progress, deadline: Deadline) -> list[Outcome]:
-        body = encode_request(request)
-        timeout = httpx.Timeout(deadline.timeout_seconds, connect=min(CONNECT_SECONDS_MAX, deadline.timeout_seconds))
-        post = httpx.Request(
-            "POST",
-            self._url,
-            content=body,
-            headers=self._headers(request, body, deadline),
-            extensions={"timeout": timeout.as_dict(), "trace": progress.trace},
-        )
+    async def _exchange(self, request: DeliveryRequest, post: Post) -> list[Outcome]:
+        count = len(request.deliveries)
+        size_max = self._limits.response_bytes_base + self._limits.response_bytes_per_delivery * count
         try:
-            response = await self._transport.handle_async_request(post)
-        except (httpcore.NetworkError, httpcore.RemoteProtocolError):
+            async with self._client.send(post) as response:
+                if response.status != HTTPStatus.OK:
+                    return [self._refused(request, response, len(post.body))] * count
+                answer = await _read(response, request, size_max)
+        except Exception:
             # A server that answers 413 and closes without reading the body resets the connection, and the 413 is lost.
-            if progress.is_cut and len(request.deliveries) > 1 and len(body) >= CUT_UPLOAD_BYTES_MIN:
+            if post.is_cut and count > 1:
                 raise _TooLarge from None
             raise
-        try:
-            if response.status_code != httpx.codes.OK:
-                return [self._refused(request, response, len(body))] * len(request.deliveries)
-            size_max = self._limits.response_bytes_base + self._limits.response_bytes_per_delivery * len(
-                request.deliveries
-            )
-            answer = await _read(response, size_max)
-        finally:
-            await response.aclose()
         return decode_response(answer, request, body_bytes_max=size_max)
 
-    def _headers(self, request: DeliveryRequest, body: bytes, deadline: Deadline) -> dict[str, str]:
+    def _post(self, request: DeliveryRequest, deadline: Deadline) -> Post:
+        body = encode_request(request)
         headers = {
             "content-type": MEDIA_TYPE,
             "accept": MEDIA_TYPE,
             "accept-encoding": "identity",
             "user-agent": "seapost",
             ACCEPT_CODES: OPTIONAL_CODES,
-            TIMEOUT: _timeout_header(deadline),
         }
+        if (room := self._limits.response_bytes_per_delivery - FAILURE_BYTES_MAX) > 0:
+            headers[ERROR_TEXT_BYTES] = str(room)
+        if request.on_progress is not None:
+            headers[PROGRESS] = "1"
         if self._signer is not None:
             bearer = self._signer.mint(
                 audience=request.consumer_name,
@@ -286,15 +267,19 @@ class HttpTransport:
                 ),
             )
             headers["authorization"] = f"Bearer {bearer}"
-        return headers
 
-    def _refused(self, request: DeliveryRequest, response: httpx.Response, body_bytes: int) -> Retryable:
+        def time_left() -> dict[str, str]:  # waiting for a connection uses some of the consumer's time
+            return {TIMEOUT: str(round(deadline.answer_seconds() * 1000))}
+
+        return Post(self._url, headers, body, deadline.timeout_seconds, time_left)
+
+    def _refused(self, request: DeliveryRequest, response: Response, body_bytes: int) -> Retryable:
         """Map a status other than 200 to the outcome of every delivery, without reading the body."""
-        meaning = meaning_of(response.status_code)
+        meaning = meaning_of(response.status)
         deliveries_max = positive_integer(response.headers.get(DELIVERIES_MAX))
         if deliveries_max is not None and deliveries_max < len(request.deliveries):
             raise _TooLarge(deliveries_max)
-        reference = new_reference(f"http-{response.status_code}")
+        reference = new_reference(f"http-{response.status}")
         wait = parse_retry_after(response.headers.get("retry-after"), datetime.now(UTC))
         if meaning.code is ErrorCode.EVENT_TOO_LARGE:
             first, *others = request.deliveries
@@ -311,7 +296,7 @@ class HttpTransport:
         _log.warning(
             LogEvent.TRANSPORT_RESPONSE_REFUSED,
             destination=request.destination,
-            status=response.status_code,
+            status=response.status,
             reference=reference,
         )
         outcome = Retryable(meaning.code, reference, wait, answered=meaning.answered, reached=not meaning.answered)
@@ -320,10 +305,14 @@ class HttpTransport:
         return outcome
 
 
-def _failed(request: DeliveryRequest, event: LogEvent, meaning: Meaning, error: Exception) -> Retryable:
+def _failed(
+    request: DeliveryRequest, event: LogEvent, meaning: Meaning, error: Exception, *, is_own: bool = False
+) -> Retryable:
     """Log a call that got no valid response, and return an outcome that refers to the log record."""
     label = "unreachable" if meaning.answered else "disconnected"
-    reference = new_reference(label if meaning.code is ErrorCode.DEPENDENCY_UNAVAILABLE else "")
+    label = label if meaning.code is ErrorCode.DEPENDENCY_UNAVAILABLE else ""
+    is_own |= is_exhaustion(error)
+    reference = new_reference(STALLED if is_own else label)
     reason = str(error) if isinstance(error, _InvalidResponse | AddressRefused) else network_cause(error)
     _log.warning(
         event,
@@ -334,24 +323,30 @@ def _failed(request: DeliveryRequest, event: LogEvent, meaning: Meaning, error: 
         reference=reference,
         exc_info=error,
     )
-    return Retryable(meaning.code, reference, answered=meaning.answered, reached=not meaning.answered)
+    counted = False if is_own else None
+    return Retryable(meaning.code, reference, answered=meaning.answered, reached=not meaning.answered, counted=counted)
 
 
-async def _read(response: httpx.Response, size_max: int) -> bytes:
+async def _read(response: Response, request: DeliveryRequest, size_max: int) -> bytes:
     """Read the whole body, checking its content type, encoding and size.
 
     Raises the network error if the connection closes before the body is complete.
     """
-    if response.headers.get("content-type", "").partition(";")[0].strip().lower() != MEDIA_TYPE:
+    media_type = response.headers.get("content-type", "").partition(";")[0].strip().lower()
+    on_progress = request.on_progress if media_type == progress_wire.MEDIA_TYPE else None
+    if on_progress is not None:
+        size_max *= 2  # a result can be in a report and in the response
+    elif media_type != MEDIA_TYPE:
         raise _InvalidResponse("the response is not application/json")
     if response.headers.get("content-encoding", "identity").strip().lower() != "identity":
         raise _InvalidResponse("the response must not be compressed")
     announced = response.headers.get("content-length", "")
     if announced.isascii() and announced.isdigit() and int(announced[:20]) > size_max:
         raise _InvalidResponse("the response's Content-Length exceeds the size limit")
-    body = bytearray()
-    async for part in response.aiter_raw():
-        body += part
-        if len(body) > size_max:
-            raise _InvalidResponse("the response exceeds the size limit")
-    return bytes(body)
+    if on_progress is None:
+        body = await response.read(size_max)
+    else:
+        body = await progress_wire.read_stream(response.next_part, request, on_progress, size_max)
+    if body is None:
+        raise _InvalidResponse("the response exceeds the size limit")
+    return body

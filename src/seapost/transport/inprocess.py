@@ -11,6 +11,7 @@ from seapost.model.outcome import OUTCOMES, ErrorCode, Outcome, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport.deadline import NOT_SENT, Deadline
+from seapost.transport.progress import OnProgress
 from seapost.transport.protocol import DeliveryRequest, Receiver, pack
 
 _log = get_logger("seapost.transport.inprocess")
@@ -25,12 +26,15 @@ class InProcessTransport:
     def __init__(self, receiver: Receiver) -> None:
         self._receiver = receiver
 
-    async def deliver(self, claims: Sequence[Claim], *, timeout_seconds: float) -> Sequence[Outcome]:
+    async def deliver(
+        self, claims: Sequence[Claim], *, timeout_seconds: float, on_progress: OnProgress | None = None
+    ) -> Sequence[Outcome]:
         """Return one outcome per claim, in order. Receiver errors become outcomes too."""
         outcomes: list[Outcome] = [NOT_SENT] * len(claims)
         deadline = Deadline(timeout_seconds)
         for parcel in pack(claims):
-            answers = await self._call(replace(parcel.request, timeout_seconds=deadline.answer_seconds()), deadline.at)
+            request = replace(parcel.request, timeout_seconds=deadline.answer_seconds(), on_progress=on_progress)
+            answers = await self._call(request, deadline.at)
             for position, answer in zip(parcel.positions, answers, strict=True):
                 outcomes[position] = answer
             if not deadline.allows_another_request():

@@ -11,15 +11,36 @@ batches. It is True when the consumer responded, and also when it was never reac
 
 from __future__ import annotations
 
+import re
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from dataclasses import dataclass
-from typing import NamedTuple, Protocol
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple, Protocol
 from uuid import UUID
 
 from seapost.contracts.digest import ALGORITHM
-from seapost.model.delivery import Claim
+from seapost.model.delivery import Claim, UnroutedRevision
 from seapost.model.delivery_set import DefinitionQuad
 from seapost.model.outcome import Outcome
+from seapost.transport.progress import OnProgress
+
+DEFINITION_REQUESTED: Final = "delivery_set_requested"
+"""The reference of a retry by which a consumer asks for the definition of the delivery's set."""
+
+DEFINITIONS_MAX: Final = 4
+REVISIONS_MAX: Final = 2_000
+
+_AWAITING: Final = re.compile(r"revision_gap-(00[01][0-9a-f]{13})")
+
+
+def awaiting(revision: int) -> str:
+    """The reference of a `revision_gap` by which a projection asks whether this revision is routed to it."""
+    return f"revision_gap-{revision:016x}"
+
+
+def awaited_revision(reference: str | None) -> int | None:
+    """The inverse of `awaiting`; None for any other reference."""
+    match = _AWAITING.fullmatch(reference or "")
+    return None if match is None else int(match[1], 16)
 
 
 class IncomingDelivery(NamedTuple):
@@ -48,12 +69,18 @@ class DeliveryRequest:
 
     Attributes:
         timeout_seconds: the consumer answers within this time, with whatever it has finished; None sets no deadline.
+        definitions: the canonical bytes of delivery sets that the consumer has asked for.
+        revisions: the unrouted revisions that a projection has asked for.
+        on_progress: takes the consumer's reports about a slow call. It is not part of the wire form.
     """
 
     destination: str
     consumer_name: str
     deliveries: tuple[IncomingDelivery, ...]
     timeout_seconds: float | None = None
+    definitions: tuple[bytes, ...] = ()
+    revisions: tuple[UnroutedRevision, ...] = field(default=(), kw_only=True)
+    on_progress: OnProgress | None = field(default=None, compare=False, repr=False, kw_only=True)
 
 
 Receiver = Callable[[DeliveryRequest], Awaitable[Sequence[Outcome]]]
@@ -111,7 +138,12 @@ def pack(claims: Sequence[Claim], *, envelope_bytes_max: int | None = None) -> I
     for (destination, consumer_name), positions in by_consumer.items():
         for part in _parts(claims, positions, envelope_bytes_max):
             deliveries = tuple(_incoming(claims[position]) for position in part)
-            yield Parcel(tuple(part), DeliveryRequest(destination, consumer_name, deliveries))
+            definitions = tuple(dict.fromkeys(one for position in part if (one := claims[position].definition)))
+            revisions = tuple(dict.fromkeys(one for position in part for one in claims[position].revisions))
+            request = DeliveryRequest(
+                destination, consumer_name, deliveries, None, definitions, revisions=revisions[:REVISIONS_MAX]
+            )
+            yield Parcel(tuple(part), request)
 
 
 def _parts(claims: Sequence[Claim], positions: list[int], envelope_bytes_max: int | None) -> Iterator[list[int]]:

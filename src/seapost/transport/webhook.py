@@ -6,33 +6,36 @@ The dispatcher writes the receipt itself, so it is a `WebhookReceipt`, and only 
 from __future__ import annotations
 
 import asyncio
+import math
 import re
 import ssl
 import time
 from collections import deque
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import AsyncExitStack, suppress
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from http import HTTPStatus
-from typing import Final, Self
-
-import httpcore
-import httpx
+from typing import Final, Literal, Self, TypeVar
+from uuid import UUID
 
 from seapost.contracts.ack import ack_bytes
 from seapost.contracts.canonical import encode
 from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.receipt_registry import WEBHOOK_RECEIPT
 from seapost.contracts.receipts import WebhookReceipt
+from seapost.model.causes import STALLED
 from seapost.model.delivery import Claim
 from seapost.model.errors import AddressRefused, InvalidSetting
 from seapost.model.outcome import Acknowledged, ErrorCode, Outcome, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport.address import PUBLIC_ONLY, AddressPolicy
-from seapost.transport.causes import network_cause
-from seapost.transport.connection import CONNECT_SECONDS_MAX, CheckedTransport
+from seapost.transport.causes import is_exhaustion, network_cause
 from seapost.transport.deadline import NOT_SENT, Deadline
+from seapost.transport.exchange import Post, Response, Unreachable
+from seapost.transport.progress import OnProgress, reporting
+from seapost.transport.refusals import Kind, Refusals
 from seapost.transport.retry_after import parse_retry_after
 from seapost.transport.statuses import meaning_of
 from seapost.transport.throttle import Throttle
@@ -48,15 +51,38 @@ RESPONSE_SECONDS_MAX: Final = 0.5
 WAIT_SECONDS_MAX: Final = 1.0
 """A call waits this long for a throttled endpoint. A longer pause holds the destination instead."""
 
-_OVERLOAD_STATUSES: Final = frozenset({429, 502, 504})
-_ENDPOINT_STATUSES: Final = frozenset({*range(300, 400), 401, 405, 407, 410, 503})
+QUIET_SECONDS: Final = 60.0
+"""No 410 pauses a destination this soon after a success, because only an operator ends the pause."""
+
+_SUCCESS_STATUSES: Final = range(200, 300)
+_GATEWAY_STATUSES: Final = frozenset({502, 504})
+_ENDPOINT_STATUSES: Final = frozenset({*range(300, 400), 401, 405, 407, 503})
 """These count towards the circuit breaker. Others may concern one event, which must not stop the rest."""
-_UNREACHABLE: Final = (AddressRefused, httpcore.ConnectError, httpcore.ConnectTimeout, httpcore.ProxyError)
 _NOT_A_WEBHOOK: Final = (
     "the event was appended for a route that expects a consumer receipt; "
     "declare a new destination with webhook=True, replay to it and retire this one"
 )
 _HEADER_VALUE: Final = re.compile(r"[!-~]([ -~]{0,8000}[!-~])?")
+
+T = TypeVar("T")
+OnGone = Literal["auto", "pause", "retry"]
+
+
+@dataclass(slots=True)
+class _Call:
+    """The state of one `deliver`, by the position of the claim.
+
+    Attributes:
+        running: when each request in progress started.
+        doubtful: each refusal that may yet prove to be the endpoint's, not the event's.
+        may_pause: an event got its first 410.
+    """
+
+    timeout_seconds: float
+    outcomes: dict[int, Outcome] = field(default_factory=dict[int, Outcome])
+    running: dict[int, float] = field(default_factory=dict[int, float])
+    doubtful: dict[int, tuple[Kind, Retryable]] = field(default_factory=dict[int, tuple[Kind, Retryable]])
+    may_pause: bool = False
 
 
 class WebhookTransport:
@@ -70,6 +96,8 @@ class WebhookTransport:
         authorization: the value of the `Authorization` header, if the endpoint requires one.
         policy: the allowed addresses; by default the public Internet.
         proxy: the URL of an HTTP proxy. Environment variables are ignored.
+        on_gone: whether a 410 pauses the destination or fails its event. `auto` pauses if different events get one and
+            none is accepted.
 
     Raises:
         AddressRefused: the URL has a form that is never allowed.
@@ -87,7 +115,10 @@ class WebhookTransport:
         policy: AddressPolicy = PUBLIC_ONLY,
         proxy: str | None = None,
         ssl_context: ssl.SSLContext | None = None,
+        on_gone: OnGone = "auto",
     ) -> None:
+        if on_gone not in {"auto", "pause", "retry"}:
+            raise InvalidSetting("webhook_gone: must be auto, pause or retry.")
         if body_format not in MEDIA_TYPES:
             raise InvalidSetting("webhook_format: must be json or cloudevents.")
         if type(concurrency) is not int or not 1 <= concurrency <= CONCURRENCY_MAX:
@@ -104,10 +135,13 @@ class WebhookTransport:
         self._slots = asyncio.Semaphore(concurrency)
         self._interruptions = 0
         self._throttle = Throttle()
+        self._on_gone = on_gone
+        self._refusals = Refusals()
+        self._accepted_at = -math.inf
         self._turn = asyncio.Lock()
-        if ssl_context is None and url.lower().startswith("https:"):
-            ssl_context = httpcore.default_ssl_context()  # once: loading it for each connection blocks the event loop
-        self._transport = CheckedTransport(policy, connections_max=concurrency, ssl_context=ssl_context, proxy=proxy)
+        from seapost.transport.connection import CheckedClient  # noqa: PLC0415 - loads aiohttp
+
+        self._client = CheckedClient(url, policy, idle_max=concurrency, ssl_context=ssl_context, proxy=proxy)
 
     async def __aenter__(self) -> Self:
         return self
@@ -117,16 +151,17 @@ class WebhookTransport:
 
     async def aclose(self) -> None:
         """Close the connections."""
-        await self._transport.aclose()
+        await self._client.aclose()
 
-    async def deliver(self, claims: Sequence[Claim], *, timeout_seconds: float) -> Sequence[Outcome]:
+    async def deliver(
+        self, claims: Sequence[Claim], *, timeout_seconds: float, on_progress: OnProgress | None = None
+    ) -> Sequence[Outcome]:
         """Return one outcome per claim within `timeout_seconds`.
 
         Unsent claims are deferred once half the time has passed, or the endpoint is unreachable or asks for a pause.
         """
-        outcomes: list[Outcome] = [NOT_SENT] * len(claims)
-        deadline, interruptions = Deadline(timeout_seconds), self._interruptions
-        waiting = deque(enumerate(claims))
+        call, waiting = _Call(timeout_seconds), deque(enumerate(claims))
+        deadline, interruptions, began_at = Deadline(timeout_seconds), self._interruptions, time.monotonic()
 
         def may_send() -> bool:
             return bool(waiting) and self._interruptions == interruptions and deadline.allows_another_request()
@@ -141,66 +176,111 @@ class WebhookTransport:
                             return
                         self._throttle.started(time.monotonic())
                     position, claim = waiting.popleft()
-                    await self._send(claim, outcomes, position, timeout_seconds)
+                    call.running[position] = time.monotonic()
+                    await self._send(claim, call, position)
+                    del call.running[position]
 
-        with suppress(TimeoutError):
+        def by_event(values: dict[int, T]) -> dict[UUID, T]:
+            return {claims[position].fence.event_id: value for position, value in values.items()}
+
+        with suppress(TimeoutError), reporting(on_progress, lambda: (by_event(call.outcomes), by_event(call.running))):
             async with asyncio.timeout_at(deadline.at), asyncio.TaskGroup() as group:
                 for _ in range(min(self._concurrency, len(claims))):
                     _ = group.create_task(work())
-        return outcomes
+        if self._accepted_at < began_at:
+            self._blame_endpoint(call)
+        return [call.outcomes.get(position, NOT_SENT) for position in range(len(claims))]
 
-    async def _send(self, claim: Claim, outcomes: list[Outcome], position: int, timeout_seconds: float) -> None:
+    async def _send(self, claim: Claim, call: _Call, position: int) -> None:
         """Store the outcome before reading the body, so that a timeout there cannot undo a 2xx."""
+        outcomes = call.outcomes
         if claim.member.receipt_type != WEBHOOK_RECEIPT.name:
             reference = "route_not_webhook-" + _report(claim, _NOT_A_WEBHOOK)
             outcomes[position] = Retryable(ErrorCode.ACK_INVALID, reference)
             return
-        started_at = time.monotonic()
+        post, exchange = None, AsyncExitStack()
         try:
-            response = await self._transport.handle_async_request(self._request(claim, timeout_seconds))
+            post = self._request(claim, call.timeout_seconds)
+            response = await exchange.enter_async_context(self._client.send(post))
         except asyncio.CancelledError:
-            outcomes[position] = Retryable(ErrorCode.TIMEOUT, _report(claim, "no response in time"))
+            label = "" if post is None or post.is_attempted else STALLED
+            reference = _report(claim, "no response in time", label)
+            outcomes[position] = Retryable(ErrorCode.TIMEOUT, reference, counted=not label)
             raise
         except Exception as error:  # noqa: BLE001 - no peer error may stop the other requests
-            reached = not isinstance(error, _UNREACHABLE)
+            reached = not isinstance(error, AddressRefused | Unreachable)
             self._interruptions += not reached
             reason = str(error) if isinstance(error, AddressRefused) else network_cause(error) or type(error).__name__
-            reference = _report(claim, reason, "disconnected" if reached else "unreachable")
-            outcomes[position] = Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, reference, reached=reached)
+            label = STALLED if is_exhaustion(error) else "disconnected" if reached else "unreachable"
+            outcomes[position] = Retryable(
+                ErrorCode.DEPENDENCY_UNAVAILABLE,
+                _report(claim, reason, label),
+                reached=reached,
+                counted=label != STALLED,
+            )
             return
-        try:
-            if response.is_success:
-                outcomes[position] = _accepted(claim, response.status_code)
-                self._throttle.succeeded(started_at)
+        async with exchange:
+            if response.status in _SUCCESS_STATUSES:
+                outcomes[position] = _accepted(claim, response.status)
+                self._accepted_at = time.monotonic()
+                self._throttle.succeeded(call.running[position])
+                self._refusals.accepted()
             else:
-                outcomes[position] = self._refused(claim, response, started_at)
+                outcomes[position] = outcome = self._refused(claim, response, call, position)
+                self._interruptions += outcome.holds_destination or outcome.gone
             await _discard_body(response)
-        finally:
-            await response.aclose()
 
-    def _request(self, claim: Claim, timeout_seconds: float) -> httpx.Request:
+    def _request(self, claim: Claim, timeout_seconds: float) -> Post:
         body = body_of(claim.envelope, self._format)
         headers = self._headers | self._signer.headers(str(claim.fence.event_id), int(time.time()), body)
-        extensions = {"timeout": {"connect": CONNECT_SECONDS_MAX, "read": timeout_seconds}}
-        return httpx.Request("POST", self._url, content=body, headers=headers, extensions=extensions)
+        return Post(self._url, headers, body, timeout_seconds)
 
-    def _refused(self, claim: Claim, response: httpx.Response, started_at: float) -> Retryable:
-        status = response.status_code
+    def _refused(self, claim: Claim, response: Response, call: _Call, position: int) -> Retryable:
+        status, started_at = response.status, call.running[position]
         reference = f"http-{status}-{_report(claim, f'the endpoint answered {status}')}"
         wish = parse_retry_after(response.headers.get("retry-after"), datetime.now(UTC))
-        if status in _OVERLOAD_STATUSES or (status == HTTPStatus.SERVICE_UNAVAILABLE and wish):
-            now = time.monotonic()
-            pause = self._throttle.refused(started_at, now)
-            if not wish and pause > WAIT_SECONDS_MAX:
-                wish = pause
-            elif not wish:
-                self._throttle.next_at = max(self._throttle.next_at, now + pause)
-            outcome = Retryable(ErrorCode.CAPACITY_PROTECTED, reference, wish, reached=False, counted=False)
-        else:
-            gone, reached = status == HTTPStatus.GONE, status not in _ENDPOINT_STATUSES
-            outcome = Retryable(meaning_of(status).code, reference, wish, reached=reached, counted=not gone, gone=gone)
-        self._interruptions += outcome.holds_destination or outcome.gone
-        return outcome
+        own = Retryable(meaning_of(status).code, reference, wish, counted=True)
+        if status == HTTPStatus.TOO_MANY_REQUESTS or (status == HTTPStatus.SERVICE_UNAVAILABLE and wish):
+            own = replace(own, counted=self._refusals.is_at_fault(claim))
+            if self._refusals.add("limit", claim):
+                return self._slow_down(own, started_at, may_hold=self._refusals.is_general("limit"))
+        elif status in _GATEWAY_STATUSES:
+            is_new = self._refusals.add("gateway", claim)
+            if self._refusals.is_general("gateway"):
+                own = replace(own, counted=False)
+                return self._slow_down(own, started_at, may_hold=bool(wish)) if is_new else own
+            call.doubtful[position] = "gateway", own
+        elif status == HTTPStatus.GONE and self._on_gone == "pause":
+            return _gone(own)
+        elif status == HTTPStatus.GONE and self._on_gone == "auto":
+            call.may_pause |= self._refusals.add("gone", claim)
+            call.doubtful[position] = "gone", own
+        elif status in _ENDPOINT_STATUSES:
+            return replace(own, reached=False)
+        return own
+
+    def _slow_down(self, own: Retryable, started_at: float, *, may_hold: bool) -> Retryable:
+        """Space the requests, and hold the destination if that is allowed and the pause is long."""
+        now, wish = time.monotonic(), own.retry_after_seconds
+        pause = self._throttle.refused(started_at, now)
+        if not may_hold or not (wish or pause > WAIT_SECONDS_MAX):
+            self._throttle.next_at = max(self._throttle.next_at, now + min(pause, WAIT_SECONDS_MAX))
+            return own
+        return Retryable(ErrorCode.CAPACITY_PROTECTED, own.reference, wish or pause, reached=False, counted=False)
+
+    def _blame_endpoint(self, call: _Call) -> None:
+        """After a call during which nothing was accepted, revise the refusals that have proved to be general."""
+        is_quiet = time.monotonic() - self._accepted_at > QUIET_SECONDS
+        is_gone = call.may_pause and is_quiet and self._refusals.is_general("gone")
+        for position, (kind, own) in call.doubtful.items():
+            if self._refusals.is_general(kind):
+                call.outcomes[position] = _gone(own) if is_gone and kind == "gone" else replace(own, counted=False)
+        if is_gone:
+            self._refusals.paused()
+
+
+def _gone(own: Retryable) -> Retryable:
+    return replace(own, reached=False, counted=False, gone=True)
 
 
 def _report(claim: Claim, reason: str, label: str = "") -> str:
@@ -215,15 +295,11 @@ def _report(claim: Claim, reason: str, label: str = "") -> str:
     return reference
 
 
-async def _discard_body(response: httpx.Response) -> None:
+async def _discard_body(response: Response) -> None:
     """Reading a short body to its end lets the connection be reused."""
-    left = RESPONSE_BYTES_MAX
     with suppress(Exception):
         async with asyncio.timeout(RESPONSE_SECONDS_MAX):
-            async for part in response.aiter_raw():
-                left -= len(part)
-                if left < 0:
-                    break
+            _ = await response.read(RESPONSE_BYTES_MAX)
 
 
 def _accepted(claim: Claim, status: int) -> Acknowledged:

@@ -25,6 +25,7 @@ from seapost.contracts.contract import Contract, refusal
 from seapost.contracts.fields import Digest, EventId, EventType, Label, Name, Version
 from seapost.contracts.identifiers import uuid_of
 from seapost.model.delivery_set import DefinitionQuad
+from seapost.model.error_text import bounded_traceback
 from seapost.model.errors import ContractError
 from seapost.model.outcome import (
     NON_RETRYABLE_CODES,
@@ -35,7 +36,8 @@ from seapost.model.outcome import (
     Outcome,
     Retryable,
 )
-from seapost.transport.protocol import DeliveryRequest, IncomingDelivery
+from seapost.transport.protocol import DEFINITIONS_MAX, DeliveryRequest, IncomingDelivery
+from seapost.transport.wire_revisions import WireRevisions, read_revision, revision_document
 
 PROTOCOL: Final = "seapost.delivery.v1"
 MEDIA_TYPE: Final = "application/json"
@@ -78,13 +80,15 @@ class WireDelivery(Contract):
 
 
 class WireRequest(Contract):
-    """The body of a delivery request."""
+    """The body of a delivery request. `definitions` and `revisions` are present only if the consumer asked for them."""
 
     protocol: Literal["seapost.delivery.v1"]
     destination: Name
     consumer_name: Name
     members: Annotated[list[WireMember], Field(min_length=1, max_length=DELIVERIES_MAX)]
     deliveries: Annotated[list[WireDelivery], Field(min_length=1, max_length=DELIVERIES_MAX)]
+    definitions: Annotated[list[str], Field(min_length=1, max_length=DEFINITIONS_MAX)] | None = None
+    revisions: WireRevisions | None = None
 
 
 class WireAcknowledged(Contract):
@@ -104,6 +108,8 @@ class WireRetryable(Contract):
     code: Annotated[str, Field(max_length=64)]
     reference: Annotated[str, Field(max_length=200)] | None = None
     retry_after_seconds: float | None = None
+    message: str | None = None
+    traceback: str | None = None
 
 
 class WireNonRetryable(Contract):
@@ -113,6 +119,8 @@ class WireNonRetryable(Contract):
     outcome: Literal["non_retryable"]
     code: Annotated[str, Field(max_length=64)]
     reference: Annotated[str, Field(max_length=200)] | None = None
+    message: str | None = None
+    traceback: str | None = None
 
 
 WireResult = Annotated[WireAcknowledged | WireRetryable | WireNonRetryable, Field(discriminator="outcome")]
@@ -161,6 +169,8 @@ def encode_request(request: DeliveryRequest) -> bytes:
             "consumerName": request.consumer_name,
             "members": [_member_document(*coordinates) for coordinates in members],  # pyright: ignore[reportArgumentType]
             "deliveries": deliveries,
+            **({"definitions": [one.decode() for one in request.definitions]} if request.definitions else {}),
+            **({"revisions": list(map(revision_document, request.revisions))} if request.revisions else {}),
         }
     )
 
@@ -220,7 +230,11 @@ def decode_request(body: bytes, *, body_bytes_max: int, deliveries_max: int = DE
                 envelope.encode(),
             )
         )
-    return DeliveryRequest(request.destination, request.consumer_name, tuple(deliveries))
+    definitions = tuple(one.encode() for one in request.definitions or ())
+    revisions = tuple(map(read_revision, request.revisions or ()))
+    return DeliveryRequest(
+        request.destination, request.consumer_name, tuple(deliveries), None, definitions, revisions=revisions
+    )
 
 
 def _read_canonical_request(body: bytes, body_bytes_max: int) -> tuple[WireRequest, list[_Row]] | None:
@@ -248,20 +262,25 @@ def _read_request(body: bytes, body_bytes_max: int) -> tuple[WireRequest, list[_
     return request, list(map(_row_of_model, request.deliveries))
 
 
-def encode_response(request: DeliveryRequest, outcomes: Sequence[Outcome]) -> bytes:
-    """Write the body of the answer to `request`."""
+def encode_response(request: DeliveryRequest, outcomes: Sequence[Outcome], *, text_bytes_max: int = 0) -> bytes:
+    """Write the body of the answer to `request`.
+
+    Args:
+        text_bytes_max: room in each result for a failure's message and traceback. Give some only if the dispatcher
+            has asked for them: releases up to 0.3 refuse such a response.
+    """
     return write_plain(
         {
             "protocol": PROTOCOL,
             "results": [
-                _result_document(delivery.event_id, outcome)
+                _result_document(delivery.event_id, outcome, text_bytes_max)
                 for delivery, outcome in zip(request.deliveries, outcomes, strict=True)
             ],
         }
     )
 
 
-def _result_document(event_id: UUID, outcome: Outcome) -> dict[str, object]:
+def _result_document(event_id: UUID, outcome: Outcome, text_bytes_max: int) -> dict[str, object]:
     match outcome:
         case Acknowledged():
             return {
@@ -278,7 +297,17 @@ def _result_document(event_id: UUID, outcome: Outcome) -> dict[str, object]:
             document = {"eventId": str(event_id), "outcome": "non_retryable", "code": code.value}
     if reference is not None:
         document["reference"] = reference
-    return document
+    return document | _text_fields(outcome, text_bytes_max) if text_bytes_max else document
+
+
+def _text_fields(outcome: Retryable | NonRetryable, bytes_max: int) -> dict[str, str]:
+    """As much of the text as fits, since an oversized response would lose the results of the whole batch."""
+    fields = {name: text for name in ("message", "traceback") if (text := getattr(outcome, name))}
+    while fields and len(orjson.dumps(fields)) > bytes_max:
+        name, text = fields.popitem()
+        if name == "traceback" and len(text) > 1 and (shorter := bounded_traceback(text, len(text) // 2)):
+            fields[name] = shorter
+    return fields
 
 
 def decode_response(body: bytes, request: DeliveryRequest, *, body_bytes_max: int) -> list[Outcome]:
@@ -324,15 +353,17 @@ def _read_acknowledged(body: bytes, request: DeliveryRequest) -> list[Outcome] |
 
 
 def _outcome(result: WireAcknowledged | WireRetryable | WireNonRetryable) -> Outcome:
+    if isinstance(result, WireAcknowledged):
+        return Acknowledged(result.receipt.encode(), result.ack.encode())
+    reference, message, traceback = _reference(result.reference), result.message, result.traceback
     match result:
-        case WireAcknowledged():
-            return Acknowledged(result.receipt.encode(), result.ack.encode())
         case WireRetryable() if result.code in RETRYABLE_CODES:
-            return Retryable(ErrorCode(result.code), _reference(result.reference), _wait(result.retry_after_seconds))
+            wait = _wait(result.retry_after_seconds)
+            return Retryable(ErrorCode(result.code), reference, wait, message=message, traceback=traceback)
         case WireNonRetryable() if result.code in NON_RETRYABLE_CODES:
-            return NonRetryable(ErrorCode(result.code), _reference(result.reference))
+            return NonRetryable(ErrorCode(result.code), reference, message=message, traceback=traceback)
         case _:
-            return Retryable(ErrorCode.ACK_INVALID, _reference(result.reference))
+            return Retryable(ErrorCode.ACK_INVALID, reference, message=message, traceback=traceback)
 
 
 def _reference(text: str | None) -> str | None:

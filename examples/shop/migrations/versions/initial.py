@@ -1,20 +1,16 @@
-"""Orders and their outbox."""
+"""Orders."""
 
 from __future__ import annotations
 
 import sqlalchemy as sa
 from alembic import op
 
-from examples.shop.contracts import application
-from seapost.alembic import upgrade_seapost
-
 revision = "0001"
 down_revision = None
 
 
 def upgrade() -> None:
-    """Install Seapost with the shop's routes, and create the table."""
-    upgrade_seapost(application)
+    """Create the table."""
     op.create_table(
         "orders",
         sa.Column("id", sa.String(), primary_key=True),

@@ -17,7 +17,6 @@ import typer
 
 from seapost.database.pool import RoleTimeouts, part_dsn
 from seapost.database.sessions import SessionOptions, connect
-from seapost.model.errors import InvalidSetting
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption, actor_name
 from seapost.runtime.cli.output import Bar, Block, Fields, Output, Table
@@ -62,7 +61,14 @@ def run(
     outbox: OutboxArgument,
     finish: Annotated[
         bool,
-        typer.Option("--finish", help="Then verify every event, check that no rows remain and store a report."),
+        typer.Option("--finish", help="Then verify that the old table can be dropped, and store a report."),
+    ] = False,
+    accept_conflicts: Annotated[
+        bool,
+        typer.Option(
+            "--accept-conflicts",
+            help="Finish despite reused revisions, late types and corrected rows, and list them in the report.",
+        ),
     ] = False,
     batch: Annotated[int, typer.Option("--batch", help="Maximum rows per transaction.")] = BATCH_DEFAULT,
     rate: Annotated[float | None, typer.Option("--rate", help="Maximum rows per second; by default no limit.")] = None,
@@ -83,6 +89,8 @@ def run(
     as_json: JsonOption = False,
 ) -> ExitCode:
     """Import the remaining rows, resuming any earlier run."""
+    if accept_conflicts and not finish:
+        raise typer.BadParameter("needs --finish", param_hint="--accept-conflicts")
     source = load_legacy_outbox(outbox)
     output = Output(as_json=as_json)
     settings = BackfillSettings(batch=batch, rate=rate, set_aside_max=set_aside_max)
@@ -99,11 +107,25 @@ def run(
             output.emit(document, Fields(document))
             return ExitCode.DONE
         with output.progress("verifying", reading.table.size(connection)) as advance:
-            ended = golden.finish(reading, work.migration, actor=actor_name(actor), progress=advance)
+            ended = golden.finish(
+                reading, work.migration, actor=actor_name(actor), progress=advance, accept_conflicts=accept_conflicts
+            )
+    return _report(output, document, ended)
+
+
+def _report(output: Output, document: dict[str, object], ended: golden.Finished) -> ExitCode:
     document |= {"passed": ended.passed, "failed": ended.failed, "left": ended.left, "writers": ended.writers}
-    document["evidence"] = None if ended.evidence is None else json.loads(ended.evidence)
-    output.emit(document, Fields({name: value for name, value in document.items() if name != "evidence"}))
-    if ended.failed:
+    lines = [f"{one.name}: {one.message}" for one in ended.problems]
+    lines += [f"accepted {one.name}" + (f": {one.rows} rows" if one.rows else "") for one in ended.accepted]
+    if ended.evidence is None:
+        lines.append("not finished: keep the old table" + ("" if ended.problems else "; rows are still arriving"))
+    details = {
+        "problems": [one._asdict() for one in ended.problems],
+        "accepted": [one._asdict() for one in ended.accepted],
+        "evidence": None if ended.evidence is None else json.loads(ended.evidence),
+    }
+    output.emit(document | details, Fields(document), *lines)
+    if ended.problems:
         return ExitCode.CHECK_FAILED
     return ExitCode.DONE if ended.evidence is not None else ExitCode.PARTIAL
 
@@ -236,11 +258,8 @@ def _connected(dsn: str | None, config: Path | None) -> Generator[psycopg.Connec
     """One session that reads the legacy table with the login's own privileges and allows long statements."""
     database = load_settings(file=config, flags={("database", "dsn"): dsn}).database
     timeouts = RoleTimeouts(0, database.lock_timeout_seconds, database.idle_in_transaction_timeout_seconds)
-    if database.behind_pooler and database.direct_dsn is None:
-        raise InvalidSetting(
-            "database.direct_dsn: must be set when behind_pooler is true; an import needs a direct connection."
-        )
-    options = SessionOptions(timeouts, database.role, pin_search_path=False)
+    behind_pooler = database.behind_pooler and database.direct_dsn is None
+    options = SessionOptions(timeouts, database.role, behind_pooler, pin_search_path=False)
     with connect(part_dsn(direct_dsn_of(database), PART), options, autocommit=True) as connection:
         connection.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
         yield connection

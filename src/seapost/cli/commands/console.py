@@ -35,6 +35,6 @@ def console(
     access = web.Access(actor=actor, actions=actions, payloads=payloads, hosts=hosts)
     app = web.create_console(settings=settings, access=access, prefix=prefix)
     dsn_of(settings.database)  # a missing setting is an error now; an unreachable database gets an error page
-    configure_logging(settings.log.level)
+    configure_logging(settings.log.level, output=settings.log.output)
     web.serve(app, host=host, port=port, as_json=as_json)
     return ExitCode.DONE

@@ -46,7 +46,7 @@ def consume(
         flags={("consumer", "dsn"): dsn, ("log", "level"): log_level and log_level.value},
         destinations=tuple(inbox.destination for inbox in inboxes),
     )
-    runtime.configure_logging(settings.log.level)
+    runtime.configure_logging(settings.log.level, output=settings.log.output)
     report = runtime.Consumer(*inboxes, url=url, settings=settings, wait_seconds=wait).run(loop=loop)
     Output(as_json=as_json).emit(report, "stopped" if report["drained"] else ABANDONED)
     return ExitCode.DONE if report["drained"] else ExitCode.NOT_DRAINED

@@ -5,16 +5,17 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import math
+from collections.abc import Iterator, Sequence
 from typing import Annotated
 
 import typer
 from pydantic.alias_generators import to_camel
 
 from seapost.model.causes import advice_for, cause_of
-from seapost.model.deliveries import STATES, DeliveryFilter, DeliveryGroup, DeliverySummary
+from seapost.model.deliveries import STATES, DeliveryFilter, DeliveryGroup, DeliverySummary, MessageGroup
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DestinationArgument, DsnOption, EventArgument, JsonOption
-from seapost.runtime.cli.output import Fields, Output, Table
+from seapost.runtime.cli.output import Fields, Output, Table, inert
 from seapost.runtime.operator.client import Operator
 from seapost.runtime.operator.deliveries import SELECTION_MAX
 from seapost.runtime.settings import load_settings
@@ -38,7 +39,15 @@ def list_deliveries(
     cause: Annotated[
         str | None, typer.Option("--cause", metavar="CAUSE", help="Only this cause, such as http-401.")
     ] = None,
-    groups: Annotated[bool, typer.Option("--groups", help="Count by destination, state and cause instead.")] = False,
+    key: Annotated[
+        str | None, typer.Option("--key", metavar="KEY", help="Only this key, such as 17 or order/17.")
+    ] = None,
+    message_id: Annotated[
+        str | None, typer.Option("--message", metavar="ID", help="Only this message; --groups shows its ID.")
+    ] = None,
+    groups: Annotated[
+        bool, typer.Option("--groups", help="Count by destination, state, cause and message instead.")
+    ] = False,
     limit: Annotated[int, typer.Option("--limit", min=1, max=SELECTION_MAX, help="Deliveries per page.")] = 50,
     cursor: Annotated[str | None, typer.Option("--cursor", help="The `next` of the previous page.")] = None,
     dsn: DsnOption = None,
@@ -48,32 +57,59 @@ def list_deliveries(
     """List unfinished deliveries by destination, oldest event first."""
     operator = Operator(settings=load_settings(file=config, flags={("database", "dsn"): dsn}))
     where = DeliveryFilter(
-        destination=destination, states=states or STATES, event_type=event_type, error_code=error, cause=cause
+        destination=destination,
+        states=states or STATES,
+        event_type=event_type,
+        error_code=error,
+        cause=cause,
+        key=key,
+        message_id=message_id,
     )
     output = Output(as_json=as_json)
     if groups:
-        found = asyncio.run(operator.delivery_groups(where))
-        counts = [
-            (one.destination, one.state, f"{one.count}{'+' * one.is_capped}", one.since, one.error_code, one.cause)
-            for one in found
-        ]
-        table = Table(("destination", "state", "deliveries", "since", "error", "cause"), counts)
-        output.emit({"groups": [_document(one) for one in found]}, table)
+        found = asyncio.run(operator.delivery_groups(where, messages=True))
+        documents = [_document(one) | {"messages": [_document(part) for part in one.messages]} for one in found]
+        output.emit({"groups": documents}, *_group_tables(found))
         return ExitCode.DONE
-    page = asyncio.run(operator.deliveries(where, limit=limit, cursor=cursor, search_seconds=math.inf))
+    page = asyncio.run(operator.deliveries(where, limit=limit, cursor=cursor, search_seconds=math.inf, messages=True))
     rows = [
-        (one.destination, one.event_id, one.event_type, one.state, one.attempts, one.since, one.cause)
+        (
+            one.destination,
+            one.event_id,
+            one.event_type,
+            one.state,
+            one.attempts,
+            one.since,
+            one.cause,
+            one.error_message,
+        )
         for one in page.items
     ]
     output.emit(
         {"deliveries": [_document(one) for one in page.items], "next": page.next},
-        Table(("destination", "event", "type", "state", "attempts", "since", "cause"), rows),
+        Table(("destination", "event", "type", "state", "attempts", "since", "cause", "message"), rows),
         *([f"more: --cursor {page.next}"] if page.next else []),
     )
     return ExitCode.DONE
 
 
-def _document(record: DeliveryGroup | DeliverySummary | AttemptRecord) -> dict[str, object]:
+def _group_tables(groups: list[DeliveryGroup]) -> list[Table | str]:
+    counts = [
+        (one.destination, one.state, f"{one.count}{'+' * one.is_capped}", one.since, one.error_code, one.cause)
+        for one in groups
+    ]
+    messages = [
+        (one.destination, one.state, f"{part.count}{'+' * one.is_capped}", one.cause, part.message_id, part.message)
+        for one in groups
+        for part in one.messages
+    ]
+    tables: list[Table | str] = [Table(("destination", "state", "deliveries", "since", "error", "cause"), counts)]
+    if messages:
+        tables += ["", Table(("destination", "state", "deliveries", "cause", "message id", "message"), messages)]
+    return tables
+
+
+def _document(record: DeliveryGroup | MessageGroup | DeliverySummary | AttemptRecord) -> dict[str, object]:
     return {to_camel(name): value for name, value in dataclasses.asdict(record).items()}
 
 
@@ -88,9 +124,9 @@ def show(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Show a delivery, its attempts and, once acknowledged, its receipt."""
+    """Show a delivery, its attempts with their errors' messages and, once acknowledged, its receipt."""
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
-    found = asyncio.run(Operator(settings=settings).delivery(event_id, destination, attempts=attempts))
+    found = asyncio.run(Operator(settings=settings).delivery(event_id, destination, attempts=attempts, messages=True))
     delivery, tries = found.delivery, found.attempts
     fields = dataclasses.asdict(delivery)
     if delivery.last_error_code and delivery.status in {"pending", "leased", "quarantined"}:
@@ -119,5 +155,18 @@ def show(
                 for one in tries
             ],
         ),
+        *_explanations(tries),
     )
     return ExitCode.DONE
+
+
+def _explanations(attempts: Sequence[AttemptRecord]) -> Iterator[str]:
+    """Each distinct message with its attempts' numbers and its latest traceback, the most recent last."""
+    by_message: dict[str, list[AttemptRecord]] = {}
+    for one in attempts:
+        if one.error_message:
+            by_message[one.error_message] = [*by_message.pop(one.error_message, ()), one]
+    for message, same in by_message.items():
+        yield ""
+        yield f"attempt {', '.join(str(one.attempt_number) for one in same)}: {inert(message)}"
+        yield from (f"  {line}" for line in (same[-1].error_traceback or "").splitlines())

@@ -10,9 +10,10 @@ import typer
 
 from seapost import console as web
 from seapost.console.command import PORT
+from seapost.model.extras import require_extras
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, JsonOption
-from seapost.runtime.settings import Settings
+from seapost.runtime.settings import Settings, load_settings
 
 
 def dev(
@@ -35,9 +36,13 @@ def dev(
 
     Uses the configured database, or else an embedded server in .seapost/dev, which other commands and
     seapost.runtime.connect() then find too. Prints each delivery, and full tracebacks that can show application data.
+    With the embedded server, the console shows payloads and error messages too.
     """
     from seapost.runtime.development import develop  # noqa: PLC0415 - loads the dispatcher
 
+    database = load_settings(file=config, flags={("database", "dsn"): dsn}).database
+    require_extras("`seapost dev`", *(["reload"] if reload else []), *([] if database.dsn else ["embedded"]))
+    payloads = payloads or not database.dsn
     start = partial(_console, port=console_port, actions=actions, payloads=payloads) if console else None
     develop(targets, dsn=dsn, config=config, reload=reload, as_json=as_json, console=start)
     return ExitCode.DONE

@@ -55,8 +55,7 @@ def dispatch(
     dispatcher.drain_seconds to finish and releases its remaining leases. A second signal releases them immediately.
     The exit code is 0, or 9 if running work was abandoned.
 
-    Outbox connections per process: one per concurrent batch of each destination (the `lanes` setting, 4 by default),
-    one each for lease renewal, lease recovery and LISTEN, and one more with --monitor-port. With --app, up to
+    Outbox connections per process: up to database.pool_size (8), and one for LISTEN. With --app, up to
     consumer.pool_size (16) handler transactions run at a time, on connections opened on demand.
     """
     settings = load_settings(
@@ -68,7 +67,7 @@ def dispatch(
         },
         destinations=tuple(destination or ()),
     )
-    runtime.configure_logging(settings.log.level)
+    runtime.configure_logging(settings.log.level, output=settings.log.output)
     job = Job(
         settings=settings,
         apps=application or (),

@@ -16,7 +16,7 @@ from seapost.runtime.cli.findings import AuditOption, examination_blocks
 from seapost.runtime.cli.options import ConfigOption, ConsumerOption, DsnOption, JsonOption
 from seapost.runtime.cli.output import Output
 from seapost.runtime.databases import examining
-from seapost.runtime.operator.audit import audit_findings
+from seapost.runtime.operator.audit import audit_findings, route_findings
 from seapost.runtime.settings import Settings, load_settings
 
 
@@ -36,7 +36,8 @@ def doctor(
     """Check for schema drift, inconsistent data, unsafe server settings and unusable brokers.
 
     Compares every table, column, constraint, index, trigger, function, view, sequence, grant and role, and the
-    migration history, with what this release installs. Changes nothing.
+    migration history, with what this release installs. Changes nothing in the database. If maintenance.archive_to is
+    set, writes a test file there and tries the drill server.
 
     Exits with 1 on schema drift, 7 on inconsistent data, a setting that breaks a guarantee or an unusable broker, 8 if
     the role lacks the privileges for a check, and otherwise 0. Warnings do not affect the exit code.
@@ -58,6 +59,7 @@ def doctor(
                 )
             with output.progress("checking data consistency") if audit else output.quiet():
                 defects = await audit_findings(connection) if audit else []
+            defects += await route_findings(connection)
             info = connection.info
             name = f"{info.dbname} at {info.host or 'a local socket'}:{info.port}"
             return name, examination, defects
@@ -73,6 +75,11 @@ def doctor(
         for one in checks
         if not one.is_usable
     ]
+    if settings.maintenance.archive_to is not None:
+        from seapost.runtime.maintenance import maintenance_problems  # noqa: PLC0415 - loads archives and projections
+
+        with output.progress("checking the archive location and the drill server"):
+            defects += [Finding(FindingKind.WARNING, "maintenance", one) for one in maintenance_problems(settings)]
     examination = replace(examination, findings=[*examination.findings, *defects])
     document = {"database": name, "guardLevel": examination.guard_level, "brokers": usable, **examination.to_json()}
     lines = [f"{section}: {detail}" for section, detail in usable.items()]

@@ -17,9 +17,10 @@ from seapost.database import installer
 from seapost.database.embedded import EmbeddedServer
 from seapost.database.installer import GuardLevel
 from seapost.database.pool import SECRET_PARAMETERS, check_dsn
+from seapost.model.errors import InvalidSetting
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import JsonOption
-from seapost.runtime.cli.output import Output, Table
+from seapost.runtime.cli.output import Output, Table, to_json, write_stdout
 from seapost.runtime.databases import database_name, direct_dsn_of, dsn_of
 from seapost.runtime.settings import DEFAULT_FILE, load_settings
 
@@ -54,6 +55,9 @@ def init(
         typer.Option("--guards", help="Integrity checks: lean (the default) or strict (adds foreign keys)."),
     ] = None,
     as_json: JsonOption = False,
+    keys_only: Annotated[
+        bool, typer.Option("--keys", help="Only print a new key pair as environment variables; change nothing.")
+    ] = False,
 ) -> ExitCode:
     """Set up the database schema, a settings file and a key pair for signing requests.
 
@@ -64,6 +68,12 @@ def init(
     folder = file.absolute().parent
     from seapost.runtime import keys  # noqa: PLC0415 - cryptography is slow to load, and other commands need none
 
+    if keys_only:
+        if dsn or consumer_dsn or guards:
+            raise InvalidSetting("--keys: sets up no database, so it must not be combined with their options.")
+        pair = dict(zip(("SEAPOST_WORKLOAD_PRIVATE_KEY", "SEAPOST_RECEIVER_PUBLIC_KEYS"), keys.new_pair(), strict=True))
+        write_stdout(f"{to_json(pair)}\n" if as_json else "".join(f"{name}={key}\n" for name, key in pair.items()))
+        return ExitCode.DONE
     with _removed_on_failure(
         file, folder / PRIVATE_KEY, folder / PUBLIC_KEY, folder / ".seapost/.gitignore", data=embedded
     ):
@@ -119,7 +129,7 @@ def _settings_file(file: Path, dsn: str | None, consumer_dsn: str | None, embedd
     text = starter_file(
         _database_lines(dsn, "SEAPOST_DATABASE_DSN", embedded, "outbox", file.absolute().parent),
         None
-        if dsn is not None and consumer_dsn is None
+        if (dsn is not None or "SEAPOST_DATABASE_DSN" in os.environ) and consumer_dsn is None
         else _database_lines(consumer_dsn, "SEAPOST_CONSUMER_DSN", embedded, "consumer", file.absolute().parent),
     )
     with file.open("x", encoding="utf-8") as stream:

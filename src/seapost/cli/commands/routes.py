@@ -3,15 +3,22 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable
-from dataclasses import asdict
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Final
 
 import psycopg
 import typer
 
-from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember
+from seapost.cli.route_plans import (
+    breaking_changes,
+    members_table,
+    plan_blocks,
+    plan_document,
+    removals,
+    setting_changes,
+    summary,
+)
+from seapost.contracts.delivery_set import DeliverySetDefinition
 from seapost.model.errors import InvalidSetting, NoActiveDeliverySet, SeapostError, UnknownDeliverySet
 from seapost.outbox import routes as registry
 from seapost.outbox.application import Application
@@ -26,8 +33,9 @@ from seapost.runtime.cli.options import (
     JsonOption,
     actor_name,
 )
-from seapost.runtime.cli.output import Fields, Output, Table
+from seapost.runtime.cli.output import Output, Table
 from seapost.runtime.databases import acting, looking
+from seapost.runtime.deploy import readers_of
 from seapost.runtime.settings import DatabaseSettings, Settings, load_settings
 from seapost.runtime.user_code import load_application
 from seapost.store import delivery_set as store
@@ -37,6 +45,12 @@ app = typer.Typer(
     help="Manage delivery sets, the versioned tables that route events to destinations.", no_args_is_help=True
 )
 
+
+_NOT_THE_PRODUCER: Final = (
+    "nothing registered: only one database is configured, and these routes were never applied to it. If it is the "
+    "producer's, apply them without --consumer. If it is the consumer's, its inboxes obtain them from the dispatcher; "
+    "to register them anyway, pass the producer's --version."
+)
 
 VersionOption = Annotated[
     str | None,
@@ -70,11 +84,13 @@ def plan(
 
     async def look() -> RoutePlan:
         async with looking(_database(settings, section), section) as connection:
-            return await registry.plan(connection, routed, version=version, exclusive=exclusive)
+            return await registry.plan(
+                connection, routed, version=version, exclusive=exclusive, readers=readers_of(settings)
+            )
 
     found = asyncio.run(look())
     unchecked = [f"{kind}: not checked; its JSON Schema is unrecorded or unavailable" for kind, _ in found.unchecked]
-    Output(as_json=as_json).emit(_plan_document(found), *_plan_blocks(found), *_breaking(found), *unchecked)
+    Output(as_json=as_json).emit(plan_document(found), *plan_blocks(found), *breaking_changes(found), *unchecked)
     return ExitCode.CHECK_FAILED if check and (found.changes or found.breaking or found.renames) else ExitCode.DONE
 
 
@@ -88,8 +104,8 @@ def apply(
         bool,
         typer.Option(
             "--consumer",
-            help="Register in the \\[consumer] database, or --dsn, without activating. Do this before events use the "
-            "delivery set. The version comes from --version, or else from \\[database].",
+            help="Register in the \\[consumer] database, or --dsn, for an inbox with require_registration or of an "
+            "earlier release. The version comes from --version, or else from \\[database].",
         ),
     ] = False,
     version: Annotated[
@@ -115,7 +131,7 @@ def apply(
     source, operator = source_release or f"{routed.name}, seapost {release()}", actor_name(actor)
     activating = not (register_only or consumer)
 
-    async def act() -> RoutePlan | DeliverySetDefinition:
+    async def act() -> RoutePlan | DeliverySetDefinition | None:
         if consumer:
             return await _register_at_consumer(settings, routed, version, exclusive=exclusive, entry=(source, operator))
         async with acting(settings.database) as connection:
@@ -128,10 +144,14 @@ def apply(
                 activate=activating,
                 exclusive=exclusive,
                 accept_breaking=accept_breaking,
+                readers=readers_of(settings),
             )
 
     with output.progress("waiting for appends in flight" if activating else "registering"):
         done = asyncio.run(act())
+    if done is None:
+        output.emit({"registered": False, "activated": False, "reason": _NOT_THE_PRODUCER}, _NOT_THE_PRODUCER)
+        return ExitCode.DONE
     _report(output, done, activating=activating, accepted=accept_breaking and activating)
     return ExitCode.DONE
 
@@ -148,12 +168,16 @@ def _consumer_settings(dsn: str | None, config: Path | None, version: str | None
 
 async def _register_at_consumer(
     settings: Settings, routed: Application, version: str | None, *, exclusive: bool, entry: tuple[str, str]
-) -> RoutePlan | DeliverySetDefinition:
-    """With a version, the producer's database is optional, so there is no plan."""
+) -> RoutePlan | DeliverySetDefinition | None:
+    """With a version, the producer's database is optional, so there is no plan. None if the version is unknown."""
     found = None
     if version is None:
         async with looking(settings.database) as connection:
             found = await registry.plan(connection, routed, exclusive=exclusive)
+            declared = await store.declarations(connection)
+        # A consumer's database may have an active delivery set of its own, for the events that it produces.
+        if settings.is_one_database and (found.active_version is None or (declared and routed.name not in declared)):
+            return None
         definitions = [found.definition]
     else:
         definitions = [routed.definition(version)]  # always registered: [database] may belong to another producer
@@ -190,13 +214,13 @@ def _report(output: Output, done: RoutePlan | DeliverySetDefinition, *, activati
     found, definition = (done, done.definition) if isinstance(done, RoutePlan) else (None, done)
     name = definition.delivery_set_version
     activated = activating and found is not None and found.active_version != name
-    lines = [_summary(name, activated=activated, activating=activating)]
+    lines = [summary(name, activated=activated, activating=activating)]
     if found is not None:
-        lines += _setting_changes(found) if activating else []
-        lines += [*_removals(found), *found.warnings, *_breaking(found, accepted=accepted)]
+        lines += setting_changes(found) if activating else []
+        lines += [*removals(found), *found.warnings, *breaking_changes(found, accepted=accepted)]
     output.emit(
         {
-            **(_plan_document(found) if found else {}),
+            **(plan_document(found) if found else {}),
             "deliverySetVersion": name,
             "deliverySetDefinitionDigest": definition.delivery_set_definition_digest,
             "registered": True,
@@ -204,13 +228,6 @@ def _report(output: Output, done: RoutePlan | DeliverySetDefinition, *, activati
         },
         *lines,
     )
-
-
-def _summary(name: str, *, activated: bool, activating: bool) -> str:
-    """What `apply` did about the delivery set."""
-    if activated:
-        return f"activated delivery set {name}"
-    return f"delivery set {name} is already active" if activating else f"registered delivery set {name}, not activated"
 
 
 @app.command()
@@ -261,7 +278,7 @@ def show(
             ],
         ),
         "",
-        _members(definition.members, f"delivery set {chosen.delivery_set_version}"),
+        members_table(definition.members, f"delivery set {chosen.delivery_set_version}"),
     )
     return ExitCode.DONE
 
@@ -270,7 +287,7 @@ def _show_declared(output: Output, application: Application) -> ExitCode:
     members = list(application)
     output.emit(
         {"application": application.name, "members": [member.to_json() for member in members]},
-        _members(members, f"declared by {application.name}"),
+        members_table(members, f"declared by {application.name}"),
     )
     return ExitCode.DONE
 
@@ -291,87 +308,3 @@ def _settings(consumer: bool, dsn: str | None, config: Path | None) -> tuple[str
 
 def _database(settings: Settings, section: str) -> DatabaseSettings:
     return settings.consumer if section == "consumer" else settings.database
-
-
-def _plan_document(found: RoutePlan) -> dict[str, object]:
-    return {
-        "changes": found.changes,
-        "activeVersion": found.active_version,
-        "deliverySetVersion": found.definition.delivery_set_version,
-        "deliverySetDefinitionDigest": found.definition.delivery_set_definition_digest,
-        "added": [member.to_json() for member in found.added],
-        "removed": [member.to_json() for member in found.removed],
-        "eventsAdded": [list(pair) for pair in found.events_added],
-        "eventsRemoved": [list(pair) for pair in found.events_removed],
-        "kept": [member.to_json() for member in found.kept],
-        "warnings": found.warnings,
-        "renames": [asdict(one) for one in found.renames],
-        "unchecked": [list(pair) for pair in found.unchecked],
-        "breaking": [
-            {
-                "eventType": one.event_type,
-                "eventSchemaVersion": one.schema_version,
-                "pointer": one.pointer,
-                "problem": one.problem,
-            }
-            for one in found.breaking
-        ],
-        "ordered": dict(found.ordered),
-        "fairLanes": {name: {"from": before, "to": after} for name, (before, after) in found.fair_lanes.items()},
-    }
-
-
-def _plan_blocks(found: RoutePlan) -> list[Fields | str | Table]:
-    if not found.changes:
-        return [f"delivery set {found.active_version} matches the declared routes", *found.warnings]
-    rows = [("+", *_row(member)) for member in found.added] + [("-", *_row(member)) for member in found.removed]
-    version, active = found.definition.delivery_set_version, found.active_version
-    blocks: list[Fields | str | Table] = (
-        [] if version == active else [f"delivery set {version} would replace {active or 'none'}"]
-    )
-    if rows:
-        blocks.append(Table(("", *_COLUMNS), rows))
-    blocks += [f"+ event {kind}, schema version {version}" for kind, version in found.events_added]
-    blocks += [f"- event {kind}, schema version {version}" for kind, version in found.events_removed]
-    return [*blocks, *_setting_changes(found), *found.warnings]
-
-
-def _removals(found: RoutePlan) -> list[str]:
-    """One line for each route or event that the new delivery set lacks."""
-    changed = {member.key()[:3] for member in found.added}
-    return [
-        f"{'~' if one.key()[:3] in changed else '-'} route {one.event_type}, "
-        f"schema version {one.event_schema_version}, to {one.destination}"
-        for one in found.removed
-    ] + [f"- event {kind}, schema version {version}" for kind, version in found.events_removed]
-
-
-def _breaking(found: RoutePlan, *, accepted: bool = False) -> list[str]:
-    lines = [f"{'accepted ' if accepted else ''}breaking change: {change}" for change in found.breaking]
-    if lines and not accepted:
-        lines.append("give the event a new version, or run `seapost routes apply` with --accept-breaking")
-    return lines
-
-
-def _setting_changes(found: RoutePlan) -> list[str]:
-    """A line for each declared destination setting that differs."""
-    lanes = [f"fair_lanes of {name}: from {before} to {after}" for name, (before, after) in found.fair_lanes.items()]
-    return lanes + [f"ordering of {name}: {'on' if ordered else 'off'}" for name, ordered in found.ordered.items()]
-
-
-_COLUMNS = ("event type", "schema", "destination", "consumer", "receipt", "mandatory")
-
-
-def _row(member: DeliverySetMember) -> tuple[object, ...]:
-    return (
-        member.event_type,
-        member.event_schema_version,
-        member.destination,
-        member.consumer_name,
-        f"{member.expected_receipt_type}@{member.expected_receipt_schema_version}",
-        member.mandatory,
-    )
-
-
-def _members(members: Iterable[DeliverySetMember], title: str) -> Table:
-    return Table(_COLUMNS, [_row(member) for member in members], title)

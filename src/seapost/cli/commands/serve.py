@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import importlib.util
 from typing import Annotated
 
 import typer
 
 from seapost import runtime
-from seapost.model.errors import InvalidSetting
+from seapost.model.extras import require_extras
 from seapost.runtime.cli.exit_codes import ABANDONED, ExitCode
 from seapost.runtime.cli.options import ConfigOption, JsonOption, LogLevelOption, LoopOption
 from seapost.runtime.cli.output import Output
@@ -51,15 +50,9 @@ def serve(
             ("log", "level"): log_level and log_level.value,
         },
     )
-    runtime.configure_logging(settings.log.level)
-    _require_server()
+    runtime.configure_logging(settings.log.level, output=settings.log.output)
+    require_extras("`seapost serve`", "server", unused=("websockets",))
     inboxes = [inbox for name in application for inbox in load_inboxes(name)]
     report = runtime.Receiver(*inboxes, settings=settings, wait_seconds=wait).run(loop=loop)
     Output(as_json=as_json).emit(report, "stopped" if report["drained"] else ABANDONED)
     return ExitCode.DONE if report["drained"] else ExitCode.NOT_DRAINED
-
-
-def _require_server() -> None:
-    missing = [name for name in ("fastapi", "uvicorn") if importlib.util.find_spec(name) is None]
-    if missing:
-        raise InvalidSetting(f"`seapost serve` needs {' and '.join(missing)}: install seapost[server].")

@@ -16,6 +16,7 @@ from seapost.cli.commands.redelivery import AuthorizationOption, BatchOption, On
 from seapost.cli.job_problems import exit_code, problem_lines
 from seapost.model.errors import SeapostError
 from seapost.model.redelivery import JobKind, RedeliveryOptions, RedeliveryPreview, Selection
+from seapost.model.route_difference import SKIP_CASE
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, DestinationArgument, DsnOption, JsonOption
 from seapost.runtime.cli.output import Output, Table, rendered
@@ -211,7 +212,7 @@ def _execute(jobs: Redelivery, kind: JobKind, selection: Selection, request: _Re
     with output.progress("previewing"):
         preview = asyncio.run(jobs.preview(kind, selection, shared_consumer=request.is_consumer_shared))
     has_work = bool(preview.total or preview.receipts_lost or preview.last_unknown_event_id)
-    is_empty = not has_work and request.key is None and kind != "retire"
+    is_empty = not has_work and request.key is None and kind != "retire" and request.case != SKIP_CASE
     if request.case is None or request.is_dry_run or is_empty:
         output.emit({"preview": preview.to_json(), "job": None}, *_describe(preview))
         return ExitCode.CHECK_FAILED if kind == "reconcile" and has_work else exit_code(preview.to_json())
@@ -245,6 +246,7 @@ def _describe(preview: RedeliveryPreview) -> list[str | Table]:
         *([Table(("destination", "event type", "state", "deliveries"), rows)] if rows else []),
         *(f"{count} left alone: {state}" for state, count in preview.skipped.items() if state not in preview.problems),
         *problem_lines(preview.to_json()),
+        *(f"warning: {one}" for one in preview.warnings),
         *(["The consumer has lost receipts."] if preview.receipts_lost else []),
         f"{preview.total} deliveries to {action}{archived}.",
     ]

@@ -79,6 +79,8 @@ def _document(report: Status) -> dict[str, object]:
         "countCeiling": COUNT_CEILING,
         "legacyRowsQuarantined": dict(report.set_aside),
         "streams": [one.to_json() | {"advice": one.advice or None} for one in report.streams],
+        "routeDifferences": [one.to_json() for one in report.route_differences],
+        "projectionNotices": list(report.projection_notices),
         "destinations": [
             {
                 "destination": one.destination,
@@ -169,6 +171,10 @@ def _blocks(report: Status) -> list[Block]:
         ),
     ]
     blocks += _diagnoses(report) + _held(report) + _streams(report)
+    for difference in report.route_differences:
+        blocks += ["", f"routes: {difference.message}", f"  {difference.advice}"]
+    for notice in report.projection_notices:
+        blocks += ["", f"projections: {notice}"]
     if report.set_aside:
         blocks += [
             "",

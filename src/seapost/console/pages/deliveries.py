@@ -16,7 +16,7 @@ from seapost.model.deliveries import STATES, DeliveryFilter
 from seapost.model.errors import InvalidSetting
 from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, Selection
 from seapost.runtime import Operator
-from seapost.runtime.operator.deliveries import SELECTION_MAX
+from seapost.runtime.operator.deliveries import SELECTION_MAX, cursor_before
 
 PAGE_SECONDS: Final = 0.08  # leaves time for the groups
 SELECT_SECONDS: Final = 10.0
@@ -28,8 +28,8 @@ _OPTIONS: Final = RedeliveryOptions(wait_seconds=5)
 async def search(visit: Visit, operator: Operator) -> Response:
     """One page of the matches. The first page also has their groups and the latest jobs."""
     where, cursor = _filter(visit), visit.get("cursor")
-    page = await operator.deliveries(where, cursor=cursor, search_seconds=PAGE_SECONDS)
-    groups = [] if cursor else await operator.delivery_groups(where)
+    page = await operator.deliveries(where, cursor=cursor, search_seconds=PAGE_SECONDS, messages=visit.user.payloads)
+    groups = [] if cursor else await operator.delivery_groups(where, messages=visit.user.payloads)
     destinations = {one.destination for one in (*groups, *page.items)} if groups else ()
     return visit.render(
         "outbox/deliveries.html",
@@ -65,8 +65,9 @@ async def preview(visit: Visit, operator: Operator) -> Response:
     if not ticked:
         page = await operator.deliveries(where, limit=SELECTION_MAX, search_seconds=SELECT_SECONDS)
         found, has_more = page.items, page.next is not None
-    else:  # the ticked rows are on the page that starts at the cursor, unless they have changed since
-        page = await operator.deliveries(where, limit=1_000, cursor=visit.get("cursor"), search_seconds=1)
+    else:  # the ticked rows are from one page, so they follow the first of them unless they have changed since
+        cursor = cursor_before(min(ticked), destination)
+        page = await operator.deliveries(where, limit=1_000, cursor=cursor, search_seconds=1)
         found, has_more = [one for one in page.items if one.event_id in ticked], False
         context["left_out"] = len({*ticked}) - len(found)
     event_ids = [one.event_id for one in found]
@@ -86,6 +87,8 @@ async def act(visit: Visit, operator: Operator) -> Response:
     if not event_ids:
         raise InvalidSetting("events: must be the deliveries of a preview.")
     back = visit.url("/deliveries", destination=destination)
+    if visit.get("back") == "event":
+        back = visit.url(f"/events/{event_ids[0]}")
     if action == "retry":
         count = await operator.retry_now(destination, event_ids)
         return visit.redirect(
@@ -121,12 +124,16 @@ def _filter(visit: Visit) -> DeliveryFilter:
     states = visit.get("state")
     if states and not {*states.split(",")} <= {*STATES}:
         raise InvalidSetting(f"state: must be one or more of {', '.join(STATES)}, separated by commas.")
+    if visit.get("message"):
+        visit.require("payloads")  # a match would confirm a guessed text
     return DeliveryFilter(
         destination=visit.get("destination"),
         states=states.split(",") if states else STATES,
         event_type=visit.get("type"),
         error_code=visit.get("error"),
         cause=visit.get("cause"),
+        key=visit.get("key"),
+        message_id=visit.get("message"),
     )
 
 

@@ -43,8 +43,8 @@ async def _results(visit: Visit, operator: Operator) -> Response:
 
 
 async def show(visit: Visit, operator: Operator) -> Response:
-    """Deliveries, attempts and receipts. The payload is shown only on request, and each such read is logged."""
-    history = await operator.event_history(visit.uuid("id"))
+    """Failures, deliveries and receipts. The payload is shown only on request, and each such read is logged."""
+    history = await operator.event_history(visit.uuid("id"), messages=visit.user.payloads)
     payload = None
     if visit.get("payload"):
         visit.require("payloads")

@@ -52,11 +52,11 @@ document.addEventListener("htmx:beforeSwap", (event) => {
   const focused = identity(document.activeElement);
   const alike = () => controls().filter((control) => identity(control) === focused);
   const position = alike().indexOf(document.activeElement);
-  const offsets = all(".scroll").map((table) => table.scrollLeft);
+  const offsets = all(".scroll, pre").map((table) => table.scrollLeft);
   const open = all("details").map((details) => details.open);
   restore = () => {
     all("details").forEach((details, index) => (details.open = open[index]));
-    all(".scroll").forEach((table, index) => (table.scrollLeft = offsets[index]));
+    all(".scroll, pre").forEach((table, index) => (table.scrollLeft = offsets[index]));
     alike()[position]?.focus({ preventScroll: true });
   };
 });

@@ -10,7 +10,7 @@ from psycopg import sql
 from seapost.database.doctor.activity import SNAPSHOT_SECONDS, activity_findings
 from seapost.database.doctor.compare import compare, partition_findings
 from seapost.database.doctor.data import data_findings
-from seapost.database.doctor.finding import Examination, Finding, FindingKind, drift
+from seapost.database.doctor.finding import NOT_THERE, Examination, Finding, FindingKind, drift
 from seapost.database.doctor.health import (
     default_partition_findings,
     history_findings,
@@ -21,6 +21,7 @@ from seapost.database.doctor.manifest import Manifest, packaged_manifest
 from seapost.database.doctor.roles import for_single_role, role_mode
 from seapost.database.doctor.snapshot import Objects, Snapshot, pin_output_settings, read_snapshot
 from seapost.database.doctor.views import view_findings
+from seapost.database.installer.obsolete import marked, read_installed_async
 from seapost.database.installer.ownership import RoleMode
 from seapost.database.installer.plan import GuardLevel
 from seapost.database.installer.tree import SchemaBundle, SqlTree, packaged_tree, read_tree
@@ -42,6 +43,7 @@ async def examine(
     manifest: Manifest | None = None,
     tree: SqlTree | None = None,
     data: bool = False,
+    post_command: str = "seapost migrate --post",
 ) -> Examination:
     """Compare a database's schema with this release, and check its server settings, roles and activity.
 
@@ -56,6 +58,7 @@ async def examine(
         manifest: the expected schema; by default this release's.
         tree: the SQL files of the schema, with a `manifest.json`; by default Seapost's own.
         data: also check sequences, foreign keys, initial rows and stored identifiers. Reads whole tables.
+        post_command: the command that finishes an upgrade, which warnings name.
 
     Raises:
         SchemaMissing: the schema is not installed.
@@ -68,7 +71,7 @@ async def examine(
     async with connection.transaction(force_rollback=True):
         await _refuse_missing(connection, bundle)
         await pin_output_settings(connection)
-        findings += await history_findings(connection, bundle)
+        findings += await history_findings(connection, bundle, post_command)
         recorded = await _guard_level(connection, bundle.tree, findings)
         snapshot = await read_snapshot(connection, bundle)
         owner = str(snapshot.objects[f"schema {schema}"][""]["owner"])
@@ -76,7 +79,7 @@ async def examine(
         if mode is RoleMode.SINGLE:
             wanted, snapshot = for_single_role(wanted, snapshot, bundle, owner)
         level, expected, differences = _closest(wanted, snapshot, [recorded] if recorded else list(GuardLevel))
-        findings += differences
+        findings += await _with_obsolete_as_warnings(connection, bundle, differences, post_command)
         findings += partition_findings(snapshot.partitions)
         findings += [one async for one in view_findings(connection, bundle.tree, bundle.objects)]
         findings += about_mode
@@ -94,6 +97,22 @@ async def _refuse_missing(connection: AsyncConnection, bundle: SchemaBundle) -> 
     row = await (await connection.execute(_SCHEMA_EXISTS, (bundle.tree.schema,))).fetchone()
     if row is None or not row[0]:
         raise SchemaMissing
+
+
+async def _with_obsolete_as_warnings(
+    connection: AsyncConnection, bundle: SchemaBundle, differences: list[Finding], post_command: str
+) -> list[Finding]:
+    """An object that the installer has left for older processes is no drift."""
+    labels = {
+        one.label for one in marked(await read_installed_async(connection, bundle.tree.schema), bundle.object_keys)
+    }
+    advice = f"is obsolete; stop older processes, then run `{post_command}`"
+    return [
+        Finding(FindingKind.WARNING, one.subject, f"{one.subject} {advice}")
+        if one.subject in labels and one.expected == NOT_THERE
+        else one
+        for one in differences
+    ]
 
 
 async def _guard_level(connection: AsyncConnection, tree: SqlTree, findings: list[Finding]) -> GuardLevel | None:

@@ -55,7 +55,7 @@ _WRONG: Final[Mapping[str, tuple[frozenset[str], FindingKind, str]]] = {
 }
 
 
-async def history_findings(connection: AsyncConnection, bundle: SchemaBundle) -> list[Finding]:
+async def history_findings(connection: AsyncConnection, bundle: SchemaBundle, post_command: str) -> list[Finding]:
     """Report migrations that are missing, incomplete or deferred.
 
     Raises:
@@ -79,7 +79,7 @@ async def history_findings(connection: AsyncConnection, bundle: SchemaBundle) ->
         elif applied is None and one.phase is Phase.PRE:
             found.append(drift(f"migration {one.label}", "state", "finished", f"not applied{advice}"))
         elif applied is None:
-            text = f"migration {one.label} is pending; stop older processes, then run `seapost migrate --post`"
+            text = f"migration {one.label} is pending; stop older processes, then run `{post_command}`"
             found.append(Finding(FindingKind.WARNING, f"migration {one.label}", text))
     return found
 

@@ -2,8 +2,8 @@
 
 A direct session takes the installer's lock before it reads anything. It then applies, in order: roles; the
 installer's tables; migrations; changed functions, views and privileges; guards. An error rolls the transaction
-back. A file marked `-- transaction: off` runs outside it, under a dirty marker. A lock timeout raises an error that
-identifies the blocking sessions.
+back. A file marked `-- transaction: off` runs outside it, under a dirty marker. With `post`, post-deployment migrations
+follow, and obsolete objects are dropped. A lock timeout raises an error that identifies the blocking sessions.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from typing import Final, TypeVar
 import psycopg
 from psycopg import Connection, sql
 
+from seapost.database.installer import obsolete
 from seapost.database.installer import state as records
 from seapost.database.installer.blockers import BlockerWatch, describe
 from seapost.database.installer.lock import installer_lock
@@ -68,7 +69,7 @@ def migrate(
         dsn: a direct connection, as a user that can create schemas.
         tree: the SQL files to install. Defaults to Seapost's own.
         dry_run: only plan, in a read-only session.
-        post: also run post-deployment migrations, which remove objects that only the previous release uses.
+        post: also run post-deployment migrations, and drop the functions and views that only earlier releases use.
         guards: the guard level, `lean` or `strict`. None keeps the current level.
         on_dirty: how to handle a partially applied migration: `refuse`, `again` or `done`.
         lock_timeout_seconds: maximum wait for each lock. Other queries can be blocked for this long.
@@ -99,7 +100,7 @@ def migrate(
             plan = make_plan(bundle, state, post=post, guards=level, on_dirty=dirty_choice, ownership=ownership)
             after = state
             if not dry_run and not plan.is_empty:
-                _Installation(dsn, connection, plan, lock_timeout_seconds).run(state)
+                plan = plan.with_superseded(_Installation(dsn, connection, plan, lock_timeout_seconds).run(state))
                 after = read_as_owner(connection, bundle.tree, bundle.roles.names)
     return MigrationReport(
         plan=plan,
@@ -149,8 +150,9 @@ class _Installation:
         self._tree = plan.bundle.tree
         self._lock_timeout_seconds = lock_timeout_seconds
 
-    def run(self, state: SchemaState) -> None:
-        """Apply the plan in as few transactions as the migrations allow."""
+    def run(self, state: SchemaState) -> list[obsolete.Installed]:
+        """Apply the plan in as few transactions as the migrations allow, and return the superseded overloads."""
+        superseded: list[obsolete.Installed] = []
         if not self._plan.is_single_role and (self._plan.roles or state.missing_roles):
             ensure_roles(self._connection, self._bundle.roles, state.missing_roles)
         segments = _segments(self._plan.before, apart=self._tree.stepwise)
@@ -168,9 +170,17 @@ class _Installation:
                     self._prepare()
                 self._migrate(segment)
                 if position == len(segments) - 1:
-                    self._replace_objects()
-        for migration in self._plan.after:
+                    superseded = self._replace_objects(state)
+        self._run_post(self._plan.with_superseded(superseded))
+        return superseded
+
+    def _run_post(self, plan: Plan) -> None:
+        """Migrations come first, because they remove the triggers and defaults that use obsolete functions."""
+        for migration in plan.after:
             self._run_after(migration)
+        if plan.dropped:
+            with self._transaction():
+                obsolete.drop_marked(self._connection, self._tree.schema, self._bundle.object_keys)
 
     @contextmanager
     def _transaction(self, repairs: Sequence[str] = ()) -> Generator[None]:
@@ -259,8 +269,8 @@ class _Installation:
         with self._transaction():
             records.record_migration(self._connection, self._tree, migration, finished=True)
 
-    def _replace_objects(self) -> None:
-        """Reapply changed files. Compares again, because migrations may have dropped objects."""
+    def _replace_objects(self, initial: SchemaState) -> list[obsolete.Installed]:
+        """Reapply changed files and mark obsolete objects. Compares again, because migrations may have dropped some."""
         state = read_state(self._connection, self._tree, ())
         todo = changes(
             self._bundle.objects,
@@ -276,10 +286,15 @@ class _Installation:
         for one in privileges:
             execute_text(self._connection, one.text, one.label)
         records.record_objects(self._connection, self._tree, (*todo, *privileges))
-        gone = set(state.recorded) - self._bundle.object_keys - state.existing
-        records.forget_objects(self._connection, self._tree, gone)
+        records.forget_objects(self._connection, self._tree, state.recorded.keys() - self._bundle.object_keys)
         if self._plan.guards is not None:
             self._set_guards(self._plan.guards)
+        schema, deleted = self._tree.schema, {one.oid for one in self._plan.obsolete}
+        obsolete.comment(
+            self._connection, schema, [one for one in state.installed if one.oid in deleted], obsolete.MARK
+        )
+        ours = {one.oid for one in obsolete.created_by_installer(initial.installed, initial.recorded)}
+        return obsolete.update_marks(self._connection, schema, state.installed, {one.key for one in todo}, ours)
 
     def _replace_views(self, views: Sequence[SqlObject], existing: Sequence[str]) -> None:
         """Replace in place, which keeps the application's dependent views and grants; drop only if columns changed."""

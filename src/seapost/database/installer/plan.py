@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final
@@ -11,6 +11,7 @@ from psycopg import sql
 
 from seapost.database.installer.migrations import Migration, Phase
 from seapost.database.installer.objects import ObjectChanges, ObjectKind, SqlObject, changes
+from seapost.database.installer.obsolete import MARK, Installed, created_by_installer, marked
 from seapost.database.installer.ownership import Ownership, RoleMode, without_roles
 from seapost.database.installer.state import SchemaState, bootstrap_checksum, bootstrap_text
 from seapost.database.installer.statements import Statement, analyse
@@ -54,8 +55,10 @@ class Plan:
         before, after: migrations before and after the objects; a fresh database takes all of them before.
         marked_done: dirty migrations that are only recorded as finished.
         guards: the guard level to set, None to leave it.
-        post_pending: labels of post migrations that this run leaves for later.
+        post_pending: labels of the post migrations and obsolete objects that this run leaves for later.
         ownership: the role mode, the owner and repairs; None means the tree's owner role and no repairs.
+        obsolete: the objects of deleted files, which this run marks.
+        dropped: the obsolete objects that it drops last; None without `post`.
     """
 
     shipment: SchemaBundle
@@ -70,6 +73,14 @@ class Plan:
     guards: GuardLevel | None
     post_pending: tuple[str, ...]
     ownership: Ownership | None = None
+    obsolete: tuple[Installed, ...] = ()
+    dropped: tuple[Installed, ...] | None = None
+
+    def with_superseded(self, overloads: Sequence[Installed]) -> Plan:
+        """Add the old overloads of functions whose arguments changed. Only running their files reveals them."""
+        if self.dropped is not None:
+            return replace(self, dropped=(*self.dropped, *overloads))
+        return replace(self, post_pending=(*self.post_pending, *(one.label for one in overloads)))
 
     @property
     def bundle(self) -> SchemaBundle:
@@ -101,6 +112,8 @@ class Plan:
             or self.after
             or self.marked_done
             or self.guards
+            or self.obsolete
+            or self.dropped
             or not self.objects.is_empty
         )
 
@@ -123,6 +136,9 @@ class Plan:
             )
         yield from (_step(one.label, one.text, created) for one in self.objects.created_views)
         yield from (_step(one.label, one.text, created) for one in self.objects.privileges)
+        for one in self.obsolete:
+            text = f"comment on {one.sql_name(tree.schema)} is '{MARK}';\n"
+            yield _step(f"{one.label}: marked obsolete", text, created)
         if self.guards is not None:
             yield PlanStep(
                 f"guards {self.guards}",
@@ -131,6 +147,8 @@ class Plan:
             )
         for migration in self.after:
             yield _migration_step(migration, created)
+        for one in self.dropped or ():
+            yield _step(f"{one.label}: dropped", f"drop {one.sql_name(tree.schema)};\n", created)
 
     def _preparation(self, created: set[str]) -> Iterator[PlanStep]:
         tree = self.bundle.tree
@@ -188,6 +206,8 @@ def make_plan(
     wanted = [one for one in pending if one.phase is Phase.PRE or post or state.is_fresh]
     before = tuple(one for one in wanted if one.phase is Phase.PRE or state.is_fresh)
     objects = changes(bundle.objects, recorded=state.recorded, existing=state.existing, schema=bundle.tree.schema)
+    obsolete = tuple(created_by_installer(state.installed, state.recorded.keys() - bundle.object_keys))
+    to_drop = (*marked(state.installed, bundle.object_keys), *obsolete)
     return Plan(
         shipment=bundle,
         number=state.number,
@@ -199,8 +219,10 @@ def make_plan(
         after=tuple(one for one in wanted if one not in before),
         marked_done=done,
         guards=guards if state.guard_level != guards else None,
-        post_pending=tuple(one.label for one in pending if one not in wanted),
+        post_pending=() if post else tuple(one.label for one in (*pending, *to_drop) if one not in wanted),
         ownership=ownership,
+        obsolete=obsolete,
+        dropped=to_drop if post else None,
     )
 
 

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Final
 
 from seapost.database.installer.plan import Plan
+
+STEPS_LISTED_MAX: Final = 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,12 +35,15 @@ class MigrationReport:
         return not self.dry_run and not self.plan.is_empty
 
     def to_text(self) -> str:
-        """Return the plan of a dry run, or one line per applied step."""
+        """Return the plan of a dry run, or the applied steps; many are only counted."""
         if self.dry_run:
             return self.plan.to_text()
         if self.plan.is_empty:
             return f"schema is current at {self.number_after:04d}\n"
-        lines = [f"applied {step.title}\n" for step in self.plan.steps()]
+        titles = [step.title for step in self.plan.steps()]
+        lines = [f"applied {title}\n" for title in titles]
+        if len(titles) > STEPS_LISTED_MAX:
+            lines = [f"applied {len(titles)} steps\n"]
         lines.extend(f"left for `seapost migrate --post`: {label}\n" for label in self.plan.post_pending)
         if self.plan.is_single_role:
             lines.append(f"single-role mode: connect every process as {self.plan.owner}\n")

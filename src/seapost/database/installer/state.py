@@ -18,6 +18,7 @@ from psycopg import Connection, sql
 
 from seapost.database.installer.migrations import Migration, MigrationKey, checksum_of, read_sql
 from seapost.database.installer.objects import ObjectKey, ObjectKind, SqlObject
+from seapost.database.installer.obsolete import Installed, read_installed
 from seapost.database.installer.tree import SqlTree
 
 if TYPE_CHECKING:
@@ -89,6 +90,7 @@ class SchemaState:
         recorded: checksum under which each replaceable object was last applied.
         guard_level: as recorded in the database, None where the schema has no guard levels.
         missing_roles: roles of the roles file that this server does not have.
+        installed: the views and each overload of the functions, unless another role owns them.
     """
 
     missing_roles: frozenset[str]
@@ -98,6 +100,7 @@ class SchemaState:
     recorded: dict[ObjectKey, str] = field(default_factory=dict[ObjectKey, str])
     existing: frozenset[ObjectKey] = frozenset()
     guard_level: str | None = None
+    installed: tuple[Installed, ...] = ()
 
     @property
     def is_fresh(self) -> bool:
@@ -160,6 +163,7 @@ def read_state(connection: Connection, tree: SqlTree, roles: Iterable[str]) -> S
         recorded=recorded,
         existing=existing,
         guard_level=_guard_level(connection, tree),
+        installed=read_installed(connection, tree.schema),
     )
 
 
@@ -258,7 +262,7 @@ def record_roles(connection: Connection, tree: SqlTree, checksum: str) -> None:
 
 
 def forget_objects(connection: Connection, tree: SqlTree, keys: Iterable[ObjectKey]) -> None:
-    """Delete the records of objects that are neither packaged nor in the database."""
+    """Delete the records of these objects."""
     by_kind: dict[ObjectKind, list[str]] = {}
     for key in keys:
         by_kind.setdefault(key.kind, []).append(key.name)

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import Final
 
+from seapost.inbox.deciding import RevisionAwaited
 from seapost.inbox.examine import Accepted, Refused
 from seapost.inbox.failures import HandlerFailed, HandlerTimedOut, TransactionLost, outcome_of
 from seapost.inbox.inbox import Inbox
@@ -15,8 +16,9 @@ from seapost.model.outcome import RECEIPT_EXPIRED, Acknowledged, ErrorCode, NonR
 from seapost.store.inbox import KnownReceipt
 from seapost.telemetry import metrics
 from seapost.telemetry.catalog import LogEvent
-from seapost.telemetry.logging import get_logger, new_reference
-from seapost.transport.protocol import IncomingDelivery
+from seapost.telemetry.error_details import shows_details
+from seapost.telemetry.logging import get_logger, message_of, new_reference
+from seapost.transport.protocol import IncomingDelivery, awaiting
 
 DEFERRED: Final = Retryable(ErrorCode.DEFERRED)
 
@@ -66,6 +68,8 @@ class Answers:
         cause = _cause(error)
         by_handler = by_handler or isinstance(error, HandlerFailed | TransactionLost)
         reference = new_reference(f"{'handler' if by_handler else 'database'}-{type(cause).__name__}")
+        if isinstance(cause, RevisionAwaited):
+            reference = awaiting(cause.revision)
         fields = {**self._fields(delivery), "reference": reference, "exc_info": cause}
         match cause:
             case Retry():
@@ -106,6 +110,7 @@ class Answers:
         outcome = refused.outcome
         assert not isinstance(outcome, Acknowledged)  # noqa: S101 - only a commit acknowledges
         reference = outcome.reference or new_reference()
+        error = refused.error if shows_details() else None  # a validator's message may quote the payload
         _log.warning(
             LogEvent.EVENT_REFUSED,
             consumer=self.inbox.name,
@@ -116,18 +121,20 @@ class Answers:
             rule=refused.rule,
             pointer=refused.pointer,
             reference=reference,
+            exc_info=error,
         )
         if outcome.code in _SCHEMA_CODES:
             metrics.schema_reject(self.inbox.name, delivery.event_type, delivery.schema_version, outcome.code)
         if isinstance(outcome, Retryable):
             return Retryable(outcome.code, reference)
-        return NonRetryable(outcome.code, reference)
+        place = refused.error and f"{refused.rule} at {refused.pointer or '/'}"
+        return NonRetryable(outcome.code, reference, message=place if error is None else message_of(error))
 
     def unavailable(self, error: BaseException) -> Outcome:
         """The database cannot be asked; that says nothing about any of the events."""
         reference = new_reference(f"database-{type(error).__name__}")
         _log.error(LogEvent.INBOX_UNAVAILABLE, consumer=self.inbox.name, reference=reference, exc_info=error)
-        return outcome_of(error, reference)
+        return outcome_of(error, reference, with_traceback=False)  # one copy for each event would help nobody
 
     def count(self, outcomes: Iterable[Outcome]) -> None:
         """Count the failures of a call."""

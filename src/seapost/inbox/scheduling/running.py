@@ -23,6 +23,7 @@ from seapost.telemetry import metrics
 
 STALL_SECONDS: Final = 2.0
 BATCH_STALL_SECONDS: Final = 10.0
+BLOCK_SECONDS: Final = 0.5
 
 
 @dataclass(slots=True, eq=False)
@@ -69,6 +70,13 @@ class Running:
     def is_stalled(self) -> bool:
         """Whether the step has taken so long that other events should stop waiting for it."""
         return self.step_seconds > self._stall_seconds
+
+    @property
+    def is_blocking(self) -> bool:
+        """Whether later events of the transaction wait to start behind a handler call that has turned out slow."""
+        if self.step_seconds <= BLOCK_SECONDS or isinstance(self.transaction, DecidingTransaction):
+            return False
+        return (current := self.current) is not None and current is not self.events[-1]
 
     @property
     def _stall_seconds(self) -> float:

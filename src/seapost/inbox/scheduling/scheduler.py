@@ -20,6 +20,7 @@ from contextlib import suppress
 from functools import partial
 from time import monotonic
 from typing import Final
+from uuid import UUID
 
 from psycopg_pool import PoolClosed, PoolTimeout
 
@@ -35,7 +36,7 @@ from seapost.inbox.scheduling.backlog import Backlog, Call, Pending
 from seapost.inbox.scheduling.idleness import Idleness
 from seapost.inbox.scheduling.launcher import Launcher
 from seapost.inbox.scheduling.pacing import EVENTS_MAX
-from seapost.inbox.scheduling.running import Running
+from seapost.inbox.scheduling.running import BLOCK_SECONDS, Running
 from seapost.inbox.scheduling.workers import CLOSE_SECONDS, Ended, error_of
 from seapost.model.errors import SeapostError
 
@@ -68,7 +69,7 @@ class Scheduler:
         self._aborting: set[asyncio.Task[None]] = set()
         self._suspects: dict[int, None] = {}  # ids of events that caused a rollback, oldest first
         self._limit = launcher.concurrency
-        self._reduced_at = -math.inf
+        self._reduced_at = self._paused_at = -math.inf
         self._open_failures = 0
         self._timer: asyncio.TimerHandle | None = None
         self._is_pump_due = False
@@ -85,6 +86,11 @@ class Scheduler:
         transactions = [running.transaction for running in self._running]
         is_full = len(transactions) >= self._limit or any(one.is_waiting for one in transactions)
         return is_full and any(one.position is not None for one in transactions)
+
+    def running(self, call: Call) -> dict[UUID, float]:
+        """When the present step of its transaction began, for each event of the call that has a connection."""
+        started = (one for one in self._running if one.call is call and not one.transaction.is_waiting)
+        return {event.item.event_id: one.transaction.since for one in started for event in one.events}
 
     async def ready(self) -> None:
         """Raise while no event could be applied."""
@@ -243,7 +249,7 @@ class Scheduler:
             self._running.append(running)
             ended.add_done_callback(partial(self._ended, running))
         if self._running and self._timer is None:
-            self._timer = asyncio.get_running_loop().call_later(WATCH_SECONDS, self._watch)
+            self._timer = asyncio.get_running_loop().call_later(WATCH_SECONDS, self._watch, monotonic())
 
     def _busy_partitions(self) -> set[Hashable]:
         if not isinstance(self._inbox, DecidingInbox):
@@ -307,8 +313,11 @@ class Scheduler:
             for event in events:
                 event.answer(outcome)
 
-    def _watch(self) -> None:
+    def _watch(self, since: float) -> None:
         self._timer = None
+        if monotonic() - since > BLOCK_SECONDS / 2:  # the process was paused, which makes every handler seem slow
+            self._paused_at = monotonic()
+        is_timely = monotonic() - self._paused_at > BLOCK_SECONDS
         watched = [running for running in self._running if not running.transaction.is_aborted]
         for running in watched:
             transaction, current = running.transaction, running.current
@@ -318,7 +327,9 @@ class Scheduler:
             if running.is_stalled and transaction.link is not None and transaction.link.is_committed:
                 self._release_from_callback(running)
             is_holding_others = len(running.events) > 1 and (
-                running.is_stalled if in_handler else transaction.link is None and running.is_overdue
+                running.is_stalled or (is_timely and running.is_blocking)
+                if in_handler
+                else transaction.link is None and running.is_overdue
             )
             if (
                 is_holding_others

@@ -1,5 +1,5 @@
 from .exit_codes import ExitCode
-from .failures import Failure, failure_of
+from .failures import Failure, failure_of, require_extras
 from .findings import AuditOption, examination_blocks
 from .options import JsonOption, LogLevelOption
 from .output import Block, Fields, Output, Table, inert, rendered, write_stderr, write_stdout
@@ -21,6 +21,7 @@ __all__ = [
     "leave",
     "new_program",
     "rendered",
+    "require_extras",
     "run_program",
     "write_stderr",
     "write_stdout",

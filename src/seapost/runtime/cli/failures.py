@@ -13,8 +13,11 @@ import typer
 
 from seapost.model import errors
 from seapost.model.errors import SeapostError
+from seapost.model.extras import extra_of, needs, require_extras
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.output import OutputLost
+
+__all__ = ["DEBUG_VARIABLE", "ChildFailed", "Failure", "debugging", "failure_of", "require_extras"]
 
 DEBUG_VARIABLE: Final = "SEAPOST_DEBUG"
 """If this variable is 1, an unexpected error also shows its source location, for bug reports."""
@@ -70,6 +73,11 @@ def failure_of(error: BaseException) -> Failure:
             return _database_failure(error)
         case BaseExceptionGroup():
             return failure_of(error.exceptions[0])  # the first exception is the cause
+        case ModuleNotFoundError() if extra := extra_of(error):
+            is_explained = isinstance(error.__cause__, ModuleNotFoundError)
+            return Failure(
+                ExitCode.SETTING, "InvalidSetting", str(error) if is_explained else needs("This command", extra)
+            )
         case OSError():
             name = f"{error.filename}: " if error.filename else ""
             text = error.strerror or str(error) or type(error).__name__
@@ -88,6 +96,8 @@ def _database_failure(error: psycopg.Error) -> Failure:
     kind = type(error).__name__
     text = _one_line(error.diag.message_primary or str(error)).removesuffix(".")
     match error:
+        case psycopg.errors.InsufficientPrivilege() if error.pgresult is None and " grant " in text:
+            return Failure(ExitCode.FAILED, kind, text)
         case psycopg.errors.InsufficientPrivilege():
             message = f"Database error: {text}. Grant the missing privilege to the login role, or set database.role."
             return Failure(ExitCode.FAILED, kind, message)

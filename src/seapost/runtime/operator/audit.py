@@ -1,4 +1,4 @@
-"""Reports inconsistent deliveries as findings of `doctor`."""
+"""Reports inconsistent deliveries and unapplied routes as findings of `doctor`."""
 
 from __future__ import annotations
 
@@ -6,9 +6,21 @@ import psycopg
 
 from seapost.database.doctor import Finding, FindingKind
 from seapost.runtime.databases import Session
+from seapost.store import route_differences
 from seapost.store import status as store
 
 DEFECTS_SHOWN = 100
+
+
+async def route_findings(connection: Session) -> list[Finding]:
+    """Warnings, since a rollout causes them too. A damaged schema or a role that may not inspect is reported anyway."""
+    try:
+        found = await route_differences.differences(connection)
+    except (psycopg.ProgrammingError, psycopg.errors.InvalidFunctionDefinition):
+        return []
+    return [
+        Finding(FindingKind.WARNING, f"routes to {one.destination}", f"{one.message} {one.advice}") for one in found
+    ]
 
 
 async def audit_findings(connection: Session) -> list[Finding]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Collection
 from contextlib import aclosing, asynccontextmanager
 from copy import copy
+from dataclasses import replace
 from typing import Final, Literal, Self
 from uuid import UUID
 
@@ -42,6 +43,7 @@ from seapost.runtime.operator.connections import UNREADABLE, Readers, why_unread
 from seapost.runtime.operator.deliveries import group_deliveries, list_deliveries
 from seapost.runtime.operator.history import read_history
 from seapost.runtime.operator.overview import read_status
+from seapost.runtime.operator.projection_notices import read_notices
 from seapost.runtime.operator.redelivery import Redelivery
 from seapost.runtime.operator.results import (
     DeliveryDetails,
@@ -104,7 +106,9 @@ class Operator:
         for destination in destinations:
             check_texts(destination=destination)
         async with acting(self.settings.database) if audit else self._readers.connection() as connection:
-            return await read_status(connection, destinations, audit=audit)
+            found = await read_status(connection, destinations, audit=audit)
+            notices = await read_notices(connection, self._readers, self.settings, destinations)
+        return replace(found, projection_notices=notices)
 
     async def activity(self, *destinations: str, minutes: int = 60) -> dict[str, list[ActivityPoint]]:
         """Throughput and latency of these destinations, or of all, in up to 60 points over up to 1,440 minutes."""
@@ -159,19 +163,25 @@ class Operator:
         limit: int = 50,
         cursor: str | None = None,
         search_seconds: float = SEARCH_SECONDS,
+        messages: bool = False,
     ) -> Page[DeliverySummary]:
         """List up to 10,000 unfinished deliveries by destination, oldest event first.
 
         A long backlog is scanned for about `search_seconds`, so a page can be short or empty and still have a `next`.
+        Here and elsewhere, `messages` adds the errors' text: show it only to those who may read payloads.
         """
         where = where or DeliveryFilter()
         async with self._readers.connection() as connection:
-            return await list_deliveries(connection, where, limit=limit, cursor=cursor, seconds=search_seconds)
+            return await list_deliveries(
+                connection, where, limit=limit, cursor=cursor, seconds=search_seconds, messages=messages
+            )
 
-    async def delivery_groups(self, where: DeliveryFilter | None = None) -> list[DeliveryGroup]:
+    async def delivery_groups(
+        self, where: DeliveryFilter | None = None, *, messages: bool = False
+    ) -> list[DeliveryGroup]:
         """Count unfinished deliveries by destination, state and cause, trouble first."""
         async with self._readers.connection() as connection:
-            return await group_deliveries(connection, where or DeliveryFilter())
+            return await group_deliveries(connection, where or DeliveryFilter(), messages=messages)
 
     async def events(
         self,
@@ -189,9 +199,10 @@ class Operator:
         where = where or EventFilter()
         return await search_events(self._readers, where, limit=limit, cursor=cursor, seconds=search_seconds)
 
-    async def event_history(self, event_id: UUID | str, *, attempts: int = 50) -> EventHistory:
+    async def event_history(self, event_id: UUID | str, *, attempts: int = 50, messages: bool = False) -> EventHistory:
         """Like `event`, with each delivery's last attempts. Verifies receipts against the `consumer` database."""
-        return await read_history(self._readers, check_uuid(event_id), check_limit(attempts, "attempts"))
+        event_id, attempts = check_uuid(event_id), check_limit(attempts, "attempts")
+        return await read_history(self._readers, event_id, attempts, messages=messages)
 
     async def event(self, event_id: UUID | str) -> EventDetails:
         """Look up an event in the database or its archives, or raise `UnknownEvent`."""
@@ -204,7 +215,9 @@ class Operator:
                 raise UnknownEvent(f"There is no event {event_id} in this database.")
             return EventDetails(event, await status.deliveries(connection, event_id=event_id))
 
-    async def delivery(self, event_id: UUID | str, destination: str, *, attempts: int = 50) -> DeliveryDetails:
+    async def delivery(
+        self, event_id: UUID | str, destination: str, *, attempts: int = 50, messages: bool = False
+    ) -> DeliveryDetails:
         """Look up a delivery in the database or its archives, or raise `UnknownDelivery`."""
         check_texts(destination=destination)
         event_id, attempts = check_uuid(event_id), check_limit(attempts, "attempts")
@@ -215,7 +228,9 @@ class Operator:
                 if archived is not None and destination in archived.deliveries:
                     return DeliveryDetails(archived.deliveries[destination], archived.attempts[destination][-attempts:])
                 raise UnknownDelivery(f"There is no delivery of event {event_id} to {destination} in this database.")
-            history = await status.attempts(connection, event_id=event_id, destination=destination, limit=attempts)
+            history = await status.attempts(
+                connection, event_id=event_id, destination=destination, limit=attempts, messages=messages
+            )
         return DeliveryDetails(delivery, history)
 
     async def quarantine(

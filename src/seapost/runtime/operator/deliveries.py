@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from dataclasses import replace
 from typing import Final
@@ -24,7 +25,7 @@ _FIRST: Final = UUID(int=0)
 
 
 async def list_deliveries(
-    connection: Session, where: DeliveryFilter, *, limit: int, cursor: str | None, seconds: float
+    connection: Session, where: DeliveryFilter, *, limit: int, cursor: str | None, seconds: float, messages: bool
 ) -> Page[DeliverySummary]:
     """One page, by destination and event ID. Every call advances, however small `seconds` is."""
     check_limit(limit, maximum=SELECTION_MAX)
@@ -38,7 +39,7 @@ async def list_deliveries(
         after = start if name == first else _FIRST
         while after is not None:
             matches, after = await delivery_list.page(
-                connection, name, where, after=after, scan=PAGE_SCAN, limit=limit + 1 - len(found)
+                connection, name, where, after=after, scan=PAGE_SCAN, limit=limit + 1 - len(found), messages=messages
             )
             found += matches
             if len(found) > limit:
@@ -48,22 +49,28 @@ async def list_deliveries(
     return Page(found, None)
 
 
-async def group_deliveries(connection: Session, where: DeliveryFilter) -> list[DeliveryGroup]:
+async def group_deliveries(connection: Session, where: DeliveryFilter, *, messages: bool) -> list[DeliveryGroup]:
     """The groups, trouble first. The narrower the filter, the more deliveries of each group are examined."""
     where = _checked(where)
     names = await _destinations(connection, where)
     share = GROUPS_SCAN // (len(names) * len(where.states) or 1)
-    return await delivery_list.groups(connection, names, where, scan=min(max(share, GROUP_SCAN_MIN), SELECTION_MAX))
+    scan = min(max(share, GROUP_SCAN_MIN), SELECTION_MAX)
+    return await delivery_list.groups(connection, names, where, scan=scan, messages=messages)
 
 
 def _checked(where: DeliveryFilter) -> DeliveryFilter:
     check_texts(
         destination=where.destination, event_type=where.event_type, error_code=where.error_code, cause=where.cause
     )
+    key = str(where.key) if isinstance(where.key, int | UUID) else where.key
+    check_texts(key=key, message_id=where.message_id)
+    if where.message_id is not None and not re.fullmatch(r"[0-9a-f]{16}", where.message_id):
+        raise InvalidSetting("message_id: must be the 16 hexadecimal digits that identify a group's message.")
     if isinstance(where.states, str) or not all(state in STATES for state in where.states):
         raise InvalidSetting(f"states: must be a list of {', '.join(STATES)}.")
-    never_failed = () if where.error_code is None and where.cause is None else ("pending", "scheduled")
-    return replace(where, states=[state for state in STATES if state in where.states and state not in never_failed])
+    never_failed = () if {where.error_code, where.cause, where.message_id} == {None} else ("pending", "scheduled")
+    states = [state for state in STATES if state in where.states and state not in never_failed]
+    return replace(where, states=states, key=key)
 
 
 async def _destinations(connection: Session, where: DeliveryFilter) -> list[str]:
@@ -71,6 +78,11 @@ async def _destinations(connection: Session, where: DeliveryFilter) -> list[str]
     if where.destination is not None and where.destination not in names:
         raise InvalidSetting(f"destination: no registered route has the destination {where.destination}.")
     return names if where.destination is None else [where.destination]
+
+
+def cursor_before(event_id: UUID, destination: str) -> str:
+    """The cursor of a page that starts with this delivery."""
+    return f"{UUID(int=max(event_id.int - 1, 0))}/{destination}"
 
 
 def _parse_cursor(cursor: str | None) -> tuple[UUID, str]:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Final
 
-from seapost.model.causes import advice_for, cause_of
+from seapost.model.causes import NO_HANDLER, advice_for, cause_of
 from seapost.model.health import HANDLERS_IDLE, Diagnosis, DiagnosisCode, Severity, WorkerRecord
 from seapost.model.outcome import ErrorCode
 from seapost.model.streams import SubscriptionStatus
@@ -87,7 +87,7 @@ def _dispatchers(seen: Evidence) -> Diagnosis | None:
         text = "No dispatcher is running for this destination, or none can reach the database"
         return _diagnosis("no_dispatcher", "error" if has_work else "warning", text, seen.failure)
     causes: list[tuple[str, DiagnosisCode, str]] = [
-        ("stuck", "dispatcher_stuck", "Claiming or settling fails or hangs")
+        ("stuck", "dispatcher_stuck", "Claiming, sending or settling fails or hangs")
     ]
     reference = seen.failure.error_ref if seen.failure else None
     broker = _BROKER_CAUSES.get((reference or "").partition("-")[0])
@@ -118,6 +118,8 @@ def _failures(seen: Evidence) -> Diagnosis | None:
     text = "Individual deliveries failed and are backing off before their next attempt"
     if seen.failure.error_code == ErrorCode.REVISION_GAP:
         text = "Deliveries are backing off until the consumer has an earlier revision of their key"
+    elif seen.failure.error_ref == NO_HANDLER:
+        text = "A process of the consumer has no handler for an event, so its deliveries wait for one that has"
     elif seen.failure.error_ref == "delivery_set_unregistered":
         text = "The consumer does not know these routes; register them with `seapost routes apply --consumer`"
     return _diagnosis("backing_off", "warning", text, seen.failure)

@@ -36,13 +36,15 @@ _BUILT_IN: Final[Mapping[str, tuple[type[Receipt], Mapping[str, str]]]] = {
 }
 
 
-async def read_history(readers: Readers, event_id: UUID, attempts_max: int) -> EventHistory:
+async def read_history(readers: Readers, event_id: UUID, attempts_max: int, *, messages: bool) -> EventHistory:
     """Look up an event in the database or its archives."""
     async with readers.connection() as outbox:
         if event := await status.event(outbox, event_id=event_id):
             archive, deliveries = None, await status.deliveries(outbox, event_id=event_id)
             attempts = {
-                name: await status.attempts(outbox, event_id=event_id, destination=name, limit=attempts_max)
+                name: await status.attempts(
+                    outbox, event_id=event_id, destination=name, limit=attempts_max, messages=messages
+                )
                 for name in (one.destination for one in deliveries)
             }
         elif found := await find_archived(outbox, event_id):

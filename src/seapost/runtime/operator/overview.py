@@ -11,7 +11,7 @@ from seapost.model.streams import SubscriptionStatus
 from seapost.runtime.databases import Session
 from seapost.runtime.operator.diagnosis import Evidence, diagnose
 from seapost.runtime.operator.results import Status
-from seapost.store import health, inspection, quarantine, status, streams
+from seapost.store import health, inspection, quarantine, route_differences, status, streams
 from seapost.store.destination import blocked_keys
 from seapost.store.status import DestinationRecord
 
@@ -27,6 +27,7 @@ async def read_status(connection: Session, destinations: Sequence[str], *, audit
     queues = await status.destinations(connection, destinations)
     subscriptions = await streams.subscriptions(connection)
     evidence = await read_evidence(connection, queues, subscriptions)
+    differences = await route_differences.differences(connection)
     info = connection.info
     return Status(
         database=f"{info.dbname} at {info.host or 'a local socket'}:{info.port}",
@@ -40,6 +41,7 @@ async def read_status(connection: Session, destinations: Sequence[str], *, audit
         workers={name: one.workers for name, one in evidence.items()},
         diagnoses={name: diagnose(one) for name, one in evidence.items()},
         streams=subscriptions,
+        route_differences=[one for one in differences if not destinations or one.destination in destinations],
     )
 
 
@@ -58,6 +60,7 @@ async def read_evidence(
     recent = await health.periods(connection, list(routed), since=now - _RECENT, step=_RECENT)
     moving = {period.destination for period in recent if period.acknowledged}
     holder = await health.old_snapshot(connection, before=now - timedelta(seconds=SNAPSHOT_SECONDS))
+    workers = await health.workers(connection, [queue.destination for queue in queues])
     found: dict[str, Evidence] = {}
     for queue in queues:
         name = queue.destination
@@ -68,7 +71,7 @@ async def read_evidence(
         keys = await blocked_keys(connection, destination=name, limit=_KEYS_EXAMINED_MAX) if reads_keys else []
         found[name] = Evidence(
             queue=queue,
-            workers=await health.workers(connection, name),
+            workers=workers[name],
             blocked_keys=keys,
             failure=failure,
             quarantined=await _unreviewed(connection, name) if queue.quarantined_unacknowledged else None,

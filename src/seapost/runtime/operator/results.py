@@ -24,6 +24,7 @@ from seapost.model.inspection import (
     RouteRecord,
     RouteVersion,
 )
+from seapost.model.route_difference import RouteDifference
 from seapost.model.streams import SubscriptionStatus
 from seapost.store.destination import BlockedKey
 from seapost.store.retention import Decided, SourceStatus
@@ -72,6 +73,8 @@ class Status:
         blocked_keys: the first 20 blocked keys of each ordered destination.
         workers, diagnoses: by destination, its live dispatchers and why it is or is not moving.
         streams: the `state`, `lag`, `missing_events` and `advice` of each stream that this database subscribes to.
+        route_differences: where running code differs from the active routes; each has a `message` and `advice`.
+        projection_notices: why the readers of a projection may see no new events, each with its remedy.
     """
 
     database: str
@@ -85,6 +88,8 @@ class Status:
     workers: Mapping[str, Sequence[WorkerRecord]] = field(default_factory=dict[str, Sequence[WorkerRecord]])
     diagnoses: Mapping[str, Diagnosis] = field(default_factory=dict[str, Diagnosis])
     streams: Sequence[SubscriptionStatus] = ()
+    route_differences: Sequence[RouteDifference] = ()
+    projection_notices: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -89,7 +89,7 @@ def main(index: int, descriptor: int) -> int:
     connection = Connection(descriptor)
     job: Job = connection.recv()
     parent = _Parent(connection, job)
-    configure_logging(job.settings.log.level)
+    configure_logging(job.settings.log.level, output=job.settings.log.output)
     try:
         report, code = run_worker(dispatching.run(_plan(job, index, parent), parent.control), job.loop)
     except Exception as error:  # noqa: BLE001 - reported by the supervisor

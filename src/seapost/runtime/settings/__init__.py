@@ -70,11 +70,11 @@ class DatabaseSettings(_Section):
         ge=1,
         le=1_000,
         description="In `consumer`, the maximum concurrent handler transactions (16 if unset), one connection each. "
-        "In `database`, the maximum size of the dispatcher's pool (if unset, as many as it can use).",
+        "In `database`, the maximum size of the dispatcher's pool (at most 8 if unset).",
     )
     behind_pooler: bool = Field(
         default=False,
-        description="Set if `dsn` points to a transaction pooler. Disables prepared statements and session state.",
+        description="Leave timeouts to the login role, which saves round trips through a pooler. Optional.",
     )
     statement_timeout_seconds: Seconds = Field(default=30.0, description="Statement timeout; 0 disables it.")
     lock_timeout_seconds: Seconds = Field(default=5.0, description="Lock timeout; 0 disables it.")
@@ -111,6 +111,7 @@ class AddressSettings(_Section, BrokerSettings):
     consumer_key_files: tuple[Path, ...] = Field(
         default=(), description="Public keys (PEM) of consumers behind a broker; if empty, that of the workload's key."
     )
+    consumer_keys: tuple[str, ...] = Field(default=(), description="More such keys, as text.")
     allow_networks: tuple[str, ...] = Field(
         default=(),
         description="Private host names, addresses or networks to allow, such as `10.0.0.0/8`.",
@@ -123,6 +124,9 @@ class AddressSettings(_Section, BrokerSettings):
     webhook_secret_files: tuple[Path, ...] = Field(default=(), description="Files with one signing secret each.")
     webhook_format: Literal["json", "cloudevents"] = Field(default="json", description="Format of webhook bodies.")
     webhook_concurrency: int = Field(default=16, ge=1, le=256, description="Maximum simultaneous webhook requests.")
+    webhook_gone: Literal["auto", "pause", "retry"] = Field(
+        default="auto", description="Whether a 410 pauses the destination; with `auto`, if different events get one."
+    )
     webhook_authorization: SecretStr | None = Field(default=None, description="`Authorization` header for webhooks.")
 
     @property
@@ -139,6 +143,9 @@ class WorkloadSettings(_Section):
     )
     issuer: str = Field(default="seapost", min_length=1, max_length=200, description="Issuer of the dispatcher's JWTs.")
     private_key_file: Path | None = Field(default=None, description="Ed25519 private key (PEM) that signs the tokens.")
+    private_key: SecretStr | None = Field(
+        default=None, description="That key as text: PEM, or its base64 line. Overrides `private_key_file`."
+    )
 
 
 class ReceiverSettings(_Section):
@@ -151,6 +158,7 @@ class ReceiverSettings(_Section):
         default=(),
         description="Ed25519 public keys (PEM) that verify tokens. List two during a key rotation.",
     )
+    public_keys: tuple[str, ...] = Field(default=(), description="More such keys, as text: PEM, or its base64 line.")
     workloads: tuple[str, ...] = Field(
         default=(), description="Token subjects to accept; if empty, any subject from the issuer."
     )
@@ -164,7 +172,10 @@ class ReceiverSettings(_Section):
     body_seconds: float | None = Field(default=None, gt=0, le=3_600, description="Timeout for reading a request body.")
     deliveries_max: int | None = Field(default=None, ge=1, le=10_000, description="Maximum deliveries per request.")
     concurrency_max: int | None = Field(
-        default=None, ge=1, le=10_000, description="Maximum concurrent requests, 32 by default; others must retry."
+        default=None,
+        ge=1,
+        le=10_000,
+        description="Maximum concurrent requests, 32 by default, besides those that only wait for slow handlers.",
     )
     handle_seconds: float | None = Field(default=None, gt=0, le=3_600, description="Timeout for handling a request.")
     retry_after_seconds: int | None = Field(
@@ -186,11 +197,20 @@ class ReceiverSettings(_Section):
 
 
 class LogSettings(_Section):
-    """Logging to standard error."""
+    """The log, and the details of failures."""
 
+    output: Literal["json", "python"] = Field(
+        default="json",
+        description="`json` writes JSON Lines to standard error; `python` sends the log to the `logging` module.",
+    )
     level: Literal["debug", "info", "warning", "error"] = Field(
         default="info",
         description="Minimum log level. `debug` adds exception messages, which may contain application data.",
+    )
+    error_details: bool = Field(
+        default=False,
+        description="Log the message of a consumer's exception, and store it and its traceback with the attempt. "
+        "Both may contain personal data. Set it where the handlers run.",
     )
 
 
@@ -299,7 +319,7 @@ def load_settings(
         file: by default `SEAPOST_CONFIG`, else `seapost.toml` if it exists.
         flags: command-line values by section and name, which override all others. None values are ignored.
         environment: by default the process's own.
-        destinations: further destination names that variables may configure.
+        destinations: destination names that variables spell, such as `billing-eu` for `BILLING_EU`.
 
     Raises:
         InvalidSetting: a setting is unknown or invalid; the message names the setting, its rule and its source.
@@ -344,7 +364,10 @@ def resolve_settings(
 def _subscription(stream: str, layer: Layer) -> SubscriptionSettings:
     if not re.fullmatch(NAME, stream):
         raise InvalidSetting(f"subscriptions.{stream}: must be a stream's lower-case name of 1 to 100 characters.")
-    return validate_section(SubscriptionSettings, ("subscriptions", stream), layer)
+    given = validate_section(SubscriptionSettings, ("subscriptions", stream), layer)
+    if not (given.public_key_files or given.public_keys):
+        raise InvalidSetting(f"subscriptions.{stream}.public_key_files: must list a key, unless public_keys does.")
+    return given
 
 
 def _destination(name: str, layer: Layer) -> DestinationEntry:

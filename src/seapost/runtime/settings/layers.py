@@ -47,7 +47,7 @@ class SettingField:
     @property
     def variable(self) -> str:
         """The environment variable, with `<NAME>` for the wildcard."""
-        return self.prefix + "_".join("<NAME>" if part == MANY else _variable_part(part) for part in self.place)
+        return self.prefix + "_".join("<NAME>" if part == MANY else variable_part(part) for part in self.place)
 
     def named(self, name: str) -> SettingField:
         """This setting with the wildcard replaced by a name, such as a destination's."""
@@ -104,6 +104,7 @@ def _field(place: Place, hint: object, default: str | None, description: str) ->
 
 
 def _kind(text: str, shape: Shape) -> str:
+    text = re.sub(r"^typing\.Optional\[(.*)\]$", r"\1", text)
     inner = text.removeprefix("list[").removeprefix("tuple[").removesuffix("]").removesuffix(", ...")
     if inner.startswith("typing.Literal["):
         return "one of " + inner.removeprefix("typing.Literal[").replace("'", "")
@@ -123,5 +124,6 @@ def _shown(value: object) -> str | None:
     return f"{value:g}" if isinstance(value, float) else str(value)
 
 
-def _variable_part(part: str) -> str:
+def variable_part(part: str) -> str:
+    """A name as it appears in a variable."""
     return re.sub(r"[^A-Z0-9]", "_", part.upper())

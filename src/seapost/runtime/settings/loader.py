@@ -5,7 +5,6 @@ Each value keeps its source, so that an error can name it. Errors never quote a 
 
 from __future__ import annotations
 
-import difflib
 import tomllib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -16,6 +15,8 @@ from pydantic import BaseModel, TypeAdapter, ValidationError
 from pydantic_settings import BaseSettings, InitSettingsSource, SettingsConfigDict, TomlConfigSettingsSource
 
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.settings.environment import hint, settings_in
+from seapost.runtime.settings.inline_files import file_with, is_pem
 from seapost.runtime.settings.layers import MANY, Given, Layer, Place, SettingField, Shape, fields_of
 
 __all__ = ["find_file", "load_model"]
@@ -30,18 +31,14 @@ def load_model(model: type[ModelT], *, prefix: str, file: Path | None, environme
     Values, including relative paths, reach the model as they were written.
 
     Raises:
-        InvalidSetting: a setting is invalid, or a key or a variable with the prefix is unknown.
+        InvalidSetting: a setting is invalid, or a key or a variable of a section is unknown.
     """
     sections: dict[str, Any] = {name: field.annotation for name, field in model.model_fields.items()}
     known = [
-        replace(field, prefix=prefix, shape=Shape.ONE)
+        replace(field, prefix=prefix, shape=Shape.LIST if field.shape in {Shape.LIST, Shape.PATHS} else Shape.ONE)
         for name, one in sections.items()
         for field in fields_of((name,), one)
     ]
-    expected = {field.variable for field in known}
-    for variable in environment:
-        if variable.startswith(prefix) and variable not in expected:
-            raise InvalidSetting(f"{variable}: unknown setting{_hint(variable, expected) or '.'}")
     layer = read_layers(known, file=file, environment=environment)
     return model(**{name: validate_section(one, (name,), layer) for name, one in sections.items()})
 
@@ -126,8 +123,8 @@ def _document_layer(document: Mapping[str, object], known: Sequence[SettingField
                 yield place, Given(_under(folder, value, shapes[here]), source)
             elif here not in tables:
                 dotted = ".".join(place)
-                hint = _hint(dotted, [".".join(field.named(place[:2][-1]).place) for field in known])
-                raise InvalidSetting(f"{dotted}: unknown setting{hint} ({source})")
+                close = hint(dotted, [".".join(field.named(place[:2][-1]).place) for field in known])
+                raise InvalidSetting(f"{dotted}: unknown setting{close} ({source})")
             elif isinstance(value, Mapping):
                 yield from walk(cast("Mapping[str, object]", value), place, here)
             else:
@@ -137,34 +134,21 @@ def _document_layer(document: Mapping[str, object], known: Sequence[SettingField
 
 
 def environment_layer(environment: Mapping[str, str], known: Sequence[SettingField], names: Sequence[str]) -> Layer:
-    """The settings in environment variables; `names` are those of the destinations.
-
-    A variable that starts like a section must name one of its settings. Other variables are ignored.
-    """
-    fields = [field.named(name) for field in known for name in (names if MANY in field.place else ("",))]
-    expected = {field.variable: field for field in fields}
-    sections = tuple({f"{field.prefix}{field.place[0].upper()}_" for field in known})
+    """The settings in environment variables; `names` are the destinations and streams known otherwise."""
     layer: Layer = {}
-    for variable, text in environment.items():
-        if field := expected.get(variable):
-            is_list = field.shape in {Shape.LIST, Shape.PATHS}
-            value = [part.strip() for part in text.split(",") if part.strip()] if is_list else text
-            layer[field.place] = Given(_under(Path(), value, field.shape), variable)
-        elif variable.startswith(sections):
-            raise InvalidSetting(f"{variable}: unknown setting{_hint(variable, expected) or '.'}")
+    for field, text in settings_in(environment, known, names):
+        is_list = field.shape in {Shape.LIST, Shape.PATHS}
+        value = [part.strip() for part in text.split(",") if part.strip()] if is_list else text
+        layer[field.place] = Given(_under(Path(), value, field.shape), field.variable)
     return layer
 
 
 def _under(folder: Path, value: object, shape: Shape) -> object:
     if shape is Shape.PATH and isinstance(value, str):
-        return (folder / value).absolute()
+        return file_with(value) if is_pem(value) else (folder / value).absolute()
     if shape is Shape.PATHS and isinstance(value, list):
         return [_under(folder, item, Shape.PATH) for item in cast("list[object]", value)]
     return value
-
-
-def _hint(name: str, candidates: Iterable[str]) -> str:
-    return "".join(f"; did you mean {close}?" for close in difflib.get_close_matches(name, candidates, n=1))
 
 
 def validate_section(model: type[SectionT], place: Place, layer: Layer, **fixed: object) -> SectionT:

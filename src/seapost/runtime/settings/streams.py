@@ -21,8 +21,9 @@ class SubscriptionSettings(BrokerSettings):
         pattern=NAME, description="This service's name at the broker, unique for each database. Required."
     )
     public_key_files: tuple[Path, ...] = Field(
-        min_length=1, description="Ed25519 public keys (PEM) of the producers, including former ones. Required."
+        default=(), description="Ed25519 public keys (PEM) of the producers, including former ones."
     )
+    public_keys: tuple[str, ...] = Field(default=(), description="More such keys, as text. One key is required.")
     start: str = Field(
         default="beginning", description="`beginning`, `now` or an ISO 8601 time. Only the first start applies it."
     )

@@ -22,7 +22,8 @@ grant select on seapost.delivery_set_versions, seapost.delivery_set_members, sea
 grant execute on function
     seapost.delivery_claim_v1, seapost.delivery_claim_v2, seapost.delivery_renew_v1, seapost.delivery_acknowledge_v1,
     seapost.delivery_retry_v1, seapost.delivery_quarantine_v1, seapost.delivery_recover_v1,
-    seapost.dispatcher_sleep_v1, seapost.dispatcher_wake_v1
+    seapost.delivery_retry_v2, seapost.delivery_quarantine_v2,
+    seapost.dispatcher_sleep_v1, seapost.dispatcher_wake_v1, seapost.dispatcher_due_v1
     to seapost_dispatcher;
 grant select on seapost.delivery_set_versions, seapost.delivery_set_members, seapost.destination_status,
     seapost.schema_versions to seapost_dispatcher;
@@ -40,6 +41,9 @@ grant execute on function seapost.delivery_set_register_v1, seapost.delivery_set
 grant execute on function seapost.projection_meet_v2, seapost.projection_feed_v1, seapost.projection_missing_v1,
     seapost.projection_accept_v1, seapost.projection_progress_v1, seapost.projection_stall_v1,
     seapost.projection_expected_v1, seapost.projection_claim_v1, seapost.projection_pause_v1 to seapost_consumer;
+grant execute on function seapost.projection_advance_v2, seapost.projection_awaited_v1,
+    seapost.projection_note_revisions_v1 to seapost_consumer;
+grant execute on function seapost.projection_unrouted_v1 to seapost_dispatcher;
 grant execute on function seapost.projection_register_v1, seapost.projection_register_v2, seapost.projection_pause_v1
     to seapost_operator;
 grant execute on function seapost.backpressure_show_v1 to seapost_dispatcher, seapost_operator, seapost_auditor;
@@ -54,7 +58,7 @@ grant select on seapost.audit_places, seapost.guard_levels, seapost.inbox_receip
 grant execute on function seapost.outbox_columns_match, seapost.derive_append_routes  -- for audit_places
     to seapost_operator, seapost_auditor;
 grant select on seapost.projection_versions, seapost.projection_rebuilds to seapost_consumer;
-grant execute on function seapost.projection_count_gaps_v1 to seapost_consumer;
+grant execute on function seapost.projection_count_gaps_v1, seapost.projection_follow_v1 to seapost_consumer;
 
 -- Projection versions. The role that registers a version owns its tables, so it also creates their checksum triggers.
 grant execute on function
@@ -94,7 +98,9 @@ grant select on seapost.projection_switches to seapost_consumer;
 
 -- Legacy outbox import. The login role needs its own privileges on the legacy table.
 grant execute on function seapost.bootstrap_begin_v1, seapost.bootstrap_take_v1, seapost.bootstrap_set_aside_v1,
-    seapost.bootstrap_move_v1, seapost.bootstrap_compare_v1, seapost.bootstrap_stored_v1, seapost.bootstrap_finish_v1
+    seapost.bootstrap_move_v1, seapost.bootstrap_compare_v1, seapost.bootstrap_stored_v1, seapost.bootstrap_finish_v1,
+    seapost.bootstrap_finish_v2, seapost.bootstrap_undelivered_v1, seapost.bootstrap_reused_revisions_v1,
+    seapost.bootstrap_revision_holder_v1
     to seapost_keeper;
 grant select on seapost.delivery_set_versions, seapost.delivery_set_members to seapost_keeper;
 grant select on seapost.bootstrap_migrations, seapost.bootstrap_rows, seapost.outbox_bootstrap_quarantine

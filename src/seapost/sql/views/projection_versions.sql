@@ -4,7 +4,8 @@ create view seapost.projection_versions as
 select v.projection_name, v.projection_version, v.state, v.registered_at,
        p.projection_version is not null as is_current,
        v.claim_token is not null as is_fed, v.rollback_until, v.stalled_event_id, v.stalled_reason, v.stalled_at,
-       coalesce(s.applied_count, 0) as applied_count, s.last_applied_at, g.open_gaps, g.oldest_gap_at
+       coalesce(s.applied_count, 0) as applied_count, s.last_applied_at, g.open_gaps, g.oldest_gap_at,
+       v.followed_until
 from seapost.projection_version as v
 left join seapost.projection_pointer as p
     on p.projection_name = v.projection_name and p.projection_version = v.projection_version

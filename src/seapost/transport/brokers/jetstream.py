@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import string
 import time
 from collections.abc import Sequence
@@ -21,6 +22,7 @@ from nats.js.api import ConsumerConfig, DeliverPolicy
 from nats.js.errors import APIError, NotFoundError
 
 from seapost.transport.brokers.interface import (
+    CONTENT_TYPE,
     Broker,
     Confirmed,
     Message,
@@ -35,6 +37,7 @@ from seapost.transport.brokers.settings import BrokerSettings
 from seapost.transport.nats.address import Address
 from seapost.transport.nats.connection import API_SECONDS, STORE_FAILED, Connection
 from seapost.transport.nats.streams import Stream
+from seapost.transport.tasks import cancel
 
 PUBLISH_SECONDS: Final = 5.0
 ACK_WAIT_SECONDS: Final = 15
@@ -44,6 +47,8 @@ VERIFY_SECONDS: Final = 2.0
 """How often an idle subscription checks that its consumer still exists."""
 
 _NO_STREAM: Final = 10059
+_CONTENT_TYPE_ATTRIBUTE: Final = "ce-datacontenttype"
+_BATCH_LIMIT: Final = re.compile(r"MaxRequestBatch of (\d+)")
 _UNESCAPED: Final = string.punctuation.replace('"', "").replace("%", "")
 
 
@@ -64,19 +69,31 @@ class JetStreamBroker:
     async def publish(self, messages: Sequence[Message], *, timeout_seconds: float) -> list[Confirmed | Unconfirmed]:
         """Wait for the stream's acknowledgement of each message."""
         preparing = asyncio.create_task(self._stream.prepare())
+        trimming: list[asyncio.Task[bool]] = []
 
         async def send(message: Message) -> Confirmed | Unconfirmed:
             headers = {name: _escaped(name, value) for name, value in message.all_headers().items()}
+            if CONTENT_TYPE in headers:
+                headers[_CONTENT_TYPE_ATTRIBUTE] = _escaped(_CONTENT_TYPE_ATTRIBUTE, headers[CONTENT_TYPE])
             size = len(message.body) + sum(len(name + value) + 4 for name, value in headers.items()) + 12
             if size > (bytes_max := await preparing):
                 return Unconfirmed("too_large", f"the message {self._stream.refuse(size, bytes_max)}")
             subject = self._connection.address.subject("stream")
-            return Confirmed(str(await self._stream.publish(subject, message.body, headers, PUBLISH_SECONDS)))
+            while True:
+                try:
+                    return Confirmed(str(await self._stream.publish(subject, message.body, headers, PUBLISH_SECONDS)))
+                except APIError as error:
+                    if error.err_code != STORE_FAILED:
+                        raise
+                    if not trimming or (trimming[-1].done() and trimming[-1].result()):
+                        trimming.append(asyncio.create_task(self._stream.trim()))
+                    if not await asyncio.shield(trimming[-1]):
+                        raise
 
         try:
             return await publish_by_key(messages, send, self._unconfirmed, timeout_seconds)
         finally:
-            preparing.cancel()
+            await cancel([preparing, *trimming])
 
     async def subscribe(self, name: str, start: Start) -> Subscription:
         """Create the durable consumer, or do so as soon as the stream exists."""
@@ -113,6 +130,7 @@ class _Subscription:
         self._names = (connection.address.stream, config.durable_name or "")
         self._held: dict[Received, str] = {}
         self._verified_at: float | None = None
+        self._batch_max: int | None = None
 
     async def verify(self) -> bool:
         """Ensure that the consumer exists. False while the stream does not."""
@@ -171,7 +189,7 @@ class _Subscription:
         A status, which has no reply subject, ends the pull and says how much of it is unused. It can overtake the
         messages, because a cluster of newer servers sends those only after it has replicated their delivery.
         """
-        client = self._connection.client
+        client, limit = self._connection.client, min(limit, self._batch_max or limit)
         request = {"batch": limit, "max_bytes": max(FETCH_BYTES_MAX, 2 * client.max_payload)}
         request |= {"expires": max(round(seconds * 1e9), 10**6)} if seconds else {"no_wait": True}
         subject = ".".join([self._connection.address.api_prefix, "CONSUMER.MSG.NEXT", *self._names])
@@ -187,7 +205,9 @@ class _Subscription:
                     continue
                 headers = raw.headers or {}
                 sent = limit - int(headers.get("Nats-Pending-Messages", limit))
-                if not sent and headers.get("Status") not in ("404", "408"):
+                if found := _BATCH_LIMIT.search(headers.get("Description", "")):
+                    self._batch_max = int(found[1])
+                elif not sent and headers.get("Status") not in ("404", "408"):
                     self._verified_at = None
         except TimeoutError:
             self._verified_at = None
@@ -204,4 +224,6 @@ def _escaped(name: str, value: str) -> str:
 def _received(raw: Msg) -> Received:
     headers = {name.lower(): value for name, value in (raw.headers or {}).items()}
     headers = {name: unquote(value) if name.startswith("ce-") else value for name, value in headers.items()}
+    if content_type := headers.pop(_CONTENT_TYPE_ATTRIBUTE, None):
+        headers[CONTENT_TYPE] = content_type
     return Received(Message.of(raw.data, headers), str(raw.metadata.sequence.stream))

@@ -17,7 +17,7 @@ from typing import Any, Final
 
 import confluent_kafka
 from confluent_kafka import KafkaError, KafkaException, Producer
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, ConfigResource  # pyright: ignore[reportPrivateImportUsage]
 from confluent_kafka.cimpl import NewTopic
 
 from seapost.transport.brokers.interface import (
@@ -30,8 +30,9 @@ from seapost.transport.brokers.interface import (
     Unconfirmed,
     start_time,
 )
+from seapost.transport.brokers.kafka_calls import CALL_SECONDS, Problems, partitions_of
 from seapost.transport.brokers.kafka_options import client_options, describe
-from seapost.transport.brokers.kafka_subscription import CALL_SECONDS, KafkaSubscription, Problems, partitions_of
+from seapost.transport.brokers.kafka_subscription import KafkaSubscription
 from seapost.transport.brokers.settings import BrokerSettings
 
 POLL_SECONDS: Final = 0.002
@@ -110,7 +111,7 @@ class KafkaBroker:
         limit = self._settings.kafka_message_bytes_max
         try:
             self._ensure_topic(may_create=True)
-            return Producer({**self._options, **_PRODUCER, "message.max.bytes": limit})
+            return Producer({**_PRODUCER, **self._options, "message.max.bytes": limit})
         except BrokerUnavailable as error:
             return Unconfirmed("unavailable", str(error))
         except KafkaException as error:
@@ -121,12 +122,17 @@ class KafkaBroker:
         settings, admin = self._settings, None
         try:
             admin = AdminClient(self._options)
-            partitions, brokers = partitions_of(admin, self._topic)
+            partitions, cluster = partitions_of(admin, self._topic)
+            if partitions and cluster.controller_id in cluster.brokers and _is_compacted(admin, self._topic):
+                raise BrokerUnavailable(
+                    f"the topic {self._topic} is compacted, which would drop events; set its cleanup.policy to delete"
+                )
             if not partitions and not settings.kafka_provision:
                 raise BrokerUnavailable(f"the topic {self._topic} is missing, and kafka_provision is off")
             if not partitions and may_create:
-                replicas = settings.kafka_replicas or min(REPLICAS, brokers)
-                config = {"min.insync.replicas": replicas // 2 + 1, "max.message.bytes": _topic_limit(settings)}
+                replicas = settings.kafka_replicas or min(REPLICAS, len(cluster.brokers))
+                in_sync = 1 if replicas == 2 else replicas // 2 + 1  # noqa: PLR2004 - one of two may restart
+                config = {"min.insync.replicas": in_sync, "max.message.bytes": _topic_limit(settings)}
                 texts = {name: str(value) for name, value in config.items()}
                 topic = NewTopic(self._topic, settings.kafka_partitions, replicas, config=texts)
                 admin.create_topics([topic], request_timeout=CALL_SECONDS)[self._topic].result()
@@ -161,6 +167,17 @@ class KafkaBroker:
         except (KafkaException, SystemError):  # the client raises a fatal error from within its callback
             self._problems.is_down = True
         return [result or Unconfirmed("unavailable", self._problems.explain()) for result in results]
+
+
+def _is_compacted(admin: AdminClient, topic: str) -> bool:
+    """False if the login may not read the topic's configuration."""
+    resource = ConfigResource(ConfigResource.Type.TOPIC, topic)
+    try:
+        found = admin.describe_configs([resource], request_timeout=CALL_SECONDS)[resource].result()
+    except KafkaException:
+        return False
+    policy = found.get("cleanup.policy")
+    return policy is not None and "compact" in (policy.value or "")
 
 
 def _spelled(name: str) -> str:

@@ -15,6 +15,13 @@ from seapost.transport.tls import tls_context
 PORT: Final = 9092
 
 _SERVER: Final = re.compile(r"(?:(kafkas?)://)?([A-Za-z0-9_.-]{1,253}|\[[0-9A-Fa-f:.]+\])(?::(\d{1,5}))?/?")
+_FIXED: Final = frozenset(
+    {
+        *("acks", "request.required.acks", "delivery.report.only.error", "transactional.id"),
+        *("enable.auto.commit", "auto.commit.enable", "auto.offset.reset", "enable.partition.eof", "group.id"),
+        *("bootstrap.servers", "metadata.broker.list"),
+    }
+)
 _URL_RULE: Final = (
     "url: must be kafka://HOST[:PORT], or kafkas://HOST[:PORT] for TLS, or several of one kind separated by commas."
     " Credentials belong in kafka_user and kafka_password."
@@ -51,7 +58,15 @@ def client_options(url: str, settings: BrokerSettings, ca_file: Path | None) -> 
         options["sasl.username"] = settings.kafka_user
         options["sasl.password"] = settings.kafka_password.get_secret_value()
     options["security.protocol"] = ("sasl_" if settings.kafka_user else "") + ("ssl" if is_tls else "plaintext")
-    return options
+    return options | dict(_own_option(one.get_secret_value()) for one in settings.kafka_options)
+
+
+def _own_option(text: str) -> tuple[str, str]:
+    if not (found := re.fullmatch(r"([a-z][a-z0-9._]*)=(.*)", text, re.DOTALL)):
+        raise InvalidSetting("kafka_options: each must be NAME=VALUE, with the name of a librdkafka option.")
+    if found[1].removeprefix("topic.") in _FIXED:
+        raise InvalidSetting(f"kafka_options: {found[1]} cannot be set, because delivery depends on it.")
+    return found[1], found[2]
 
 
 def describe(error: KafkaError) -> str:

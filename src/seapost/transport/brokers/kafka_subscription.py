@@ -14,18 +14,23 @@ from typing import Any, Final, TypeVar
 
 import confluent_kafka
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
-from confluent_kafka.admin import AdminClient
 
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.transport.brokers.interface import KEY, BrokerUnavailable, Message, Received
-from seapost.transport.brokers.kafka_options import describe
+from seapost.transport.brokers.kafka_calls import (
+    CALL_SECONDS,
+    REPORT_SECONDS,
+    Problems,
+    checked,
+    committed_offsets,
+    partitions_of,
+)
+from seapost.transport.brokers.kafka_lag import LagMeter
 
 _log = get_logger("seapost.transport.kafka")
 
-CALL_SECONDS: Final = 5.0
 POLL_SECONDS: Final = 0.2
-REPORT_SECONDS: Final = 10.0
 CONSUMER: Final = {
     "enable.auto.commit": False,
     "auto.offset.reset": "earliest",
@@ -37,47 +42,26 @@ CONSUMER: Final = {
     "topic.metadata.refresh.interval.ms": 30_000,
 }
 
+_PASSING: Final = frozenset(
+    {
+        *("_TIMED_OUT", "_TIMED_OUT_QUEUE", "REQUEST_TIMED_OUT", "_TRANSPORT", "_MAX_POLL_EXCEEDED"),
+        *("REBALANCE_IN_PROGRESS", "ILLEGAL_GENERATION", "UNKNOWN_MEMBER_ID", "_ASSIGNMENT_LOST"),
+        *("_WAIT_COORD", "NOT_COORDINATOR", "COORDINATOR_NOT_AVAILABLE", "COORDINATOR_LOAD_IN_PROGRESS"),
+        *("LEADER_NOT_AVAILABLE", "NOT_LEADER_FOR_PARTITION"),
+    }
+)
+"""Errors from which a member recovers by itself. Leaving the group would start another rebalance."""
+
 ResultT = TypeVar("ResultT")
-
-
-class Problems:
-    """What a client reports in the background, which explains a timeout better than the timeout does."""
-
-    def __init__(self) -> None:
-        self.is_down = False
-        self._latest, self._until = "", 0.0
-
-    def add(self, error: KafkaError) -> None:
-        """The client's `error_cb`."""
-        if error.name() == "_ALL_BROKERS_DOWN":
-            self.is_down = True
-        else:
-            self._latest, self._until = describe(error), time.monotonic() + REPORT_SECONDS
-
-    def explain(self, error: KafkaError | None = None) -> str:
-        """Why a call failed with this error, or without an answer."""
-        is_vague = error is None or error.name() in ("_TRANSPORT", "_TIMED_OUT")
-        if is_vague and time.monotonic() < self._until:
-            return self._latest
-        return "the brokers did not answer in time" if error is None else describe(error)
-
-
-def partitions_of(client: AdminClient | Consumer, topic: str) -> tuple[list[int], int]:
-    """The partitions of a topic, none if it is missing, and the number of brokers."""
-    cluster = client.list_topics(topic, timeout=CALL_SECONDS)
-    found = cluster.topics[topic]
-    if found.error is not None and found.error.code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
-        raise KafkaException(found.error)
-    return list(found.partitions), len(cluster.brokers)
 
 
 class KafkaSubscription:
     """All work and all changes of state happen in one thread, so a cancelled call cannot lose track of a message."""
 
     def __init__(self, topic: str, group: str, options: dict[str, Any], since: datetime | None) -> None:
-        self._topic, self._options, self._since = topic, {**options, **CONSUMER, "group.id": group}, since
+        self._topic, self._options, self._since = topic, {**CONSUMER, **options, "group.id": group}, since
         self._thread = ThreadPoolExecutor(1, "seapost-kafka")
-        self._problems = Problems()
+        self._problems, self._meter = Problems(), LagMeter(topic, self._options)
         self._consumer: Consumer | None = None
         self._is_joined = False
         self._reported_at = -REPORT_SECONDS
@@ -104,23 +88,23 @@ class KafkaSubscription:
         """Commit each partition up to its first message that is still held."""
 
         def commit(consumer: Consumer) -> None:
-            if done := {self._held.pop(one)[0] for one in received if one in self._held}:
+            if done := {one: self._held.pop(one) for one in received if one in self._held}:
                 offsets = self._ends | self._first_held()
-                self._commit(consumer, {partition: offsets[partition] for partition in done})
+                try:
+                    self._commit(consumer, {partition: offsets[partition] for partition, _ in done.values()})
+                except KafkaException:
+                    self._held |= done  # so that they are fetched, and committed, again
+                    raise
 
         await self._call(commit)
 
     async def lag(self) -> int:
-        """The distance between the committed offsets and the ends of the partitions."""
-
-        def measure(consumer: Consumer) -> int:
-            marks = [(one.offset, *self._watermarks(consumer, one.partition)) for one in self._committed(consumer)]
-            return sum(high - (offset if low <= offset <= high else low) for offset, low, high in marks)
-
-        return await self._call(measure)
+        """The distance between the committed offsets and the ends of the partitions, as last measured."""
+        return await self._meter.read()
 
     async def close(self) -> None:
         """Leave the group. Without a broker that takes a while, and goes on in the background."""
+        self._meter.close()
         with suppress(RuntimeError):  # closed before
             leaving = asyncio.wrap_future(self._thread.submit(self._leave))
             self._thread.shutdown(wait=False)
@@ -134,7 +118,8 @@ class KafkaSubscription:
                     self._consumer = Consumer({**self._options, "error_cb": self._problems.add})
                 return work(self._consumer)
             except KafkaException as error:
-                self._leave()
+                if not self._is_joined or error.args[0].name() not in _PASSING:
+                    self._leave()
                 raise BrokerUnavailable(self._problems.explain(error.args[0])) from None
 
         return await asyncio.wrap_future(self._thread.submit(run))
@@ -150,7 +135,7 @@ class KafkaSubscription:
         """A new group first commits its start, so that it also holds for partitions from which nothing is read."""
         if self._is_joined:
             return True
-        if not (committed := self._committed(consumer)):
+        if not (committed := committed_offsets(consumer, self._topic, partitions_of(consumer, self._topic)[0])):
             if time.monotonic() - self._reported_at > REPORT_SECONDS:
                 self._reported_at = time.monotonic()
                 reason = f"the topic {self._topic} does not exist; its first publisher creates it"
@@ -160,21 +145,24 @@ class KafkaSubscription:
             ends = {one.partition: self._watermarks(consumer, one.partition)[1] for one in committed}
             since_ms = max(int(self._since.timestamp() * 1000), 0)
             asked = [TopicPartition(self._topic, partition, since_ms) for partition in ends]
-            found = _checked(consumer.offsets_for_times(asked, timeout=CALL_SECONDS))
+            found = checked(consumer.offsets_for_times(asked, timeout=CALL_SECONDS))
             self._commit(consumer, ends | {one.partition: one.offset for one in found if one.offset >= 0})
         consumer.subscribe([self._topic])
         self._is_joined = True
         return True
 
     def _poll(self, consumer: Consumer, limit: int, seconds: float) -> list[Received]:
-        for partition, offset in self._first_held().items():
-            consumer.seek(TopicPartition(self._topic, partition, offset))
+        if held := self._first_held():
+            for partition in held.keys() & {one.partition for one in consumer.assignment()}:
+                consumer.seek(TopicPartition(self._topic, partition, held[partition]))
         self._held, self._ends = {}, {}
         first = consumer.poll(seconds)  # `consume` would wait until it has `limit` records
         if first is None and self._problems.is_down:
             raise KafkaException(KafkaError(KafkaError.BROKER_NOT_AVAILABLE, self._problems.explain()))
         for record in [] if first is None else [first, *(consumer.consume(limit - 1, 0) if limit > 1 else ())]:
             if (error := record.error()) is not None:
+                if error.name() in _PASSING:
+                    continue
                 raise KafkaException(error)
             partition, offset = record.partition() or 0, record.offset() or 0
             self._held[Received(_message(record), f"{partition}-{offset}")] = partition, offset
@@ -184,10 +172,6 @@ class KafkaSubscription:
     def _first_held(self) -> dict[int, int]:
         return dict(sorted(self._held.values(), reverse=True))
 
-    def _committed(self, consumer: Consumer) -> list[TopicPartition]:
-        asked = [TopicPartition(self._topic, partition) for partition in partitions_of(consumer, self._topic)[0]]
-        return _checked(consumer.committed(asked, timeout=CALL_SECONDS)) if asked else []
-
     def _watermarks(self, consumer: Consumer, partition: int) -> tuple[int, int]:
         marks = consumer.get_watermark_offsets(TopicPartition(self._topic, partition), timeout=CALL_SECONDS)
         if not marks:
@@ -196,13 +180,7 @@ class KafkaSubscription:
 
     def _commit(self, consumer: Consumer, offsets: dict[int, int]) -> None:
         positions = [TopicPartition(self._topic, partition, offset) for partition, offset in offsets.items()]
-        _checked(consumer.commit(offsets=positions, asynchronous=False))
-
-
-def _checked(partitions: list[TopicPartition]) -> list[TopicPartition]:
-    if failed := [one.error for one in partitions if one.error is not None]:
-        raise KafkaException(failed[0])
-    return partitions
+        checked(consumer.commit(offsets=positions, asynchronous=False))
 
 
 def _message(record: confluent_kafka.Message) -> Message:

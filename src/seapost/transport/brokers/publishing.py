@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
 from seapost.transport.brokers.interface import Confirmed, Message, Unconfirmed
+from seapost.transport.tasks import cancel
 
 CONCURRENCY: Final = 256
 
@@ -43,8 +44,7 @@ async def publish_by_key(
     finally:
         for indexes in by_key.values():
             indexes.clear()
-        while pending := [task for task in tasks if task.cancel()]:  # a client may swallow a cancellation
-            await asyncio.wait(pending, timeout=0.1)
+        await cancel(tasks)
     if missing := set(range(len(messages))) - results.keys():
         results |= dict.fromkeys(missing, explain(errors[0] if errors else None))
     return [results[index] for index in range(len(messages))]

@@ -9,8 +9,8 @@ import asyncio
 import re
 import ssl
 import time
-from collections.abc import AsyncGenerator, Sequence
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncGenerator, Generator, Sequence
+from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
@@ -92,18 +92,21 @@ class _Link:
     def __init__(self, address: _Address) -> None:
         self._address = address
         self._lock = asyncio.Lock()
-        self._connection: AbstractConnection | None = None
+        self._connection: asyncio.Task[AbstractConnection] | None = None
+        self._closing: set[asyncio.Task[None]] = set()
         self._channel: AbstractChannel | None = None
         self._exchange: AbstractExchange | None = None
 
     async def channel(self) -> AbstractChannel:
         async with self._lock:
             if self._channel is None or self._channel.is_closed:
-                await self.close()
+                await self.aclose()
                 url = self._address.urls[0]
                 self._address.urls.append(self._address.urls.pop(0))  # the next attempt goes to the next server
-                self._connection = await aio_pika.connect(url, ssl_context=self._address.context)
-                self._channel = await self._connection.channel(publisher_confirms=True, on_return_raises=True)
+                # A task of its own: the client keeps a connection open if it is cancelled just as the login ends.
+                self._connection = asyncio.create_task(aio_pika.connect(url, ssl_context=self._address.context))
+                connection = await asyncio.shield(self._connection)
+                self._channel = await connection.channel(publisher_confirms=True, on_return_raises=True)
             return self._channel
 
     async def exchange(self, *, declare: bool = False) -> AbstractExchange:
@@ -121,6 +124,17 @@ class _Link:
                     return await self.channel()
         return await self.channel()
 
+    async def is_blocked(self) -> bool:
+        """Whether the server has sent `connection.blocked`, after which the client is not ready."""
+        if self._channel is None or self._connection is None or not (link := self._connection.result().transport):
+            return False
+        try:
+            async with asyncio.timeout(0):
+                await link.ready()
+        except TimeoutError:
+            return not link.connection.is_closed
+        return False
+
     @asynccontextmanager
     async def calling(self, seconds: float = 0) -> AsyncGenerator[None]:
         """Limit the time, and turn a failure into `BrokerUnavailable`."""
@@ -130,15 +144,25 @@ class _Link:
         except (Exception, asyncio.CancelledError) as error:
             if (task := asyncio.current_task()) and task.cancelling():
                 raise
-            await self.close()  # the client also cancels calls, when their connection is lost
+            await self.aclose()  # the client also cancels calls, when their connection is lost
             raise BrokerUnavailable(_describe(error)) from None
 
-    async def close(self) -> None:
+    async def aclose(self) -> None:
         connection, self._connection, self._channel, self._exchange = self._connection, None, None, None
         if connection is not None:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(CLOSE_SECONDS):
-                    await asyncio.gather(connection.close(), return_exceptions=True)
+            self._closing.add(closing := asyncio.create_task(_close(connection)))
+            closing.add_done_callback(self._closing.discard)
+        if self._closing:
+            await asyncio.wait(self._closing)
+
+
+async def _close(connection: asyncio.Task[AbstractConnection]) -> None:
+    """Let a login in progress end, briefly, and disconnect."""
+    with suppress(Exception):
+        async with asyncio.timeout(CLOSE_SECONDS):
+            opened = await connection
+        async with asyncio.timeout(CLOSE_SECONDS):
+            await asyncio.gather(opened.close(), return_exceptions=True)
 
 
 class RabbitBroker:
@@ -174,18 +198,17 @@ class RabbitBroker:
     async def check(self) -> str:
         """Log in and look for the exchange."""
         link, name = _Link(self._address), self._address.exchange
-        async with link.calling():
+        async with aclosing(link), link.calling():
             try:
                 await (await link.reach()).get_exchange(name, ensure=True)
                 state = "exists"
             except exceptions.ChannelNotFoundEntity:
                 state = "does not exist yet"
-        await link.close()
         return f"RabbitMQ; the exchange {name} {state}"
 
     async def close(self) -> None:
         """Disconnect."""
-        await self._link.close()
+        await self._link.aclose()
 
     async def _publish(self, messages: Sequence[Message], seconds: float) -> list[Confirmed | Unconfirmed]:
         began = time.monotonic()
@@ -217,8 +240,13 @@ class RabbitBroker:
             return Unconfirmed("unavailable", _describe(error or TimeoutError()))
 
         results = await publish_by_key(messages, send, explain, seconds - (time.monotonic() - began))
-        if failures:
-            await self._link.close()
+        return await self._after_failure(results) if failures else results
+
+    async def _after_failure(self, results: list[Confirmed | Unconfirmed]) -> list[Confirmed | Unconfirmed]:
+        if await self._link.is_blocked():
+            alarm = Unconfirmed("full", "the server has a memory or disk alarm, and blocks publishers")
+            results = [one if isinstance(one, Confirmed) or one.kind != "unavailable" else alarm for one in results]
+        await self._link.aclose()
         return results
 
 
@@ -228,6 +256,7 @@ class _Subscription:
         self._arrived: asyncio.Queue[AbstractIncomingMessage] = asyncio.Queue()
         self._held: dict[Received, AbstractIncomingMessage] = {}
         self._consumer: tuple[AbstractChannel, str] | None = None
+        self._has_consumed = self._is_foreign = False
         self._prefetch = 0
         self._verified_at = 0.0
 
@@ -236,8 +265,9 @@ class _Subscription:
             if limit > self._prefetch or not await self._is_consuming():
                 await self._consume(limit)
             held, self._held = self._held, {}
-            for raw in held.values():
-                await raw.nack(requeue=True)
+            with self._settling():
+                for raw in held.values():
+                    await raw.nack(requeue=True)
             batch: list[AbstractIncomingMessage] = []
             with suppress(TimeoutError):
                 async with asyncio.timeout(wait_seconds):
@@ -250,8 +280,9 @@ class _Subscription:
 
     async def acknowledge(self, received: Sequence[Received]) -> None:
         async with self._link.calling():
-            for raw in [self._held.pop(one) for one in received if one in self._held]:
-                await raw.ack()
+            with self._settling():
+                for raw in [self._held.pop(one) for one in received if one in self._held]:
+                    await raw.ack()
 
     async def lag(self) -> int:
         """The server does not count what it has sent to other processes."""
@@ -260,7 +291,14 @@ class _Subscription:
             return ready + (self._arrived.qsize() + len(self._held) if await self._is_consuming() else 0)
 
     async def close(self) -> None:
-        await self._link.close()
+        await self._link.aclose()
+
+    @contextmanager
+    def _settling(self) -> Generator[None]:
+        """After an interruption, the next fetch starts anew: unsettled messages would fill the prefetch window."""
+        prefetch, self._prefetch = self._prefetch, 0
+        yield
+        self._prefetch = prefetch
 
     async def _is_consuming(self) -> bool:
         if self._consumer is None or self._consumer[0].is_closed:
@@ -270,16 +308,22 @@ class _Subscription:
 
     async def _consume(self, limit: int) -> None:
         """Start on a new channel, which gives back everything that was delivered on the old one."""
-        if self._consumer is not None:
-            await self._link.close()
-        self._consumer, self._held, self._arrived = None, {}, asyncio.Queue()
+        if self._has_consumed:
+            await self._link.aclose()
+        self._has_consumed, self._consumer, self._held, self._arrived = True, None, {}, asyncio.Queue()
         queue, channel = await self._declare(), await self._link.channel()
         await channel.set_qos(prefetch_count=min(2 * limit, 65_535))
         self._consumer, self._prefetch = (channel, await queue.consume(self._arrived.put)), limit
 
     async def _declare(self) -> AbstractQueue:
-        channel = await self._link.reach()
-        queue = await channel.declare_queue(self._name, durable=True, arguments=dict(_QUEUE))
+        """A queue that was made with other arguments is used as it is, for as long as it exists."""
+        channel, is_foreign, self._is_foreign = await self._link.reach(), self._is_foreign, False
+        try:
+            queue = await channel.declare_queue(self._name, durable=True, arguments=dict(_QUEUE), passive=is_foreign)
+        except exceptions.ChannelPreconditionFailed:
+            await self._link.aclose()
+            queue, is_foreign = await (await self._link.reach()).declare_queue(self._name, passive=True), True
+        self._is_foreign = is_foreign
         await queue.bind(await self._link.exchange(declare=True), routing_key="")
         self._verified_at = time.monotonic()
         return queue

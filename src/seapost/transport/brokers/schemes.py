@@ -3,26 +3,25 @@
 from __future__ import annotations
 
 from importlib import import_module
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from seapost.model.errors import InvalidSetting
+from seapost.model.extras import require_extras
 from seapost.transport.brokers.interface import Broker
 from seapost.transport.brokers.settings import BrokerSettings
 
 
 class _Kind(NamedTuple):
     extra: str
-    library: str
     module: str
     prefix: str
 
 
 _KINDS: Final = {
-    **dict.fromkeys(("nats", "tls"), _Kind("nats", "nats", "jetstream", "nats_")),
-    **dict.fromkeys(("amqp", "amqps"), _Kind("rabbitmq", "aio_pika", "rabbitmq", "amqp_")),
-    **dict.fromkeys(("kafka", "kafkas"), _Kind("kafka", "confluent_kafka", "kafka", "kafka_")),
+    **dict.fromkeys(("nats", "tls"), _Kind("nats", "jetstream", "nats_")),
+    **dict.fromkeys(("amqp", "amqps"), _Kind("rabbitmq", "rabbitmq", "amqp_")),
+    **dict.fromkeys(("kafka", "kafkas"), _Kind("kafka", "kafka", "kafka_")),
 }
 
 
@@ -34,6 +33,5 @@ def broker_of(stream: str, url: str, settings: BrokerSettings, ca_file: Path | N
     for name in sorted(settings.model_fields_set & BrokerSettings.model_fields.keys()):
         if not name.startswith(kind.prefix) or name == "nats_mode":
             raise InvalidSetting(f"{name}: must not be set for a stream with the scheme {scheme}.")
-    if find_spec(kind.library) is None:
-        raise InvalidSetting(f"url: {scheme}:// needs the {kind.extra} extra: pip install '.[{kind.extra}]'")
+    require_extras(f"url: {scheme}://", kind.extra)
     return import_module(f"{__package__}.{kind.module}").create(stream, url, settings, ca_file)

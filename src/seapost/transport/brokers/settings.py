@@ -25,6 +25,9 @@ class BrokerSettings(NatsSettings):
     )
     kafka_certificate_file: Path | None = Field(default=None, description="Client certificate (PEM) for mutual TLS.")
     kafka_key_file: Path | None = Field(default=None, description="Unencrypted private key of the client certificate.")
+    kafka_options: tuple[SecretStr, ...] = Field(
+        default=(), description="Further librdkafka options, each as `NAME=VALUE`. They override the defaults."
+    )
     kafka_provision: bool = Field(default=True, description="Create the topic when it is missing.")
     kafka_partitions: int = Field(default=12, ge=1, le=10_000, description="Partitions of a new topic.")
     kafka_replicas: int | None = Field(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import secrets
 import time
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from typing import Final
@@ -18,7 +18,7 @@ from seapost.model.errors import InvalidToken
 from seapost.telemetry.catalog import LogEvent
 from seapost.transport.nats.address import Address
 from seapost.transport.nats.connection import Connection
-from seapost.transport.nats.messages import BODY_BYTES_MAX, Keys, Kind, Message
+from seapost.transport.nats.messages import BODY_BYTES_MAX, PROGRESS_SUFFIX, TEXT_MARK, Keys, Kind, Message
 
 PROBE_SECONDS: Final = 1
 RECONNECT_SECONDS: Final = 5.0
@@ -34,13 +34,17 @@ class Channel:
     subject: str
     peer: asyncio.Future[str] = field(default_factory=asyncio.Future[str])
     answer: asyncio.Future[Message] = field(default_factory=asyncio.Future[Message])
+    on_report: Callable[[bytes], None] | None = None
     _body: bytearray = field(default_factory=bytearray)
 
     def add(self, part: Message) -> None:
         """Append the peer's next part. Repeated parts, and those after a lost one, are ignored."""
         if self.answer.done() or not self.peer.done() or part.sender != self.peer.result():
             return
-        if part.offset + len(part.body) + part.remaining > BODY_BYTES_MAX:
+        if part.kind is Kind.PROGRESS:
+            if self.on_report is not None and not (part.offset or part.remaining):
+                self.on_report(part.body)
+        elif part.offset + len(part.body) + part.remaining > BODY_BYTES_MAX:
             self.answer.set_result(replace(part, kind=Kind.FAILED))
         elif part.offset == len(self._body):
             self._body += part.body
@@ -58,9 +62,10 @@ class Channels:
         self._open: dict[str, Channel] = {}
 
     @contextmanager
-    def open(self) -> Generator[Channel]:
+    def open(self, on_report: Callable[[bytes], None] | None = None) -> Generator[Channel]:
         """A channel with a subject that is never used again."""
-        channel = Channel(f"{self._prefix}.{secrets.token_hex(16)}")
+        suffix = "" if on_report is None else PROGRESS_SUFFIX
+        channel = Channel(f"{self._prefix}.{secrets.token_hex(16)}{TEXT_MARK}{suffix}", on_report=on_report)
         self._open[channel.subject] = channel
         try:
             yield channel

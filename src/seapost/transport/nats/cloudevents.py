@@ -14,9 +14,10 @@ from seapost.contracts.receipt_registry import PUBLISH_RECEIPT
 from seapost.model.delivery import Claim
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
 from seapost.transport.nats.address import Address
-from seapost.transport.nats.connection import Connection, cancel
+from seapost.transport.nats.connection import Connection
 from seapost.transport.nats.streams import Stream
 from seapost.transport.publish_receipt import published
+from seapost.transport.tasks import cancel
 from seapost.transport.webhook_message import MEDIA_TYPES, body_of
 
 CONCURRENCY: Final = 64

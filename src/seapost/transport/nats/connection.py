@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable, Collection
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Final
 
@@ -13,6 +13,7 @@ from nats.aio.client import Client
 from nats.js import JetStreamContext
 from nats.js.errors import APIError, NoStreamResponseError
 
+from seapost.database.cancellation import keeping_cancellation
 from seapost.model.outcome import ErrorCode, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
@@ -20,6 +21,7 @@ from seapost.transport.brokers.interface import BrokerUnavailable
 from seapost.transport.causes import network_cause
 from seapost.transport.nats.account import account_max_payload
 from seapost.transport.nats.address import Address
+from seapost.transport.tasks import cancel
 
 _log = get_logger("seapost.transport.nats")
 
@@ -99,7 +101,8 @@ class Connection:
         try:
             async with asyncio.timeout(OPEN_SECONDS):
                 await self.opened()
-            yield
+            with keeping_cancellation():
+                yield
         except (errors.Error, OSError) as error:
             raise BrokerUnavailable(self.explain(error)) from None
 
@@ -219,9 +222,3 @@ def describe(error: BaseException) -> str:
         case _:
             phrase = next((phrase for phrase in _PHRASES if phrase in str(error).lower()), None)
             return phrase or network_cause(error) or type(error).__name__
-
-
-async def cancel(tasks: Collection[asyncio.Task[Any]]) -> None:
-    """Cancel until the tasks end: the client swallows a cancellation that arrives during a flush."""
-    while pending := [task for task in tasks if task.cancel()]:
-        await asyncio.wait(pending, timeout=0.1)

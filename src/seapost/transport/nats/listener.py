@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 from dataclasses import replace
 from typing import Final
@@ -14,14 +14,27 @@ from nats.aio.msg import Msg
 from seapost.model.outcome import Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
+from seapost.transport.capacity import Capacity, Slot
 from seapost.transport.deadline import ANSWER_SECONDS_MIN, MARGIN_SECONDS_MAX
 from seapost.transport.lookup import ReceiptReader
 from seapost.transport.nats.address import Address
 from seapost.transport.nats.channel import RECONNECT_SECONDS, Channel, Channels
-from seapost.transport.nats.connection import RETRY_SECONDS, cancel, describe
-from seapost.transport.nats.messages import BODY_BYTES_MAX, READ_PREFIX, Keys, Kind, Message
+from seapost.transport.nats.connection import RETRY_SECONDS, describe
+from seapost.transport.nats.messages import (
+    BODY_BYTES_MAX,
+    PROGRESS_SUFFIX,
+    READ_PREFIX,
+    TEXT_BYTES_MAX,
+    TEXT_MARK,
+    Keys,
+    Kind,
+    Message,
+)
 from seapost.transport.nats.streams import DURABLE, Stream
+from seapost.transport.progress import SLOW_SECONDS, Progress
+from seapost.transport.progress_wire import encode_progress
 from seapost.transport.protocol import Receiver
+from seapost.transport.tasks import cancel
 from seapost.transport.wire import decode_request, encode_response
 
 _log = get_logger("seapost.transport.nats")
@@ -55,7 +68,7 @@ class NatsListener:
         self._connection = self._channels.connection
         self._stream = Stream(self._connection)
         self._receive, self._is_ready, self._read = receive, is_ready, read
-        self._concurrency = concurrency or CONCURRENCY
+        self._capacity = Capacity(concurrency or CONCURRENCY)
         self._pulling: list[asyncio.Task[None]] = []
         self._working: set[asyncio.Task[None]] = set()
         self._is_bound = False
@@ -118,8 +131,8 @@ class NatsListener:
                 await subscription.unsubscribe()
 
     async def _wait_for_capacity(self) -> None:
-        while len(self._working) >= self._concurrency:
-            await asyncio.wait(self._working, return_when=asyncio.FIRST_COMPLETED)
+        while self._capacity.is_full:
+            await asyncio.wait(self._working, timeout=SLOW_SECONDS, return_when=asyncio.FIRST_COMPLETED)
         while self._has_failed and not await self._is_ready():
             self._is_paused = True
             self._connection.report(_PAUSED)
@@ -132,11 +145,16 @@ class NatsListener:
             await raw.ack()
         request = self._channels.verify(raw)
         if request is not None and request.kind is Kind.REQUEST:
-            task = asyncio.create_task(self._exchange(request))
-            self._working.add(task)
-            task.add_done_callback(self._working.discard)
+            slot = self._capacity.take()
+            self._spawn(self._exchange(request, slot)).add_done_callback(lambda _: slot.close())
 
-    async def _exchange(self, request: Message) -> None:
+    def _spawn(self, work: Coroutine[None, None, None]) -> asyncio.Task[None]:
+        task = asyncio.create_task(work)
+        self._working.add(task)
+        task.add_done_callback(self._working.discard)
+        return task
+
+    async def _exchange(self, request: Message, slot: Slot) -> None:
         with self._channels.open() as channel:
             channel.peer.set_result(request.sender)
             offered_at = time.monotonic()
@@ -147,14 +165,17 @@ class NatsListener:
                 if channel.answer.done() and (start := channel.answer.result()).kind is Kind.START:
                     seconds = start.timeout_ms / 1000 - (time.monotonic() - offered_at)
                     if seconds >= ANSWER_SECONDS_MIN:
-                        kind, body = Kind.RESULTS, await self._handle(start.body or request.body, seconds)
+                        kind, body = (
+                            Kind.RESULTS,
+                            await self._handle(start.body or request.body, seconds, channel, slot),
+                        )
             except Exception as error:  # noqa: BLE001 - the dispatcher retries the batch
                 _log.error(LogEvent.REQUEST_FAILED, destination=self._connection.address.destination, exc_info=error)
                 kind = Kind.FAILED
             finally:
                 await self._send(channel, kind, body)
 
-    async def _handle(self, body: bytes, seconds: float) -> bytes:
+    async def _handle(self, body: bytes, seconds: float, channel: Channel, slot: Slot) -> bytes:
         if self._read is not None and body.startswith(READ_PREFIX):
             try:
                 async with asyncio.timeout(seconds):
@@ -164,10 +185,18 @@ class NatsListener:
                 self._has_failed = True
                 return b"{}"
         request = decode_request(body, body_bytes_max=BODY_BYTES_MAX)
+        room = TEXT_BYTES_MAX if TEXT_MARK in channel.peer.result().rpartition(".")[2] else 0
+
+        def report(progress: Progress) -> None:
+            slot.observe(request, progress)
+            for line in encode_progress(request, progress, text_bytes_max=room):
+                self._spawn(self._send(channel, Kind.PROGRESS, line))
+
+        on_progress = report if channel.peer.result().endswith(PROGRESS_SUFFIX) else None
         async with asyncio.timeout(seconds + MARGIN_SECONDS_MAX):
-            outcomes = await self._receive(replace(request, timeout_seconds=seconds))
+            outcomes = await self._receive(replace(request, timeout_seconds=seconds, on_progress=on_progress))
         self._has_failed |= all(isinstance(outcome, Retryable) for outcome in outcomes)
-        return encode_response(request, outcomes)
+        return encode_response(request, outcomes, text_bytes_max=room)
 
     async def _send(self, channel: Channel, kind: Kind, body: bytes = b"") -> None:
         try:

@@ -20,6 +20,10 @@ SCOPE: Final = "seapost.nats.v1"
 BODY_BYTES_MAX: Final = 64 * 2**20
 READ_PREFIX: Final = b"read "
 """Starts a request that reads a receipt. A consumer that takes only batches answers it with `FAILED`."""
+PROGRESS_SUFFIX: Final = "-progress"
+TEXT_MARK: Final = "-text"
+"""In the last token of a subject: its owner accepts failures' messages and tracebacks in results."""
+TEXT_BYTES_MAX: Final = 16_000
 
 
 class Kind(StrEnum):
@@ -31,6 +35,8 @@ class Kind(StrEnum):
     """A consumer has pulled the request."""
     START = "start"
     """The dispatcher is still waiting, and gives this consumer `timeout_ms` to answer."""
+    PROGRESS = "progress"
+    """A report about a slow batch, in one part. Only a dispatcher whose subject ends in `PROGRESS_SUFFIX` gets any."""
     RESULTS = "results"
     FAILED = "failed"
     """The consumer could not produce results."""

@@ -1,13 +1,15 @@
-"""Creates a destination's stream and durable consumer when they are missing. Existing streams are never changed."""
+"""Creates a destination's stream and durable consumer when they are missing. Existing ones keep their settings."""
 
 # pyright: reportUnknownMemberType=false
 
 from __future__ import annotations
 
 import asyncio
+import re
 from dataclasses import replace
 from typing import Final
 
+from nats import errors
 from nats.js.api import AckPolicy, ConsumerConfig, DiscardPolicy, RetentionPolicy, StreamConfig, StreamInfo
 from nats.js.errors import APIError, NotFoundError
 
@@ -22,6 +24,7 @@ ACK_WAIT_SECONDS: Final = 2
 PULLS_MAX: Final = 10_000
 
 _NOT_CLUSTERED: Final = 10074
+_ACK_PENDING_LIMIT: Final = re.compile(r"max ack pending exceeds system limit of (\d+)")
 
 
 class Stream:
@@ -75,6 +78,27 @@ class Stream:
             self.forget()
             raise
 
+    async def trim(self) -> bool:
+        """Delete up to a tenth of a stream's messages, from those that every consumer has acknowledged.
+
+        Returns whether there were any. A stream without consumers, or one that Seapost does not provision, keeps all.
+        """
+        jetstream, name, floors = self._connection.jetstream, self._address.stream, list[int]()
+        if not self._address.settings.nats_provision:
+            return False
+        try:
+            state = (await jetstream.stream_info(name)).state
+            while len(floors) < state.consumer_count:
+                if not (page := await jetstream.consumers_info(name, offset=len(floors))):
+                    return False  # a consumer has not answered
+                floors += [one.ack_floor.stream_seq if one.ack_floor else 0 for one in page]
+            last = min(*floors, state.first_seq + state.messages // 10) if floors else 0
+            return state.messages > 0 and last >= state.first_seq and await jetstream.purge_stream(name, seq=last + 1)
+        except (errors.Error, OSError) as error:
+            reason = self._connection.explain(error)
+            self._connection.report(f"the full stream {name} keeps its consumed messages: {reason}")
+            return False
+
     async def ensure_consumer(self, config: ConsumerConfig | None = None) -> None:
         """Ensure that a durable consumer exists and agrees with the stream.
 
@@ -95,7 +119,13 @@ class Stream:
                 return
             # The stream lost writes that the consumer has seen, so the consumer would skip as many new ones.
             await jetstream.delete_consumer(name, durable)
-        await jetstream.add_consumer(name, replace(config, ack_policy=AckPolicy.EXPLICIT, max_waiting=PULLS_MAX))
+        config = replace(config, ack_policy=AckPolicy.EXPLICIT, max_waiting=PULLS_MAX)
+        try:
+            await jetstream.add_consumer(name, config)
+        except APIError as error:
+            if not (found := _ACK_PENDING_LIMIT.search(error.description or "")):
+                raise
+            await jetstream.add_consumer(name, replace(config, max_ack_pending=int(found[1])))
 
     async def _ensure(self, *, may_create: bool = True) -> StreamInfo:
         jetstream, settings = self._connection.jetstream, self._address.settings

@@ -6,6 +6,8 @@ import asyncio
 import math
 import time
 from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
 from typing import Final
 
 import orjson
@@ -20,10 +22,13 @@ from seapost.transport.lookup import UNANSWERED, Presence, presence_in, read_req
 from seapost.transport.nats import resend
 from seapost.transport.nats.address import Address
 from seapost.transport.nats.channel import Channel, Channels
-from seapost.transport.nats.connection import API_SECONDS, HEADER_BYTES_MAX, RETRY_SECONDS, cancel, describe
+from seapost.transport.nats.connection import API_SECONDS, HEADER_BYTES_MAX, RETRY_SECONDS, describe
 from seapost.transport.nats.messages import BODY_BYTES_MAX, READ_PREFIX, Keys, Kind, Message
 from seapost.transport.nats.streams import Stream
+from seapost.transport.progress import OnProgress
+from seapost.transport.progress_wire import decode_progress
 from seapost.transport.protocol import DeliveryRequest, pack
+from seapost.transport.tasks import cancel
 from seapost.transport.wire import decode_response, encode_request
 
 OFFER_SECONDS_MAX: Final = 15.0
@@ -45,7 +50,9 @@ class NatsTransport:
         """Disconnect."""
         await self._channels.connection.aclose()
 
-    async def deliver(self, claims: Sequence[Claim], *, timeout_seconds: float) -> Sequence[Outcome]:
+    async def deliver(
+        self, claims: Sequence[Claim], *, timeout_seconds: float, on_progress: OnProgress | None = None
+    ) -> Sequence[Outcome]:
         """Return one outcome per claim within `timeout_seconds`."""
         deadline = Deadline(timeout_seconds)
         sent = [index for index, claim in enumerate(claims) if claim.member.receipt_type not in DISPATCHER_RECEIPTS]
@@ -55,7 +62,7 @@ class NatsTransport:
             unsent = Retryable(ErrorCode.ACK_INVALID, self._channels.connection.reference("route_mismatch", reason))
         outcomes: list[Outcome] = [unsent] * len(claims)
         parcels = list(pack([claims[index] for index in sent], envelope_bytes_max=ENVELOPE_BYTES_MAX))
-        results = await asyncio.gather(*(self._call(parcel.request, deadline) for parcel in parcels))
+        results = await asyncio.gather(*(self._call(parcel.request, deadline, on_progress) for parcel in parcels))
         for parcel, answers in zip(parcels, results, strict=True):
             for position, answer in zip(parcel.positions, answers, strict=True):
                 outcomes[sent[position]] = answer
@@ -83,8 +90,10 @@ class NatsTransport:
             return outcome
         return resend.had_receipt(receipt, outcome)
 
-    async def _call(self, request: DeliveryRequest, deadline: Deadline) -> Sequence[Outcome]:
-        with self._channels.open() as channel:
+    async def _call(
+        self, request: DeliveryRequest, deadline: Deadline, on_progress: OnProgress | None = None
+    ) -> Sequence[Outcome]:
+        with self._channels.open(on_progress and partial(_pass_on, request, on_progress)) as channel:
             exchange = _Exchange(self._channels, self._stream, channel, encode_request(request), deadline)
             answer = await exchange.find_consumer() or await exchange.results()
         if isinstance(answer, bytes):
@@ -94,6 +103,11 @@ class NatsTransport:
                 reference = self._channels.connection.reference("invalid_results", error.rule)
                 answer = Retryable(ErrorCode.ACK_INVALID, reference, answered=False)
         return [answer] * len(request.deliveries)
+
+
+def _pass_on(request: DeliveryRequest, on_progress: OnProgress, line: bytes) -> None:
+    with suppress(ContractError):  # the same as a lost report
+        on_progress(decode_progress(line, request))
 
 
 class _Exchange:

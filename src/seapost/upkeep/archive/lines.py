@@ -11,6 +11,7 @@ import orjson
 from seapost.contracts.archive import FACTS_LIMITS
 from seapost.contracts.canonical import encode
 from seapost.model.errors import ArchiveUnreadable, InvalidSetting
+from seapost.model.extras import needs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -103,5 +104,5 @@ def _zstandard():  # noqa: ANN202 - the module itself
     try:
         import zstandard  # noqa: PLC0415 - an extra, needed only here
     except ImportError as error:
-        raise InvalidSetting("Archives need an extra; run pip install '.[archive]' in a checkout.") from error
+        raise InvalidSetting(needs("An archive", "archive")) from error
     return zstandard

@@ -13,6 +13,7 @@ from uuid import uuid4
 from typing_extensions import override
 
 from seapost.model.errors import ArchiveUnreadable, InvalidSetting
+from seapost.model.extras import needs
 from seapost.upkeep.archive.store_errors import explained
 
 if TYPE_CHECKING:
@@ -205,7 +206,7 @@ def open_place(address: str) -> Place:
     try:
         from obstore.store import from_url  # noqa: PLC0415 - an extra, needed only here
     except ImportError as error:
-        raise InvalidSetting("Object stores need an extra; run pip install '.[archive]' in a checkout.") from error
+        raise InvalidSetting(needs("An object store", "archive")) from error
     bucket = f"{parts.scheme}://{parts.netloc}"
     with explained(bucket):
         return Bucket(from_url(bucket), bucket, parts.path.strip("/"))

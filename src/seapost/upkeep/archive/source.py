@@ -11,8 +11,10 @@ from uuid import UUID
 from typing_extensions import override
 
 from seapost.contracts.envelope import open_envelope
+from seapost.model.errors import ArchiveUnreadable
 from seapost.projections.rebuild import Source
 from seapost.store import archive as store
+from seapost.store import completeness
 from seapost.store.projection_feed import SourceEvent
 from seapost.upkeep.archive.reading import Archive, sealed_archive
 
@@ -21,12 +23,19 @@ if TYPE_CHECKING:
 
     import psycopg
 
+    from seapost.model.delivery_set import ProjectionTarget
+
 
 class ArchiveSource(Source):
     """The events of several archives as one source, in ID order."""
 
     def __init__(self, archives: Sequence[Archive]) -> None:
         self._archives = archives
+
+    @property
+    def manifest_digests(self) -> list[bytes]:
+        """The digest of each archive's manifest."""
+        return [bytes.fromhex(archive.manifest_sha256) for archive in self._archives]
 
     @override
     def batches(self, after: UUID, limit: int) -> Iterator[Sequence[SourceEvent]]:
@@ -55,6 +64,24 @@ def registered_archives(connection: psycopg.Connection[Any]) -> list[Archive]:
         for record in store.archives(connection)
         if record.sealed_at is not None and record.lost_events != 0
     ]
+
+
+def needed_archives(connection: psycopg.Connection[Any], target: ProjectionTarget) -> list[Archive]:
+    """The archives with purged events that a version has yet to apply.
+
+    Raises:
+        ArchiveUnreadable: one is missing or differs from the sealed one.
+    """
+    found: list[Archive] = []
+    for one in completeness.purged(connection, target=target):
+        try:
+            found.append(sealed_archive(one.location, one.manifest_digest.hex()))
+        except ArchiveUnreadable as error:
+            raise ArchiveUnreadable(
+                f"{error} If the archive has moved, run `seapost archive move`; if it is lost, "
+                f"`seapost projection waive APP --case ID --archive {one.name}`."
+            ) from error
+    return found
 
 
 def _events(archive: Archive) -> Iterator[SourceEvent]:

@@ -132,8 +132,7 @@ class Backfill:
     def _begin(self, actor: str, source_release: str) -> Migration:
         """Return the existing backfill, or start one with the event types and versions now in the table."""
         reading, source = self._reading, self._reading.source
-        if not store.claim(self._connection, source_name=source.name):
-            raise InvalidSetting(f"{source.name} is being imported by another session; wait for it to finish.")
+        self._claim()
         found = reading.migration()
         if found is None:
             definition = reading.definition(reading.pairs())
@@ -152,6 +151,11 @@ class Backfill:
                 f"{source.name} already imports {found.source_table}; use a different name for {source.table}."
             )
         return found
+
+    def _claim(self) -> None:
+        name = self._reading.source.name
+        if not store.claim(self._connection, source_name=name):
+            raise InvalidSetting(f"{name} is being imported by another session; wait for it to finish.")
 
     def _retry_batch(self, after: str | None, wait: Callable[[], None]) -> str | None:
         """Process one batch, and retry it after an error that is not caused by a row's content."""
@@ -173,6 +177,7 @@ class Backfill:
         """Process the next rows in one transaction; return the last key, or None if there were no rows."""
         migration_id = self.migration.migration_id
         with self._connection.transaction():
+            self._claim()
             rows = self._reading.batch(after=after, limit=self._settings.batch, without=migration_id)
             validated = self._reading.validated(rows)
             faults = [one for one in validated if isinstance(one, Fault)]

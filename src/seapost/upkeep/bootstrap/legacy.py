@@ -86,6 +86,9 @@ class LegacyOutbox:
         events: maps legacy event types to event classes; use `(type, version)` keys if a column has the version. Rows
             of other types are quarantined as `schema_unsupported`.
         destinations: the only destinations that receive imported events. Each must be in the active delivery set.
+        unrouted: event classes to import although they lack a route to `destinations`; others are refused.
+        partial: `table` is meant to show only some rows of the tables behind it, so `--finish` accepts that and does
+            not mean that they can be dropped.
         producer: the producer name for event classes that declare none.
         tenant: the tenant, if no column provides it.
         time_zone: the zone of timestamps stored without one, such as `Europe/Berlin`.
@@ -98,6 +101,8 @@ class LegacyOutbox:
     columns: ClassVar[Mapping[str, str]]
     events: ClassVar[Mapping[Any, type[Event]]]
     destinations: ClassVar[tuple[str, ...]]
+    unrouted: ClassVar[tuple[type[Event], ...]] = ()
+    partial: ClassVar[bool] = False
     producer: ClassVar[str] = "app"
     tenant: ClassVar[Tenant] = SINGLE_TENANT
     time_zone: ClassVar[str | None] = None
@@ -125,6 +130,11 @@ class LegacyOutbox:
             raise self._wrong("columns", f"must map {min(needed)} to a column, unless `convert` supplies it")
         if isinstance(self.destinations, str):
             raise self._wrong("destinations", "must be a tuple of names, such as ('billing',)")
+        listed: object = getattr(self, "unrouted", None)
+        if not isinstance(listed, tuple | list) or any(one not in self.events.values() for one in self.unrouted):
+            raise self._wrong("unrouted", "must be a tuple of classes from `events`")
+        if type(self.partial) is not bool:
+            raise self._wrong("partial", "must be True or False")
         self.registry = EventRegistry(*self.events.values())
         self._zone = self._read_zone()
 
@@ -161,14 +171,35 @@ class LegacyOutbox:
         """Build the delivery set for the imported event types and `destinations` (AMB-40, SET-40).
 
         Raises:
-            InvalidSetting: a destination is not in the active delivery set.
+            InvalidSetting: a destination is not in the active delivery set, or an event type lacks a route.
         """
         members: tuple[DeliverySetMember, ...] = () if active is None else tuple(active.members)
         unknown = {*self.destinations} - {member.destination for member in members}
         if unknown:
             raise self._wrong("destinations", f"{min(unknown)} is not in the active delivery set")
         kept = [m for m in members if m.destination in self.destinations and m.event_key() in pairs]
+        for pair in sorted(pairs):
+            reached = {one.destination for one in kept if one.mandatory and one.event_key() == pair}
+            missing = [name for name in self.destinations if name not in reached]
+            owed = [name for name in missing if self.is_owed(active, pair, name if reached else None)]
+            if owed:
+                raise self._wrong(
+                    "events",
+                    f"rows of {pair[0]} would not be delivered, because it has no mandatory route to "
+                    f"{' or '.join(owed)}; route that version and run `seapost routes apply`, convert the rows to a "
+                    "routed version, or list the class in `unrouted`",
+                )
         return derive(self.delivery_set_version, kept, events=pairs, receipts=None)
+
+    def is_owed(self, active: DeliverySetDefinition | None, pair: tuple[str, str], destination: str | None) -> bool:
+        """Whether these events must reach a destination, as it takes a version of their type; None means any."""
+        if any((one.event_type, one.event_schema_version) == pair for one in self.unrouted):
+            return False
+        name = pair[0].partition("@")[0]
+        return destination is None or any(
+            one.mandatory and one.destination == destination and one.event_type.partition("@")[0] == name
+            for one in (active.members if active else ())
+        )
 
     def _read_zone(self) -> ZoneInfo | None:
         try:

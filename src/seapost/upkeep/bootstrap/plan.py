@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
+from seapost.store import bootstrap as store
 from seapost.upkeep.bootstrap.validation import Classification, Fault, Historical, conflict
 
 if TYPE_CHECKING:
@@ -60,15 +61,15 @@ class _Duplicates:
     def is_full(self) -> bool:
         return len(self._marks) >= MARKS_MAX
 
-    def kind(self, one: Historical) -> str:
-        """The outcome for an event, given the earlier ones."""
+    def kind(self, one: Historical, *, is_held: bool) -> str:
+        """The outcome for an event, given the earlier ones and whether a stored event holds its revision."""
         digest = hash(one.digest)
         known = self._marks.get(hash(one.event_id))
         if known is not None:
             return REPEATED if known == digest else Classification.IDENTITY_CONFLICT
         if one.legacy_id is not None and hash(one.legacy_id) in self._marks:
             return Classification.IDENTITY_CONFLICT
-        if hash(one.revision) in self._marks:
+        if is_held or hash(one.revision) in self._marks:
             return Classification.REVISION_CONFLICT
         if not self.is_full:
             marks = (one.event_id, one.revision, one.legacy_id)
@@ -85,8 +86,11 @@ def plan(reading: Reading, progress: Callable[[int], None] | None = None) -> Pla
     duplicates = _Duplicates()
     published = 0
     for rows in reading.batches(BATCH):
-        for one in reading.validated(rows):
-            kind = one.classification if isinstance(one, Fault) else duplicates.kind(one)
+        validated = reading.validated(rows)
+        valid = [one for one in validated if isinstance(one, Historical)]
+        held = store.held(reading.connection, {one.key: one.revision for one in valid}, (one.event_id for one in valid))
+        for one in validated:
+            kind = one.classification if isinstance(one, Fault) else duplicates.kind(one, is_held=one.key in held)
             counts[kind] += 1
             if one.event_type is not None and one.schema_version is not None:
                 pairs[one.event_type, one.schema_version] += 1

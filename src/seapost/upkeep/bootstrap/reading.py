@@ -53,7 +53,7 @@ class Reading:
         registered = store.definitions(connection)
         self._definitions = {one.version: one.digest for one in registered}
         active = next((one for one in registered if one.status == "active"), None)
-        self._active = None if active is None else DeliverySetDefinition.from_candidate(active.candidate)
+        self.active = None if active is None else DeliverySetDefinition.from_candidate(active.candidate)
 
     def migration(self) -> Migration | None:
         """The record of this outbox's backfill, or None if it has not started."""
@@ -94,4 +94,4 @@ class Reading:
 
     def definition(self, pairs: frozenset[Pair]) -> DeliverySetDefinition:
         """The delivery set of the imported events; see `LegacyOutbox.definition`."""
-        return self.source.definition(self._active, pairs)
+        return self.source.definition(self.active, pairs)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from datetime import UTC
 from typing import Final
 from uuid import UUID
 
@@ -51,6 +52,23 @@ class Findings:
         while self.unmatched:
             self.add("not_matched", self.unmatched.pop())
         return {reason: Problem(count, sorted(self._events[reason])) for reason, count in sorted(self._counts.items())}
+
+
+async def replay_warnings(
+    outbox: store.Connection, destination: str, oldest: Mapping[str, UUID], *, is_ordered: bool
+) -> list[str]:
+    """The risks of a replay. `oldest` has the first selected event of each type that the destination never got."""
+    warnings = [
+        f"{destination} replaced {former} as a destination of {event_type} at {at.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}. "
+        f"If that was a rename or a handover, earlier events would be applied twice."
+        for event_type, former, at in await store.replaced_routes(outbox, destination)
+        if event_type in oldest and oldest[event_type].int >> 80 <= at.timestamp() * 1000
+    ]
+    if is_ordered and oldest:
+        warnings.append(
+            f"{destination} is ordered, but gets these events after any later revisions that it has already applied."
+        )
+    return warnings
 
 
 class Comparison:

@@ -7,6 +7,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from datetime import UTC
 from typing import Any, Final
 from uuid import UUID
 
@@ -15,9 +16,10 @@ from psycopg.pq import TransactionStatus
 
 from seapost.model.errors import InvalidArgument, RedeliveryRefused
 from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
+from seapost.model.route_difference import MISSED_CASE, SKIP_CASE
 from seapost.store import reconcile
 from seapost.store import redelivery as store
-from seapost.upkeep.redelivery.findings import Comparison, Findings
+from seapost.upkeep.redelivery.findings import Comparison, Findings, replay_warnings
 from seapost.upkeep.redelivery.scan import Scan
 
 BATCH_BYTES_MAX: Final = 16 * 1024 * 1024
@@ -51,7 +53,7 @@ async def preview_redelivery(
     findings, destination = Findings(kind, selection), selection.destination or ""
     state = await reconcile.state(connection, destination)
     comparison = Comparison(connection, consumer, state, findings) if consumer and kind == "reconcile" else None
-    from_archives = 0
+    from_archives, oldest = 0, dict[str, UUID]()
     after = UUID(int=0)
     while after is not None:
         after, found = await scan.page(after, _DEFAULTS.batch_size)
@@ -59,6 +61,8 @@ async def preview_redelivery(
             if one.is_selected:
                 groups[one.destination, one.event_type, one.reason or one.state] += 1
                 from_archives += one.archive_id is not None
+                if one.state == "unrouted":
+                    oldest.setdefault(one.event_type, one.event_id)
             else:
                 skipped[one.state] += 1
         findings.examine(found)
@@ -67,6 +71,9 @@ async def preview_redelivery(
     preview = RedeliveryPreview(
         kind, selection, scan.scope.as_of, dict(sorted(groups.items())), dict(skipped), from_archives, []
     )
+    if kind == "replay":
+        warnings = await replay_warnings(connection, destination, oldest, is_ordered=state.is_ordered)
+        preview = replace(preview, warnings=tuple(warnings))
     if comparison is not None:
         routes = await store.routes(connection, destination)
         await comparison.check_horizon(selection, routes)
@@ -116,12 +123,23 @@ async def run_redelivery(
         NotAuthorized: the authorization does not cover the job, or ended while it ran. Finished batches are kept.
         RedeliveryRefused: the key belongs to another request, or the active routes do not allow the job.
     """
+    _require_own_case(preview, case)
     scan = Scan(connection, store.Scope(preview.kind, preview.selection.to_json(), preview.as_of), consumer)
     job = await _start(
         connection, scan.scope, preview.to_json(), key=key, case=case, actor=actor, authorization=authorization
     )
     scan.scope = scan.scope._replace(as_of=job.as_of)  # a repeated key keeps the first preview
     return await _run(connection, scan, job, actor=actor, options=options or _DEFAULTS, progress=progress)
+
+
+def _require_own_case(preview: RedeliveryPreview, case: str) -> None:
+    """Refuse a replay that Seapost has printed, if it may do harm."""
+    if case == MISSED_CASE and preview.warnings:
+        raise RedeliveryRefused(
+            f"Nothing was sent. {' '.join(preview.warnings)} To send them anyway, pass a --case of your own. To end "
+            f"the notice without them, pass --since {preview.as_of.astimezone(UTC):%Y-%m-%dT%H:%M:%S.%fZ} "
+            f"--case {SKIP_CASE}."
+        )
 
 
 async def resume_redelivery(

@@ -29,7 +29,7 @@ class Command(BaseCommand):
         inboxes = [inbox for inbox in found.inboxes if not chosen or inbox.destination in chosen]
         with command_errors():
             settings = project.settings()
-            runtime.configure_logging(settings.log.level)
+            runtime.configure_logging(settings.log.level, output=settings.log.output)
             report = runtime.Worker(*found.applications, *inboxes, settings=settings, destinations=chosen).run()
         if not report["drained"]:
             raise CommandError(report["summary"], returncode=ExitCode.NOT_DRAINED)

@@ -26,7 +26,10 @@ as $$
                   then 'identity_conflict'
              when exists (select from seapost.aggregate_revision as r
                           where r.producer = d.producer and r.aggregate_kind = h.aggregate_kind
-                            and r.aggregate_id = h.aggregate_id and r.aggregate_revision = h.aggregate_revision)
+                            and r.aggregate_id = h.aggregate_id and r.aggregate_revision = h.aggregate_revision
+                            and r.event_id = h.event_id)  -- its own, if the event's history has expired
+                  or seapost.bootstrap_revision_holder_v1(
+                      d.producer, h.aggregate_kind, h.aggregate_id, h.aggregate_revision, h.event_id) is not null
                   then 'revision_conflict'
              else 'taken' end
     from seapost.outbox_envelope_headers(p_envelopes) as h

@@ -57,6 +57,8 @@ begin
             else seapost.completeness_anti_join(p_name, p_version, v_version.receipt_key) end,
         'observationReceiptAntiJoin', v_observations.missing,
         'openGaps', seapost.projection_open_gaps(p_name, p_version),
-        'affectingQuarantine', seapost.completeness_quarantined(p_name, v_version.receipt_key),
-        'unsupportedSchema', seapost.completeness_unsupported(p_name, p_version));
+        'affectingQuarantine', seapost.completeness_quarantined(p_name, v_version.receipt_key)
+            + seapost.completeness_legacy_rows(p_name),
+        'unsupportedSchema', seapost.completeness_unsupported(p_name, p_version))
+        || seapost.completeness_beyond(p_name, p_version);
 end $$;

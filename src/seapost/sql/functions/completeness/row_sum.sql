@@ -17,7 +17,9 @@ begin
         return query select null::numeric, null::numeric, null::numeric;
         return;
     end if;
+    perform set_config('seapost.proving', 'on', true);  -- for the policy of completeness_watch_v1
     return query execute format(
-        'select count(*)::numeric, coalesce(sum(hashtextextended(t::text, 1)::numeric), 0),
-                coalesce(sum(hashtextextended(t::text, 2)::numeric), 0) from %I.%I as t', p_schema, p_table);
+        'select count(*)::numeric, coalesce(sum(hashtextextended(row(t.*)::text, 1)::numeric), 0),
+                coalesce(sum(hashtextextended(row(t.*)::text, 2)::numeric), 0) from %I.%I as t', p_schema, p_table);
+    perform set_config('seapost.proving', '', true);
 end $$;

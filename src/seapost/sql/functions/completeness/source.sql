@@ -11,12 +11,16 @@ set search_path = pg_catalog, pg_temp
 as $$
 declare
     v_candidate constant jsonb := convert_from(seapost.completeness_candidate(p_name, p_version), 'UTF8')::jsonb;
+    v_waived constant uuid[] := array(select w.event_id from seapost.projection_waived as w
+                                      where w.projection_name = p_name and w.projection_version = p_version);
+    v_not_due uuid[];
 begin
     if v_candidate is not null then
         return query
         select (v_candidate #>> '{members,count}')::bigint, v_candidate #>> '{members,setDigest}', null::numeric;
         return;
     end if;
+    v_not_due := array(select n.event_id from seapost.projection_not_due(p_name, p_version) as n);
     return query  -- RETURN QUERY allows a parallel plan
     select count(*), seapost.completeness_set_digest(count(*), sum(hash_record_extended(row (s.event_id, s.digest), 1)),
             sum(hash_record_extended(row (s.event_id, s.digest), 2))),
@@ -24,5 +28,7 @@ begin
             * s.aggregate_revision), 0)
     from seapost.source_events as s
     join seapost.projection_support as u on u.projection_name = p_name and u.projection_version = p_version
-     and u.event_type = s.event_type and u.schema_version = s.schema_version;
+     and u.event_type = s.event_type and u.schema_version = s.schema_version
+    where s.event_id <> all (v_waived)
+      and not exists (select from unnest(v_not_due) as n (event_id) where n.event_id = s.event_id);
 end $$;

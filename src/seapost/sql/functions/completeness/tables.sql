@@ -1,5 +1,5 @@
 -- Purpose: returns the digest of each of a projection version's tables, and whether it matches what the handlers wrote.
--- A dropped table is reported as altered.
+-- A dropped table is reported as altered, and `rowSecurity` marks one whose missing rows may only be hidden.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_tables(p_name text, p_version text)
@@ -14,6 +14,9 @@ as $$
             'setDigest', seapost.completeness_set_digest(n.row_count, n.sum_a, n.sum_b),
             'state', case when (n.row_count, n.sum_a, n.sum_b) = (k.row_count, k.sum_a, k.sum_b)
                 then 'as_folded' else 'altered' end)
+        || case when n.row_count < k.row_count
+            and row_security_active(to_regclass(format('%I.%I', t.schema_name, t.table_name)))
+            then '{"rowSecurity": true}'::jsonb else '{}' end
         order by t.schema_name, t.table_name), '[]')
     from seapost.projection_table as t
     cross join lateral seapost.completeness_row_sum(t.schema_name, t.table_name) as n

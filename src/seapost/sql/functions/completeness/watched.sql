@@ -23,13 +23,13 @@ begin
         return null;
     end if;
     if tg_op in ('INSERT', 'UPDATE') then
-        select count(*), coalesce(sum(hashtextextended(n::text, 1)::numeric), 0),
-            coalesce(sum(hashtextextended(n::text, 2)::numeric), 0)
+        select count(*), coalesce(sum(hashtextextended(row(n.*)::text, 1)::numeric), 0),
+            coalesce(sum(hashtextextended(row(n.*)::text, 2)::numeric), 0)
         into v_rows, v_a, v_b from new_rows as n;
     end if;
     if tg_op in ('UPDATE', 'DELETE') then
-        select count(*) as n, coalesce(sum(hashtextextended(o::text, 1)::numeric), 0) as a,
-               coalesce(sum(hashtextextended(o::text, 2)::numeric), 0) as b
+        select count(*) as n, coalesce(sum(hashtextextended(row(o.*)::text, 1)::numeric), 0) as a,
+               coalesce(sum(hashtextextended(row(o.*)::text, 2)::numeric), 0) as b
         into v_removed from old_rows as o;
         v_rows := v_rows - v_removed.n;
         v_a := v_a - v_removed.a;

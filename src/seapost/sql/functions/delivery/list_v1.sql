@@ -1,8 +1,4 @@
--- Purpose: lists up to `p_limit` unfinished deliveries of a destination with an event ID above `p_after`, in ID order.
--- The states are pending, retrying, running, scheduled, blocked and quarantined. `since` is when the delivery became
--- due, or was quarantined. `cause` is the label of the error's reference, such as http-401, or else its code. `p_type`
--- may omit its @version. One call considers at most `p_scan` waiting and `p_scan` quarantined deliveries. If that may
--- not be all, a last row without a state has the ID to continue after.
+-- Purpose: delivery_list_v2 without messages and the filter by key.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.delivery_list_v1(
@@ -13,121 +9,12 @@ returns table (
     event_id uuid, state text, since timestamptz, available_at timestamptz, error_code text, error_ref text, cause text,
     reviewed_at timestamptz
 )
-language plpgsql
+language sql
 stable
 security definer
 set search_path = pg_catalog, pg_temp
-set enable_seqscan = off
-set enable_bitmapscan = off
-set plan_cache_mode = force_custom_plan
-set jit = off
 as $$
-#variable_conflict use_column
-declare
-    v_now constant timestamptz := seapost.clock_now();
-    v_last constant uuid := 'ffffffff-ffff-ffff-ffff-ffffffffffff';
-    v_attempts_min constant int := (p_error_code is not null or p_cause is not null)::int;
-    v_members constant int[] := array(
-        select m.member_id from seapost.delivery_set_member as m
-        where m.destination = p_destination and p_type in (m.event_type, split_part(m.event_type, '@', 1)));
-    v_waiting uuid[];
-    v_quarantined uuid[];
-    v_to uuid;
-begin
-    if (p_scan between 1 and 100000 and p_limit >= 1 and p_after is not null
-        and p_states <@ '{pending,retrying,running,scheduled,blocked,quarantined}') is not true then
-        raise exception using errcode = 'SP013',
-            message = 'p_scan must be 1 to 100000, p_limit at least 1, p_after not null and p_states known states';
-    end if;
-    -- A short queue is read from the destination's own indexes, however long the others are.
-    v_waiting := array(
-        (select r.event_id from seapost.delivery_ready as r
-         where p_states && '{pending,retrying}' and r.destination = p_destination and not r.blocked and not r.scheduled
-         order by r.suspect, r.lane, r.available_at limit p_scan + 1)
-        union all
-        (select r.event_id from seapost.delivery_ready as r
-         where p_states && '{pending,scheduled}' and r.destination = p_destination and r.scheduled
-         order by r.available_at limit p_scan + 1)
-        union all
-        (select r.event_id from seapost.delivery_ready as r
-         where 'blocked' = any (p_states) and r.destination = p_destination and r.order_key is not null
-         order by r.order_key limit p_scan + 1)
-        limit p_scan + 1);
-    if cardinality(v_waiting) > p_scan then  -- a long one from a window of the primary key
-        v_waiting := array(
-            select r.event_id
-            from (select r.* from seapost.delivery_ready as r
-                  where r.event_id > p_after and r.destination = p_destination
-                  order by r.event_id limit 5 * p_scan) as r
-            where r.attempt_count >= v_attempts_min and (p_type is null or r.member_id = any (v_members))
-              and case when r.scheduled then p_states && '{pending,scheduled}'
-                       when r.blocked then 'blocked' = any (p_states)
-                       else 'pending' = any (p_states) or r.attempt_count > 0 and 'retrying' = any (p_states) end
-            order by r.event_id limit p_scan);
-        v_to := coalesce(v_waiting[p_scan], (
-            select r.event_id from seapost.delivery_ready as r
-            where r.event_id > p_after and r.destination = p_destination
-            order by r.event_id offset 5 * p_scan - 1 limit 1));
-    end if;
-    v_quarantined := array(
-        select q.event_id from seapost.outbox_quarantine as q
-        where 'quarantined' = any (p_states) and q.event_id > p_after and q.destination = p_destination
-          and (p_error_code is null or q.reason = p_error_code)
-        order by q.event_id limit p_scan);
-    v_to := least(v_to, v_quarantined[p_scan]);
-    if v_waiting = '{}' and v_quarantined = '{}' and v_to is null and not exists (
-        select from seapost.delivery_lease as l where 'running' = any (p_states) and l.destination = p_destination)
-    then
-        return;  -- planning the next statement would cost more than everything above
-    end if;
-    return query
-    select d.event_id, e.state, d.since, d.available_at, e.code, e.ref, e.cause, d.reviewed_at
-    from (select * from (
-              select r.event_id, r.member_id, r.attempt_count, r.created_at as since, r.available_at,
-                  case when r.scheduled then case when r.available_at > v_now then 'scheduled' else 'pending' end
-                       when r.blocked then 'blocked'
-                       when r.attempt_count = 0 then 'pending'
-                       when r.failure_count + r.lost_count > 0 then 'retrying' end as state,  -- null: see below
-                  null as reason, null as ref, null::timestamptz as reviewed_at
-              from seapost.delivery_ready as r where r.event_id = any (v_waiting) and r.destination = p_destination
-              union all
-              select l.event_id, l.member_id, l.attempt_count - 1, l.created_at, null, 'running', null, null, null
-              from seapost.delivery_lease as l where 'running' = any (p_states) and l.destination = p_destination
-              union all
-              select q.event_id, null, 0, q.quarantined_at, null, 'quarantined', q.reason, q.sanitized_error_ref,
-                  q.acknowledged_at
-              from seapost.outbox_quarantine as q
-              where q.event_id = any (v_quarantined) and q.destination = p_destination) as u
-          where u.event_id > p_after and u.event_id <= coalesce(v_to, v_last)
-            and coalesce(u.state = any (p_states), p_states && '{pending,retrying}')
-          order by u.event_id offset 0) as d
-    left join lateral (
-        select f.error_code, f.error_ref
-        from (select s.attempt_id from seapost.delivery_attempt_start as s
-              where d.attempt_count > 0 and s.event_id = d.event_id
-                and s.destination = p_destination and s.attempt_number = d.attempt_count limit 1) as s
-        cross join lateral (
-            select f.error_code, f.error_ref from seapost.delivery_attempt_finish as f
-            where f.event_id = d.event_id and f.attempt_id = s.attempt_id and f.outcome in (2, 4) limit 1) as f
-        offset 0) as f on true
-    cross join lateral (
-        -- An attempted delivery without counted failures is either an uncounted retry or a redelivery.
-        select coalesce(d.state, case when x.code is null then 'pending' else 'retrying' end) as state, x.code, x.ref,
-            -- The same rule as `cause_of` in Python. A counted repetition would make the pattern much slower.
-            case when strpos(reverse(x.ref), '-') between 17 and 33 and x.ref ~ '^[a-z_]+(-\w+)?-[0-9a-f]+$'
-                 then left(x.ref, -strpos(reverse(x.ref), '-'))
-                 when x.ref ~ '^[a-z]+(_[a-z]+)+$' then x.ref else x.code end as cause
-        from (select coalesce(d.reason, f.error_code) as code, coalesce(d.ref, f.error_ref) as ref) as x) as e
-    where e.state = any (p_states)
-      and (p_error_code is null or e.code = p_error_code) and (p_cause is null or e.cause = p_cause)
-      and (p_type is null or coalesce(d.member_id,
-          (select g.member_id from seapost.delivery_generation as g
-           where g.event_id = d.event_id and g.destination = p_destination order by g.generation desc limit 1),
-          (select o.member_id from seapost.delivery as o
-           where o.event_id = d.event_id and o.destination = p_destination limit 1)) = any (v_members))
-    order by d.event_id limit p_limit;
-    if v_to is not null then
-        event_id := v_to;
-        return next;
-    end if;
-end $$;
+    select l.event_id, l.state, l.since, l.available_at, l.error_code, l.error_ref, l.cause, l.reviewed_at
+    from seapost.delivery_list_v2(
+        p_destination, p_states, p_type, p_error_code, p_cause, null, null, false, p_after, p_scan, p_limit) as l
+$$;

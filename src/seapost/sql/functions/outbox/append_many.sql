@@ -75,6 +75,10 @@ begin
     delivered as (
         insert into seapost.delivery (event_id, created_at, member_id, destination, not_before)
         select o.event_id, v_now, o.member_id, o.destination, nullif(o.due_at, v_now) from routed as o),
+    unrouted as (
+        insert into seapost.kept_delay (event_id, not_before, is_retired)
+        select a.event_id, (p_delayed ->> a.event_id::text)::timestamptz, false from appended as a
+        where p_delayed is not null and a.mandatory_count = 0 and p_delayed ? a.event_id::text),
     signalled as (
         insert into seapost.ordering_signal (destination, order_key)
         select distinct o.destination, o.order_key from routed as o where o.order_key is not null),

@@ -1,6 +1,7 @@
 -- Purpose: starts or resumes the cutover to a projection version and returns its token. Pauses the rebuild and creates
 -- the cutover row that each later step locks. `p_producers` lists the other databases that must activate the delivery
--- set afterwards (ORD-15, SET-30, REF-05, AMB-03).
+-- set afterwards. Without a delivery set, the caller moves the routes in the transaction of the switch, or resumes a
+-- cutover that has one (ORD-15, SET-30, REF-05, AMB-03).
 -- Locks: the advisory lock "projection register"; the cutover row.
 -- Errors: SP013 invalid argument; SP032 another cutover is in progress; SP033 the version or delivery set is not ready.
 create or replace function seapost.projection_cutover_begin_v1(
@@ -23,8 +24,9 @@ begin
     perform pg_advisory_xact_lock(hashtextextended('seapost.projection.register', 0));
     select c.* into v_cutover from seapost.projection_cutover as c where c.projection_name = p_name for update;
     if found then
-        if (v_cutover.to_version, v_cutover.delivery_set_version, v_cutover.definition_digest)
-           is distinct from (p_version, p_delivery_set_version, p_definition_digest) then
+        if v_cutover.to_version is distinct from p_version or (p_delivery_set_version is not null
+           and (v_cutover.delivery_set_version, v_cutover.definition_digest)
+               is distinct from (p_delivery_set_version, p_definition_digest)) then
             raise exception using errcode = 'SP032', message = 'another cutover of the projection is in progress',
                 detail = format('to version %s, in phase %s', v_cutover.to_version, v_cutover.phase);
         end if;

@@ -13,10 +13,10 @@ as $$
         'cutoverCandidateSchemaVersion', '1', 'projectionName', p_cutover.projection_name,
         'shadowVersion', p_cutover.to_version,
         'members', jsonb_build_object('count', p_count, 'setDigest', p_set_digest),
-        'definitionQuads', (select jsonb_agg(jsonb_build_object('deliverySetVersion', d.delivery_set_version,
+        'definitionQuads', (select coalesce(jsonb_agg(jsonb_build_object('deliverySetVersion', d.delivery_set_version,
                 'deliverySetDefinitionSchemaVersion', d.definition_schema_version,
                 'deliverySetDefinitionDigestAlgorithmVersion', d.digest_algorithm_version,
-                'deliverySetDefinitionDigest', encode(d.definition_digest, 'hex')) order by d.definition_id)
+                'deliverySetDefinitionDigest', encode(d.definition_digest, 'hex')) order by d.definition_id), '[]')
             from seapost.delivery_set_version as d
             where d.status = 'active' or d.delivery_set_version = p_cutover.delivery_set_version),
         'expectedReceiptCoordinates', jsonb_build_object(

@@ -46,7 +46,8 @@ begin
     v_problem := case
         when v_found.rest_count > p_rest_max
             then format('it is more than %s events behind; let it catch up first', p_rest_max)
-        when v_found.n > 0 and v_found.rest_count = v_found.n then 'it is empty' end;
+        when v_found.n > 0 and v_found.rest_count = v_found.n
+            then 'it is empty; `seapost projection prove APP` names the events that it lacks, and the remedies' end;
     if v_problem is not null then
         raise exception using errcode = 'SP033', message = 'the version is not ready for cutover', detail = v_problem;
     end if;

@@ -54,7 +54,9 @@ begin
     set projection_version = v_cutover.to_version, switched_at = seapost.clock_now(),
         readiness_proof_digest = sha256(v_proof)
     where p.projection_name = p_name;
-    perform seapost.delivery_set_activate_v1(v_cutover.delivery_set_version, v_cutover.definition_digest, p_actor);
+    if v_cutover.delivery_set_version is not null then
+        perform seapost.delivery_set_activate_v1(v_cutover.delivery_set_version, v_cutover.definition_digest, p_actor);
+    end if;
     update seapost.projection_cutover as c
     set phase = 'switched', phase_at = seapost.clock_now(), readiness_proof = v_proof
     where c.projection_name = p_name;

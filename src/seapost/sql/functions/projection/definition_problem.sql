@@ -1,6 +1,6 @@
 -- Purpose: returns the reason why a cutover to this version cannot activate a delivery set, or null. The set must be
 -- registered with this digest and never activated. It must route events to the projection, all of them to this version,
--- which must handle them.
+-- which must handle them. A cutover without a delivery set has no such reason.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.projection_definition_problem(
@@ -14,6 +14,9 @@ as $$
 declare
     v_set seapost.delivery_set_version;
 begin
+    if p_delivery_set_version is null and p_definition_digest is null then
+        return null;
+    end if;
     select v.* into v_set from seapost.delivery_set_version as v
     where v.delivery_set_version = p_delivery_set_version and v.definition_digest = p_definition_digest;
     if not found then

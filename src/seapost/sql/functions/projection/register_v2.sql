@@ -2,7 +2,7 @@
 -- returns its state. The first version becomes `active`, and later ones `building`. A version registered without event
 -- types and tables gets them on the first call (REF-05).
 -- Locks: the advisory lock "projection register" to the end of the transaction.
--- Errors: SP013 invalid argument; SP035 registered with other events or tables.
+-- Errors: SP013 invalid argument; SP035 registered with other events or tables, or a table is another version's.
 create or replace function seapost.projection_register_v2(
     p_name text, p_version text, p_event_types text[], p_schema_versions text[], p_schemas text[], p_tables text[],
     p_receipt_key text, p_actor text
@@ -14,6 +14,7 @@ set search_path = pg_catalog, pg_temp
 as $$
 declare
     v_state text;
+    v_taken seapost.projection_table;
 begin
     if cardinality(p_event_types) is distinct from cardinality(p_schema_versions) or cardinality(p_event_types) > 1000
        or cardinality(p_schemas) is distinct from cardinality(p_tables) or cardinality(p_tables) > 1000 then
@@ -31,6 +32,17 @@ begin
                    where u.projection_name = p_name and u.projection_version = p_version)
        and not exists (select from seapost.projection_table as t
                        where t.projection_name = p_name and t.projection_version = p_version) then
+        select t.* into v_taken from seapost.projection_table as t
+        join unnest(p_schemas, p_tables) as u (schema_name, table_name)
+          on (u.schema_name, u.table_name) = (t.schema_name, t.table_name)
+        join seapost.projection_version as v
+          on (v.projection_name, v.projection_version) = (t.projection_name, t.projection_version)
+        where t.projection_name = p_name and v.state <> 'retired' limit 1;
+        if found then
+            raise exception using errcode = 'SP035', message = 'each version of a projection needs tables of its own',
+                detail = format('%s.%s belongs to %s version %s', v_taken.schema_name, v_taken.table_name, p_name,
+                    v_taken.projection_version);
+        end if;
         insert into seapost.projection_support (projection_name, projection_version, event_type, schema_version)
         select p_name, p_version, u.event_type, u.schema_version
         from unnest(p_event_types, p_schema_versions) as u (event_type, schema_version);

@@ -1,6 +1,7 @@
 -- Purpose: records the receipts of later generations. `p_accepted` has the array positions that delivery_acknowledge_v1
 -- has verified. The first receipt for a delivery that the append created also acknowledges that delivery and can
--- publish the event. No other receipt affects publication (PUB-01).
+-- publish the event, as does one from another version of that delivery's projection. No other
+-- receipt affects publication (PUB-01).
 -- Locks: the generation rows; the caller holds their leases and publication locks.
 -- Errors: none.
 create or replace function seapost.redelivery_acknowledge(
@@ -39,6 +40,11 @@ begin
         from closed as c
         where exists (
             select from seapost.delivery as d where d.event_id = c.event_id and d.member_id = c.member_id offset 0)
+           or exists (
+            select from seapost.delivery as d
+            join seapost.delivery_set_member as o on o.member_id = d.member_id
+            join seapost.delivery_set_member as n on n.member_id = c.member_id and n.projection_name = o.projection_name
+            where d.event_id = c.event_id and d.destination = p_destination offset 0)
         on conflict do nothing returning event_id)
     select array_agg(f.event_id) into v_first from frozen as f;
     perform seapost.delivery_publish(v_first);

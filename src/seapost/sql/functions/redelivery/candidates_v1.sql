@@ -4,7 +4,8 @@
 -- `archive_id` is set if the envelope must be read from that archive. A replay also reports version_not_routed: the
 -- destination takes only other versions of the type. Without a delivery of its own, a renamed destination has those of
 -- its former names. A reconciliation compares them, and a replay reports them as renamed, because it could never be
--- acknowledged. A replay or redelivery that the consumer's horizon would refuse is expired (RET-10).
+-- acknowledged. A replay or redelivery that the consumer's horizon would refuse is expired (RET-10). A
+-- replay or redelivery to a projection goes to the version that the active routes name.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.redelivery_candidates_v1(
@@ -85,9 +86,16 @@ begin
                     when s.settled_at > p_as_of and p_kind <> 'retire' then 'queued'
                     when s.state is not null then s.state
                     when e.archive_id is null then 'unrouted' else 'archived' end as state) as t
-    cross join lateral (  -- a delivery that can still publish its event must satisfy the route frozen at append
+    left join lateral (
+        select n.member_id from seapost.delivery_set_member as o
+        join seapost.delivery_set_member as n on n.definition_id = v_active and n.mandatory
+         and (n.event_type, n.schema_version, n.destination) = (o.event_type, o.schema_version, o.destination)
+        where p_kind in ('replay', 'redeliver') and o.member_id = s.member_id
+          and n.projection_name = o.projection_name and n.projection_version <> o.projection_version
+        limit 1) as successor on true
+    cross join lateral (  -- otherwise a delivery that can still publish its event must satisfy its frozen route
         select case when p_kind = 'replay' and not s.is_owed then m.member_id
-                    else coalesce(s.member_id, m.member_id) end as member_id,
+                    else coalesce(successor.member_id, s.member_id, m.member_id) end as member_id,
             case p_kind
                 when 'replay' then t.state in ('unrouted', 'archived', 'retired')
                     or t.state = 'acknowledged' and not p_selection @> '{"undelivered": true}'

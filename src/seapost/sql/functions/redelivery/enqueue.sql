@@ -1,5 +1,5 @@
 -- Purpose: queues new generations. Attempt numbers continue, and the failure count starts at zero. An event that is
--- still delayed for another destination keeps its not-before time (DLY-01).
+-- still delayed for another destination, or had none, keeps its not-before time (DLY-01).
 -- Locks: the rows inserted.
 -- Errors: none.
 create or replace function seapost.redelivery_enqueue(
@@ -12,6 +12,7 @@ set enable_seqscan = off
 set jit = off
 as $$
 begin
+    delete from seapost.kept_delay as y where y.event_id = any (p_event_ids) and y.is_retired;
     insert into seapost.delivery_ready (event_id, available_at, created_at, member_id, attempt_count,
         failure_count, lost_count, event_digest, destination, scheduled, lane)
     select u.event_id, d.due_at, d.due_at, u.member_id,
@@ -25,7 +26,8 @@ begin
             % f.fair_lanes else 0 end
     from unnest(p_event_ids, p_destinations, p_member_ids, p_digests) as u (event_id, destination, member_id, digest)
     cross join lateral (  -- filter: probe the primary key, not the index of scheduled rows
-        select greatest(p_moment, max(r.available_at) filter (where r.scheduled)) as due_at
+        select greatest(p_moment, max(r.available_at) filter (where r.scheduled),
+            (select y.not_before from seapost.kept_delay as y where y.event_id = u.event_id)) as due_at
         from seapost.delivery_ready as r where r.event_id = u.event_id) as d
     left join seapost.destination_setting as f on f.destination = u.destination;
     perform seapost.ordering_enqueue(u.destination, array_agg(u.event_id))

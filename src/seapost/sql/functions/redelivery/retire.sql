@@ -22,6 +22,10 @@ declare
         for update skip locked)));  -- waiting could deadlock with a dispatcher
     v_retired uuid[];
 begin
+    insert into seapost.kept_delay (event_id, not_before, is_retired)
+    select d.event_id, max(d.not_before), true from seapost.delivery as d
+    where d.event_id = any (v_removed) and d.not_before > v_moment group by d.event_id
+    on conflict do nothing;
     with retired as (
         insert into seapost.delivery_generation (event_id, destination, generation, job_id, authorization_id,
             member_id, created_at, finished_at, outcome)

@@ -53,6 +53,7 @@ begin
     insert into seapost.receipt_release (consumer, transaction_id) values ('', pg_current_xact_id());
     delete from seapost.delivery_quarantine as q where q.event_id = any (v_ids);
     delete from seapost.delivery_generation as g where g.event_id = any (v_ids);
+    delete from seapost.kept_delay as y where y.event_id = any (v_ids);
     delete from seapost.ingested_message as m where m.event_id = any (v_ids);
     delete from seapost.archived_event as a where a.event_id = any (v_ids);
     delete from seapost.receipt_release as r where r.consumer = '';

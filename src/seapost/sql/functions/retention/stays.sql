@@ -51,6 +51,9 @@ begin
               and u.schema_version = s.schema_version
               and not exists (select from seapost.inbox_receipt as i
                               where i.consumer = v.receipt_key and i.event_id = s.event_id offset 0)
+              and not exists (select from seapost.projection_waiver as w
+                              where w.event_id = s.event_id and w.projection_name = v.projection_name
+                                and w.projection_version = v.projection_version offset 0)
             offset 0) then 'not_projected'
         when a.archive_id is null then 'not_archived'
         when a.digest <> s.digest then 'archive_differs'

@@ -1,0 +1,179 @@
+"""Refuses a handler's writes on every Django connection except the one that has its receipt.
+
+A context variable identifies the handler. It follows `asyncio.run`, `asyncio.to_thread` and `sync_to_async` into other
+threads, and is unset in web requests and effects, even where they use those same threads. Python passes no context to
+a `Thread` or to a task of a `ThreadPoolExecutor`, so both are wrapped; outside a handler the wrappers change nothing.
+"""
+# pyright: basic
+# Django has no types of its own.
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Generator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from functools import cache, partial, wraps
+from threading import Thread, current_thread
+from typing import Any, Final
+from weakref import WeakKeyDictionary
+
+from django.db import connections, transaction
+from django.db.backends.signals import connection_created
+from psycopg.errors import ReadOnlySqlTransaction
+
+from seapost.adapters._django.routing import is_write, keywords_of
+from seapost.database.statement_monitor import Scope
+from seapost.inbox.link import Link
+from seapost.model.errors import InvalidSetting
+
+_COPY_FROM: Final = re.compile(r"\bfrom\s+stdin\b")
+
+
+@dataclass(slots=True)
+class _Handling:
+    """One inbox transaction."""
+
+    connection: Any
+    link: Link
+    also_writes: frozenset[str]
+    refusals: list[Exception] = field(default_factory=list)
+    is_over: bool = False
+
+    def refusal(self, alias: str) -> Exception:
+        """Record the error, so that the handler fails even if it catches it."""
+        home = self.connection.alias
+        if alias == home:
+            problem = f"to {alias!r} on another connection than its receipt's, such as that of another thread"
+            remedy = "Write in the handler's thread, with async_to_sync in place of asyncio.run"
+        else:
+            problem = f"to the database {alias!r}, but its receipt commits in {home!r}"
+            remedy = f"Keep the inbox in {alias!r}"
+        error = InvalidSetting(
+            f"The handler writes {problem}, so a retry would repeat the write. {remedy}, or, if the write is safe to "
+            f"repeat, pass also_writes=[{alias!r}] to DjangoTransactions."
+        )
+        self.refusals.append(error)
+        return error
+
+
+_handling: Final[ContextVar[_Handling | None]] = ContextVar("seapost_django_handling", default=None)
+_is_submitting: Final = ContextVar("seapost_django_submitting", default=False)
+_started_by: Final[WeakKeyDictionary[Thread, _Handling]] = WeakKeyDictionary()
+
+
+def _current() -> _Handling | None:
+    return _handling.get() or (_started_by.get(current_thread()) if _started_by else None)
+
+
+def _run_for(handling: _Handling, function: Callable[..., Any], /, *arguments: object, **options: object) -> Any:  # noqa: ANN401
+    token = _handling.set(handling)
+    try:
+        return function(*arguments, **options)
+    finally:
+        _handling.reset(token)
+
+
+@cache
+def _follow_into_threads() -> None:
+    start, submit = Thread.start, ThreadPoolExecutor.submit
+
+    @wraps(start)
+    def start_for_handler(thread: Thread, /, *arguments: object, **options: object) -> None:
+        if (handling := _current()) is not None and not _is_submitting.get():
+            _started_by[thread] = handling
+        start(thread, *arguments, **options)
+
+    @wraps(submit)
+    def submit_for_handler(pool: ThreadPoolExecutor, task: Any, /, *arguments: object, **options: object) -> Future:  # noqa: ANN401
+        if (handling := _current()) is None:
+            return submit(pool, task, *arguments, **options)
+        token = _is_submitting.set(True)  # a thread that the pool starts now also runs the tasks of others
+        try:
+            return submit(pool, partial(_run_for, handling, task), *arguments, **options)
+        finally:
+            _is_submitting.reset(token)
+
+    Thread.start, ThreadPoolExecutor.submit = start_for_handler, submit_for_handler  # pyright: ignore[reportAttributeAccessIssue]
+
+
+@contextmanager
+def guarding(connection: Any, link: Link, also_writes: frozenset[str]) -> Generator[list[Exception]]:  # noqa: ANN401
+    """Surround the transaction on `connection`; yields the list that collects the refusals."""
+    _follow_into_threads()
+    for one in connections.all(initialized_only=True):  # it may have connected before this module was imported
+        _watch(one)
+    handling = _Handling(connection, link, also_writes)
+    token = _handling.set(handling)
+    try:
+        yield handling.refusals
+    finally:
+        handling.is_over = True  # a task that the handler started keeps its copy of the context
+        _handling.reset(token)
+
+
+def refuse_write(connection: Any) -> None:  # noqa: ANN401 - Django's connection wrapper
+    """Raise if a handler is about to write on this connection, apart from its receipt."""
+    if handling := _forbidding(connection):
+        raise handling.refusal(connection.alias)
+
+
+def _forbidding(connection: Any) -> _Handling | None:  # noqa: ANN401 - as above
+    """The caller's transaction, if it forbids writes on this connection. Commit callbacks may write anywhere."""
+    handling = _current()
+    if handling is None or connection is handling.connection or handling.is_over or handling.link.is_committed:
+        return None
+    if connection.alias in handling.also_writes:
+        handling.link.monitor.widen(Scope.TRANSACTION)  # no later event may make the handler run again
+        return None
+    return handling
+
+
+def _execute(execute: Callable[..., object], statement: object, *arguments: Any) -> object:
+    connection = arguments[-1]["connection"]
+    if _forbidding(connection) and is_write(statement):
+        refuse_write(connection)
+    return execute(statement, *arguments)
+
+
+def _call(connection: Any, callproc: Callable[..., object], *arguments: object) -> object:  # noqa: ANN401 - as above
+    """A name does not show whether the function writes. PostgreSQL can tell; elsewhere every call counts as a write."""
+    handling = _forbidding(connection)
+    if handling is None:
+        return callproc(*arguments)
+    if connection.vendor != "postgresql":
+        raise handling.refusal(connection.alias)
+    try:
+        with transaction.atomic(using=connection.alias):  # pyright: ignore[reportGeneralTypeIssues]
+            connection.connection.execute("set transaction read only")  # ends with the savepoint, if this is one
+            return callproc(*arguments)
+    except ReadOnlySqlTransaction as error:
+        raise handling.refusal(connection.alias) from error
+
+
+def _copy(connection: Any, copy: Callable[..., object], statement: object, *rest: object, **options: object) -> object:  # noqa: ANN401
+    text = keywords_of(statement)
+    if _COPY_FROM.search(text) or is_write(text.replace("copy", "select", 1)):
+        refuse_write(connection)
+    return copy(statement, *rest, **options)
+
+
+def _create_cursor(connection: Any, create: Callable[..., object], *arguments: object, **options: object) -> object:  # noqa: ANN401
+    """Django's execution wrappers see neither `callproc` nor `copy`."""
+    cursor = create(*arguments, **options)
+    if _forbidding(connection):
+        for name, hook in (("callproc", _call), ("copy", _copy)):
+            with suppress(AttributeError):  # not every driver has both
+                setattr(cursor, name, partial(hook, connection, getattr(cursor, name)))
+    return cursor
+
+
+def _watch(connection: Any, **_: object) -> None:  # noqa: ANN401 - as above
+    if _execute not in connection.execute_wrappers:
+        connection.execute_wrappers.insert(0, _execute)  # an open `execute_wrapper` block removes the last one
+        connection.create_cursor = partial(_create_cursor, connection, connection.create_cursor)
+
+
+connection_created.connect(_watch)

@@ -1,0 +1,212 @@
+"""`seapost projection cutover`, `rollback` and `abandon`."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from functools import partial
+from typing import Annotated, Final
+
+import psycopg
+import typer
+
+from seapost.cli.projection_producers import LocalOption, ProjectionArgument, connected, database_of, producers_of
+from seapost.model.errors import SeapostError, UnknownDeliverySet
+from seapost.projections.batch_reader import refusing_poison
+from seapost.projections.cutover import Cutover, CutoverSettings
+from seapost.projections.projection import Projection
+from seapost.projections.rebuild import Progress, RebuildSettings
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import ActorOption, ConfigOption, ConsumerOption, DsnOption, JsonOption, actor_name
+from seapost.runtime.cli.output import Bar, Fields, Output
+from seapost.runtime.databases import direct_dsn_of, dsn_of
+from seapost.runtime.settings import DatabaseSettings
+from seapost.runtime.signals import stopping
+from seapost.runtime.user_code import load_projection
+from seapost.store import projection_cutover
+from seapost.upkeep.new_version import NewVersion
+from seapost.upkeep.producers import Producers
+
+ROLLBACK_DAYS_MAX: Final = 366
+
+DeliverySetOption = Annotated[
+    str | None,
+    typer.Option(
+        "--delivery-set",
+        metavar="V",
+        help="Only switch a version that is already built, and activate this registered delivery set here.",
+    ),
+]
+ProducerOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--producer",
+        metavar="NAME",
+        help="Producer with its own database whose routes you apply afterwards; may be repeated.",
+    ),
+]
+WorkersOption = Annotated[
+    int, typer.Option("--workers", help="Parallel workers; several keep only each aggregate's order.")
+]
+RateOption = Annotated[float | None, typer.Option("--rate", help="Maximum events per second; by default no limit.")]
+
+
+def cutover(
+    projection: ProjectionArgument,
+    delivery_set: DeliverySetOption = None,
+    rollback_days: Annotated[
+        float, typer.Option("--rollback-days", help="Length of the rollback window, in days.")
+    ] = 7.0,
+    producers: ProducerOption = None,
+    rest_max: Annotated[
+        int, typer.Option("--lag-max", "--rest-max", help="Maximum initial lag of the version, in events.")
+    ] = 10_000,
+    workers: WorkersOption = 1,
+    rate: RateOption = None,
+    local: LocalOption = False,
+    actor: ActorOption = None,
+    consumer: ConsumerOption = False,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Register, rebuild and prove a version, then atomically move readers and new events to it.
+
+    Also moves the routes of the producers that the settings name. If it is refused, the active version goes on. An
+    interrupted cutover resumes when run again.
+    """
+    if not 0 <= rollback_days <= ROLLBACK_DAYS_MAX:
+        raise typer.BadParameter(f"must be 0 to {ROLLBACK_DAYS_MAX}", param_hint="--rollback-days")
+    if delivery_set is not None and (workers != 1 or rate is not None):
+        raise typer.BadParameter("does not rebuild, so it takes no --workers or --rate", param_hint="--delivery-set")
+    found, output = load_projection(projection), Output(as_json=as_json)
+    database = database_of(consumer, dsn, config)
+    others = producers_of(consumer=consumer, dsn=dsn, config=config, local=local)
+    settings = CutoverSettings(
+        rest_max=rest_max,
+        rollback=timedelta(days=rollback_days),
+        producers=tuple(producers or ()),
+        behind_pooler=database.behind_pooler,
+        gather=others.gather,
+    )
+    if delivery_set is not None:
+        with refusing_poison(found):
+            _with_delivery_set(found, delivery_set, settings, actor, database).run(output.note)
+    else:
+        rebuild = RebuildSettings(workers=workers, rate=rate, role=database.role, behind_pooler=database.behind_pooler)
+        with stopping() as stop, output.progress(f"building {found.target.name} {found.target.version}", 0) as bar:
+            is_active = NewVersion(
+                found,
+                partial(connected, database),
+                dsn_of(database),
+                actor=actor_name(actor),
+                tell=output.note,
+                direct_dsn=None if database.direct_dsn is None else direct_dsn_of(database),
+                producers=others,
+                cutover=settings,
+                rebuild=rebuild,
+                progress=ProgressDisplay(bar),
+                stop=stop,
+            ).run()
+        if not is_active:
+            emit(output, found, state="interrupted")
+            return ExitCode.INTERRUPTED
+    emit(output, found, state="active")
+    for name in sorted(set(_unnamed(found, database, others, output)) - set(settings.producers)):
+        output.note(
+            f"The producer {name} has delivered events here, but this cutover did not reach its database. Its routes "
+            f"were not moved, and version {found.target.version} has only the events that it delivered. Add it to "
+            "`maintenance.producer_dsns` and run this again, or apply its routes yourself while both versions are "
+            "served."
+        )
+    return ExitCode.DONE
+
+
+def _unnamed(projection: Projection, database: DatabaseSettings, others: Producers, output: Output) -> list[str]:
+    """The producers of accepted events that the settings do not name. The cutover is done, so this cannot fail it."""
+    try:
+        with connected(database) as connection:
+            return others.origins(connection, projection).unnamed
+    except (psycopg.Error, SeapostError) as error:
+        output.note(f"Could not check for producers that the settings do not name ({type(error).__name__}).")
+        return []
+
+
+def rollback(
+    projection: ProjectionArgument,
+    delivery_set: DeliverySetOption = None,
+    producers: ProducerOption = None,
+    local: LocalOption = False,
+    actor: ActorOption = None,
+    consumer: ConsumerOption = False,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Cut over to the previous version, until it is retired."""
+    return cutover(
+        projection,
+        delivery_set,
+        producers=producers,
+        local=local,
+        actor=actor,
+        consumer=consumer,
+        dsn=dsn,
+        config=config,
+        as_json=as_json,
+    )
+
+
+def abandon(
+    projection: ProjectionArgument,
+    _delivery_set: Annotated[str | None, typer.Option("--delivery-set", hidden=True, help="Ignored.")] = None,
+    actor: ActorOption = None,
+    consumer: ConsumerOption = False,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Cancel a cutover that was killed before it changed the active version."""
+    found, database = load_projection(projection), database_of(consumer, dsn, config)
+    settings = CutoverSettings(behind_pooler=database.behind_pooler)
+    Cutover(found, dsn_of(database), actor=actor_name(actor), settings=settings).abandon()
+    emit(Output(as_json=as_json), found, state="not switched")
+    return ExitCode.DONE
+
+
+def _with_delivery_set(
+    projection: Projection, version: str, settings: CutoverSettings, actor: str | None, database: DatabaseSettings
+) -> Cutover:
+    with connected(database) as connection:
+        digest = projection_cutover.definition_digest(connection, delivery_set_version=version)
+    if digest is None:
+        raise UnknownDeliverySet(
+            f"Delivery set {version} is not registered here; run `seapost routes apply --register-only`."
+        )
+    return Cutover(
+        projection,
+        dsn_of(database),
+        delivery_set_version=version,
+        definition_digest=digest,
+        actor=actor_name(actor),
+        settings=settings,
+    )
+
+
+class ProgressDisplay:
+    """Advances a progress bar during a rebuild."""
+
+    def __init__(self, bar: Bar) -> None:
+        self._bar = bar
+        self._done = 0
+
+    def __call__(self, progress: Progress) -> None:
+        """Update the bar."""
+        self._bar.total(progress.expected)
+        self._bar(progress.done - self._done)
+        self._done = progress.done
+
+
+def emit(output: Output, projection: Projection, **values: object) -> None:
+    """Print the result of a command."""
+    document = {"projection": projection.target.name, "version": projection.target.version, **values}
+    output.emit(document, Fields(document))

@@ -1,0 +1,60 @@
+"""Finds a projection's database and its producers in the settings."""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from typing import Annotated, Any, Final
+
+import psycopg
+import typer
+from psycopg.conninfo import conninfo_to_dict
+
+from seapost.database.pool import part_dsn
+from seapost.database.sessions import SessionOptions, connect
+from seapost.runtime.databases import dsn_of
+from seapost.runtime.settings import DatabaseSettings, load_settings
+from seapost.upkeep.producers import Producers
+
+PART: Final = "projection"
+ProjectionArgument = Annotated[
+    str, typer.Argument(metavar="APP", help="module:attribute of a Projection, for instance shop.views:orders_v2.")
+]
+LocalOption = Annotated[
+    bool, typer.Option("--local", help="Leave out the producers in other databases that the settings name.")
+]
+
+
+def producers_of(*, consumer: bool, dsn: str | None, config: Path | None, local: bool = False) -> Producers:
+    """`database`, if the projection is in the consumer's own database, and those of `maintenance.producer_dsns`."""
+    if local:
+        return Producers({})
+    settings = load_settings(file=config, flags={("consumer" if consumer else "database", "dsn"): dsn})
+    others = [DatabaseSettings(dsn=one) for one in settings.maintenance.producer_dsns]
+    if consumer and not settings.is_one_database and (settings.database.dsn or settings.database.embedded):
+        others.insert(0, settings.database)
+    return Producers({_name(one): partial(connected, one) for one in others})
+
+
+def _name(database: DatabaseSettings) -> str:
+    """Where the database is, without a login."""
+    given = conninfo_to_dict(dsn_of(database))
+    server = ":".join(str(given[part]) for part in ("host", "port") if part in given)
+    return f"{given.get('dbname') or given.get('service') or given.get('user', '')}@{server or 'localhost'}"
+
+
+def database_of(consumer: bool, dsn: str | None, config: Path | None) -> DatabaseSettings:
+    """The projection's database."""
+    section = "consumer" if consumer else "database"
+    settings = load_settings(file=config, flags={(section, "dsn"): dsn})
+    return settings.consumer if consumer else settings.database
+
+
+@contextmanager
+def connected(database: DatabaseSettings) -> Generator[psycopg.Connection[Any]]:
+    """One session for a long-running command."""
+    options = SessionOptions(database.timeouts, database.role, database.behind_pooler, pin_search_path=False)
+    with connect(part_dsn(dsn_of(database), PART), options, autocommit=True) as connection:
+        yield connection

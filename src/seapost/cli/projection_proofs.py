@@ -1,0 +1,163 @@
+"""`seapost projection prove`, `status` and `waive`."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from enum import StrEnum
+from functools import partial
+from typing import TYPE_CHECKING, Annotated
+from uuid import UUID
+
+import typer
+
+from seapost.cli.projection_producers import LocalOption, ProjectionArgument, connected, database_of, producers_of
+from seapost.model.errors import InvalidArgument
+from seapost.projections import completeness
+from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.cli.options import ActorOption, ConfigOption, ConsumerOption, DsnOption, JsonOption, actor_name
+from seapost.runtime.cli.output import Block, Fields, Output, Table
+from seapost.runtime.user_code import load_projection
+from seapost.store import completeness as store
+from seapost.upkeep.origins import LISTED_MAX
+
+if TYPE_CHECKING:
+    from seapost.projections.completeness import Proof
+
+
+class Lost(StrEnum):
+    """What a version does with the events that a producer has lost."""
+
+    KEEP = "keep"
+    DROP = "drop"
+
+
+def prove(
+    projection: ProjectionArgument,
+    rehash: Annotated[
+        bool, typer.Option("--rehash", help="Also recompute the digest of every event and receipt.")
+    ] = False,
+    local: LocalOption = False,
+    consumer: ConsumerOption = False,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Verify that a version has applied every due event of its types, and store the result.
+
+    Also consults the producers that the settings name. Exits with 7 and names the causes if the version is incomplete.
+    Requires the role seapost_verifier.
+    """
+    found = load_projection(projection)
+    with connected(database_of(consumer, dsn, config)) as connection:
+        covered = producers_of(consumer=consumer, dsn=dsn, config=config, local=local).consult(connection, found)
+        proof = completeness.prove(connection, found, rehash=rehash, producers=covered)
+    _show(Output(as_json=as_json), proof)
+    return ExitCode.DONE if proof.is_complete else ExitCode.CHECK_FAILED
+
+
+def status(
+    projection: ProjectionArgument,
+    local: LocalOption = False,
+    consumer: ConsumerOption = False,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Check whether the last result of `projection prove` is still current.
+
+    Exits with 7 unless the result is current and the version is complete.
+    """
+    found = load_projection(projection)
+    with connected(database_of(consumer, dsn, config)) as connection:
+        covered = producers_of(consumer=consumer, dsn=dsn, config=config, local=local).consult(connection, found)
+        answer = completeness.compare(connection, found, producers=covered)
+    Output(as_json=as_json).emit(asdict(answer), Fields(asdict(answer)))
+    is_verified = (answer.snapshot_currency, answer.completeness) == ("verified_current", completeness.COMPLETE)
+    return ExitCode.DONE if is_verified else ExitCode.CHECK_FAILED
+
+
+def _show(output: Output, proof: Proof) -> None:
+    """Its counts, the producers and streams that it covers, its waivers, and the causes of a failure."""
+    document = proof.document
+    shown: dict[str, object] = {name: value for name, value in document.items() if isinstance(value, int | str)}
+    shown["covers"] = [
+        "this database",
+        *(one["name"] for one in document["producers"] if one["isCovered"]),
+        *(f"stream {one['stream']} from {one.get('startAt', 'its beginning')}" for one in document.get("streams", ())),
+    ]
+    if dismissed := [text for one in document.get("streams", ()) for text in one.get("dismissed", ())]:
+        shown["dismissed"] = dismissed
+    blocks: list[Block] = [Fields(shown)]
+    if waivers := document.get("waivers"):
+        rows = [(one["kind"], one["subject"], one["case"], one["actor"]) for one in waivers]
+        blocks.append(Table(("waived", "subject", "case", "by"), rows))
+    output.emit(document, *blocks)
+    for problem in proof.problems:
+        output.note(problem)
+
+
+def waive(
+    projection: ProjectionArgument,
+    case: Annotated[str, typer.Option("--case", metavar="ID", help="The incident or ticket.")],
+    events: Annotated[
+        list[UUID] | None, typer.Option("--event", metavar="ID", help="An unusable event; may be repeated.")
+    ] = None,
+    revisions: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--revision",
+            metavar="PRODUCER/KIND/ID/N",
+            help="An awaited revision that has no event, or `all` for every one.",
+        ),
+    ] = None,
+    archives: Annotated[
+        list[str] | None, typer.Option("--archive", metavar="NAME", help="A lost archive, with all its events.")
+    ] = None,
+    legacy_rows: Annotated[
+        bool, typer.Option("--legacy-rows", help="The legacy rows quarantined so far, for every version.")
+    ] = False,
+    lost: Annotated[
+        Lost | None, typer.Option("--lost", help="Keep or drop the events that a producer has lost in a restore.")
+    ] = None,
+    local: LocalOption = False,
+    actor: ActorOption = None,
+    consumer: ConsumerOption = False,
+    dsn: DsnOption = None,
+    config: ConfigOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Let a version go without something that it can never apply.
+
+    A waiver is permanent and audited, and every proof lists it. Rebuild afterwards to apply the later revisions. A
+    revision is not waived while a producer that the settings name has its event.
+    """
+    # Revisions come last, because waiving an event or archive frees its revisions.
+    named = {"event": [str(one) for one in events or ()], "archive": archives, "revision": revisions}
+    chosen = {kind: subjects for kind, subjects in named.items() if subjects}
+    if legacy_rows:
+        chosen["legacy_rows"] = []
+    if not chosen and lost is None:
+        raise typer.BadParameter("give --event, --revision, --archive, --legacy-rows or --lost")
+    found, output = load_projection(projection), Output(as_json=as_json)
+    producers = producers_of(consumer=consumer, dsn=dsn, config=config, local=local)
+    target, waived, existing = found.target, 0, list[str]()
+    with connected(database_of(consumer, dsn, config)) as connection, connection.transaction():
+        waive_these = partial(store.waive, connection, target=target, case_id=case, actor=actor_name(actor))
+        if lost is not None:
+            gone = [str(one) for part in producers.origins(connection, found).lost.values() for one in part]
+            if not gone:
+                raise InvalidArgument("--lost: no producer that the settings name has lost an event of this version")
+            waived += waive_these(kind="lost_event" if lost is Lost.KEEP else "event", subjects=gone[:LISTED_MAX])
+        for kind, subjects in chosen.items():
+            if kind == "revision":
+                existing = producers.existing_revisions(connection, found)
+            remote = producers.legacy_rows(connection, found) if kind == "legacy_rows" else existing
+            waived += waive_these(kind=kind, subjects=subjects, existing=remote)
+    if existing and revisions == ["all"]:
+        output.note(
+            f"Revisions that are not waived, because a producer has their events: {len(existing)}, such as "
+            f"{existing[0]}. `seapost projection rebuild` fetches each once it is due."
+        )
+    document = {"projection": target.name, "version": target.version, "waived": waived}
+    output.emit(document, Fields(document))
+    return ExitCode.DONE

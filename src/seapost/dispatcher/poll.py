@@ -1,0 +1,77 @@
+"""Polls for all idle destinations of a process with one query, so that their number costs no transactions (F72).
+
+The query reads only. One idle destination in turn therefore also makes a real claim, which shows a missing privilege,
+and one in turn checks its consumer's receipts.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from itertools import count, cycle
+from typing import Final
+
+from seapost.dispatcher.context import Context
+from seapost.dispatcher.destination import DestinationLoops
+from seapost.dispatcher.liveness import LoopHeartbeat
+from seapost.dispatcher.wake import POLL_JITTER
+from seapost.store import dispatcher as store
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
+
+POLLS_PER_CLAIM: Final = 10
+PAUSE_PER_DURATION: Final = 10.0
+"""An old snapshot makes the query read dead index entries. It then takes a tenth of the time at most."""
+SLOW_PAUSE_SECONDS_MAX: Final = 5.0
+RECEIPT_CHECK_SECONDS: Final = 0.5
+
+_LOG: Final = get_logger("seapost.dispatcher")
+
+
+class Poller:
+    """The loops that work for idle destinations. Both run until they are cancelled."""
+
+    def __init__(self, context: Context, destinations: Mapping[str, DestinationLoops]) -> None:
+        self._context = context
+        self._destinations = destinations
+        self._is_failing = False
+        self.heartbeat = LoopHeartbeat("poll", context.clock)
+
+    async def run(self) -> None:
+        """Wake the idle destinations that have work."""
+        context = self._context
+        every_seconds, seconds = context.settings.poll_seconds[-1], 0.0
+        for number in count(1):
+            pause = max(every_seconds, min(PAUSE_PER_DURATION * seconds, SLOW_PAUSE_SECONDS_MAX))
+            self.heartbeat.expect(pause + context.settings.database_seconds_max)
+            await asyncio.sleep(pause * context.rng.uniform(1.0 - POLL_JITTER, 1.0))
+            idle = [name for name, loops in self._destinations.items() if loops.is_idle]
+            due, seconds = await self._due(idle) if idle else ([], 0.0)
+            for name in due:
+                self._destinations[name].sweep()
+            if idle and number % POLLS_PER_CLAIM == 0:
+                self._destinations[idle[number // POLLS_PER_CLAIM % len(idle)]].nudge()
+
+    async def check_receipts(self) -> None:
+        """Detect the restore of a consumer that gets no deliveries."""
+        checked = [loops for loops in self._destinations.values() if loops.checked is not None]
+        for loops in cycle(checked):
+            await asyncio.sleep(max(RECEIPT_CHECK_SECONDS, self._context.settings.poll_seconds[-1] / len(checked)))
+            if loops.is_idle and loops.checked is not None:
+                await loops.checked.idle()
+
+    async def _due(self, idle: list[str]) -> tuple[list[str], float]:
+        """The destinations to wake, and the query's duration. After an error all of them claim for themselves."""
+        context = self._context
+        try:
+            with context.watching("poll"):
+                async with context.session() as connection:
+                    started_at = context.clock()
+                    due = await store.due(connection, idle)
+                    self._is_failing = False
+                    return due, context.clock() - started_at
+        except Exception as error:  # noqa: BLE001 - no error may end polling
+            if not self._is_failing:
+                _LOG.warning(LogEvent.CLAIM_FAILED, exc_info=error)
+            self._is_failing = True
+            return idle, 0.0

@@ -1,0 +1,100 @@
+"""A difference between running code and the active routes, worded alike for logs, commands and the console."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from typing import Final, Literal
+
+DifferenceKind = Literal["unapplied", "missed", "changed", "undeclared", "unrouted", "unhandled"]
+
+MISSED_CASE: Final = "routes-missed"
+"""The case of a printed replay. No operator has chosen its selection, so a warning in its preview refuses it."""
+SKIP_CASE: Final = "routes-skip"
+"""A replay with this case ends a `missed` notice, whatever it leaves out."""
+
+_APPLY: Final = "run `seapost migrate --app APP` with the latest code"
+_APPLY_OR_SWITCH: Final = f"{_APPLY}, or `seapost projection cutover` for a projection's new version"
+_UNLESS: Final = "Unless a rollout is in progress"
+_WORDS: Final[dict[DifferenceKind, tuple[str, str]]] = {
+    "unapplied": ("The code routes {0} to {1}, but the database does not, so {1} misses them", f"{_UNLESS}, {_APPLY}"),
+    "missed": ("The database did not route {0} to {1} for a time, so {1} has missed {2}", ""),
+    "changed": ("The code and the database differ in the route of {0} to {1}", f"{_UNLESS}, {_APPLY_OR_SWITCH}"),
+    "undeclared": ("The database routes {0} to {1}, but the code does not", f"{_UNLESS}, {_APPLY}"),
+    "unrouted": ("A process is ready for {0} at {1}, but no route sends them there", f"Add the route and {_APPLY}"),
+    "unhandled": ("The database routes {0} to {1}, but a process has no handler", f"{_UNLESS}, deploy one"),
+}
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class RouteDifference:
+    """One route in which a process's code differs from the database.
+
+    Attributes:
+        kind: stable across releases. With `unapplied`, `unrouted` and `missed`, the destination lacks events.
+        event_type, schema_version: empty if the whole destination is concerned.
+        since: when a process first reported it, or when a `missed` route was removed.
+        needs_replay: whether events can have been appended without the route.
+        replay_since: when that began; None if it is unknown.
+        events: how many such events are stored; None if they were not counted.
+    """
+
+    kind: DifferenceKind
+    destination: str
+    event_type: str
+    schema_version: str
+    since: datetime | None = None
+    needs_replay: bool = False
+    replay_since: datetime | None = None
+    events: int | None = field(default=None, compare=False)
+
+    @property
+    def bare(self) -> RouteDifference:
+        """The difference as a process reports it, without what the database adds."""
+        return RouteDifference(self.kind, self.destination, self.event_type, self.schema_version)
+
+    @property
+    def message(self) -> str:
+        """What differs, in one sentence."""
+        events = f"{self.event_type} events" if self.event_type else "events"
+        return _WORDS[self.kind][0].format(events, self.destination, self.events or "some") + "."
+
+    @property
+    def replay(self) -> str | None:
+        """The command that sends the missed events once the route is active."""
+        if not self.needs_replay:
+            return None
+        since = f" --since {self.replay_since.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}" if self.replay_since else ""
+        selection = f"{self.destination} --undelivered --type {self.event_type}{since}"
+        return f"seapost destination replay {selection} --case {MISSED_CASE}"
+
+    @property
+    def advice(self) -> str:
+        """What to do, with commands in backticks."""
+        steps = [_WORDS[self.kind][1]]
+        if self.replay:
+            steps.append(f"To send the missed events, run `{self.replay}`")
+            if self.replay_since is None:
+                counted = f" ({self.events} so far)" if self.events else ""
+                steps.append(
+                    f"When the code began to run is unknown, so this sends every such event that {self.destination} "
+                    f"never got{counted}, including any from before that"
+                )
+            steps.append(f"To leave earlier ones out, pass your own `--since` and `--case {SKIP_CASE}`")
+        elif self.kind == "unrouted":
+            steps.append("If events were missed, it prints the replay that sends them")
+        return " ".join(f"{step}." for step in steps if step)
+
+    def to_json(self) -> dict[str, object]:
+        """The difference as a JSON object."""
+        return {
+            "kind": self.kind,
+            "destination": self.destination,
+            "eventType": self.event_type or None,
+            "eventSchemaVersion": self.schema_version or None,
+            "since": self.since,
+            "events": self.events,
+            "message": self.message,
+            "advice": self.advice,
+            "replay": self.replay,
+        }

@@ -1,0 +1,50 @@
+"""Why the readers of a projection may see no new events, although nothing is owed."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+from seapost.runtime.databases import Session
+from seapost.runtime.operator.connections import UNREADABLE, Readers
+from seapost.runtime.settings import Settings
+from seapost.store import projection_routes as store
+
+
+async def read_notices(
+    connection: Session, readers: Readers, settings: Settings, destinations: Sequence[str]
+) -> list[str]:
+    """A sentence and its remedy for each projection that the active routes of these destinations, or of all, name."""
+    routed: dict[str, set[str]] = {}
+    for name, version, destination in await store.routed(connection):
+        if not destinations or destination in destinations:
+            routed.setdefault(name, set()).add(version)
+    if not routed:
+        return []
+    current, stopped = await store.current(connection, routed), await store.stopped(connection)
+    stalled = await store.stalled(connection)
+    if not settings.is_one_database:
+        with suppress(*UNREADABLE):  # the state of the outbox does not depend on that database
+            async with readers.connection("consumer") as consumer:
+                current |= await store.current(consumer, routed)
+                stopped |= await store.stopped(consumer)
+                stalled |= await store.stalled(consumer)
+    notices = [
+        f"Events are routed to version {' and '.join(sorted(versions))} of {name}, but its readers see version "
+        f"{current[name]}, as after a restore or an interrupted cutover. Run `seapost projection cutover APP` with the "
+        "version that they should see."
+        for name, versions in routed.items()
+        if name in current and current[name] not in versions
+    ]
+    notices += [
+        f"A cutover of {name} to version {version} holds back the active version. If its command has ended, run it "
+        "again, or `seapost projection abandon APP`."
+        for name, version in stopped.items()
+        if name in routed
+    ]
+    return notices + [
+        f"The active version of {name} could not apply the event {event_id}; `seapost projection list` shows why. "
+        "Fix its handler or waive the event, then run `seapost projection rebuild APP`."
+        for name, event_id in stalled.items()
+        if name in routed
+    ]

@@ -1,0 +1,128 @@
+"""Compares a process's applications and handlers with the routes in its database, at startup and then periodically.
+
+A difference is normal during a rollout, so it never stops a process or makes it unready.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from seapost.contracts.delivery_set import DeliverySetDefinition
+from seapost.database.pool import AsyncPool
+from seapost.dispatcher.session import Connection, session
+from seapost.inbox.inbox import Inbox
+from seapost.model.route_difference import DifferenceKind, RouteDifference
+from seapost.outbox import declarations
+from seapost.outbox.application import Application
+from seapost.outbox.route_check import EVERY_SECONDS, log_difference
+from seapost.store import delivery_set, route_differences
+from seapost.store.destination import ordered_destinations
+from seapost.telemetry import catalog
+from seapost.telemetry.gauges import Gauges
+from seapost.telemetry.sampler import READ_SECONDS_MAX, Sampler
+
+if TYPE_CHECKING:
+    from seapost.contracts.delivery_set import DeliverySetMember
+
+Route = tuple[str, str, str]
+"""Event type, schema version and destination."""
+
+
+@dataclass(frozen=True, slots=True)
+class Code:
+    """What a process runs. Only a dispatcher has `destinations`, and only its database is an outbox."""
+
+    inboxes: Sequence[Inbox] = ()
+    applications: Sequence[Application] = ()
+    destinations: Collection[str] = ()
+
+
+def route_watch(pool: AsyncPool, code: Code) -> Sampler:
+    """For `async with`. It borrows one connection of a dispatcher's or an inbox's pool for each comparison."""
+    return Sampler({"routes": _Watch(pool, code).compare}, every_seconds=EVERY_SECONDS, scope=pool.conninfo)
+
+
+@dataclass(slots=True)
+class _Watch:
+    pool: AsyncPool
+    code: Code
+    parsed: dict[bytes, DeliverySetDefinition] = field(default_factory=dict[bytes, DeliverySetDefinition])
+    logged: set[RouteDifference] = field(default_factory=set[RouteDifference])
+
+    async def compare(self, gauges: Gauges) -> None:
+        async with session(self.pool, READ_SECONDS_MAX, set()) as connection:
+            own = await self._differences(connection)
+            routes = {one.key()[:3] for application in self.code.applications for one in application if one.mandatory}
+            if own or routes:
+                await route_differences.report(connection, sorted(own), routes)
+            known = await route_differences.differences(connection)
+        of_all = {"missed", "unapplied"} if self.code.destinations else {"missed"}  # an appender has no metrics
+        shown = [one for one in known if one.kind in of_all or one.bare in own]
+        for one in shown:
+            if one not in self.logged:
+                log_difference(one)
+        self.logged = set(shown)
+        for name in self.code.destinations:
+            gauges.set(catalog.ROUTE_DIFFERENCES, 0, name, "unapplied")
+        for labels, number in Counter((one.destination, one.kind) for one in shown).items():
+            gauges.set(catalog.ROUTE_DIFFERENCES, number, *labels)
+
+    async def _differences(self, connection: Connection) -> set[RouteDifference]:
+        code, is_outbox = self.code, bool(self.code.destinations)
+        candidates = await route_differences.current_candidates(connection, is_outbox=is_outbox)
+        self.parsed = {one: self.parsed.get(one) or DeliverySetDefinition.from_candidate(one) for one in candidates}
+        current = list(self.parsed.values())
+        members = {member.key()[:3]: member for one in current for member in one.members}
+        served = {*code.destinations, *(inbox.destination for inbox in code.inboxes)}
+        routed = members.keys() | await route_differences.former_routes(connection, sorted(served))
+        found: set[RouteDifference] = set()
+        if code.applications:
+            stored, ordered = await delivery_set.declarations(connection), await ordered_destinations(connection)
+            for application in code.applications:
+                applied = declarations.loads(stored.get(application.name, "[]"))
+                found.update(_of_application(application, members, applied, ordered))
+        declared = {member.key()[:3] for application in code.applications for member in application}
+        listed = {event.key() for one in current for event in one.applicable_events}
+        for inbox in code.inboxes:
+            # Appending a type that is not listed fails, so a handler that is early for it misses nothing.
+            handled = {(*pair, inbox.destination) for pair in inbox.handlers if pair in listed}
+            found.update(_difference("unrouted", route) for route in handled - routed - declared)
+        if is_outbox:
+            found.update(_unhandled(code.inboxes, members))
+            unused = served - {route[2] for route in routed} - {one.destination for one in found}
+            found.update(_difference("unrouted", ("", "", name)) for name in unused)
+        return found
+
+
+def _of_application(
+    application: Application,
+    active: Mapping[Route, DeliverySetMember],
+    applied: declarations.Declaration,
+    ordered: Collection[str],
+) -> Iterator[RouteDifference]:
+    declared = {member.key()[:3]: member for member in application}
+    before = {(*pair, name) for pair, event in applied.items() for name in event.destinations or ()}
+    dropped = (before & active.keys()) - declared.keys()
+    yield from (_difference("undeclared", route) for route in dropped)
+    for route, member in declared.items():
+        known = active.get(route)
+        if known != member:
+            is_missing = member.mandatory and not (known and known.mandatory)
+            yield _difference("unapplied" if is_missing else "changed", route)
+        elif application.ordered.get(route[2], route[2] in ordered) != (route[2] in ordered):
+            yield _difference("changed", ("", "", route[2]))
+
+
+def _unhandled(inboxes: Sequence[Inbox], active: Mapping[Route, DeliverySetMember]) -> Iterator[RouteDifference]:
+    local = {inbox.destination for inbox in inboxes}
+    handled = {(*pair, inbox.destination, inbox.name) for inbox in inboxes for pair in inbox.handlers}
+    for route, member in active.items():
+        if member.mandatory and member.destination in local and member.key() not in handled:
+            yield _difference("unhandled", route)
+
+
+def _difference(kind: DifferenceKind, route: Route) -> RouteDifference:
+    return RouteDifference(kind, route[2], route[0], route[1])

@@ -1,0 +1,85 @@
+"""The delivery set registry for a cutover's synchronous sessions, and the versions that readers see."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from seapost.store.arrays import TextArray
+from seapost.store.calls import call, call_async
+from seapost.store.delivery_set import LOCK
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+    from uuid import UUID
+
+    import psycopg
+
+_ACTIVE: Final = "select candidate from seapost.delivery_set_versions where status = 'active'"
+_VERSIONS: Final = "select delivery_set_version from seapost.delivery_set_versions"
+_REGISTER: Final = "select seapost.delivery_set_register_v1(%b, %b, %b)"
+_COPY: Final = "select seapost.delivery_set_copy_v1(%b, %b, %b)"
+_ACTIVATE: Final = "select seapost.delivery_set_activate_v1(%b, %b, %b)"
+_CURRENT: Final = "select n, seapost.projection_current(n) from pg_catalog.unnest(%b::text[]) as n"
+_ROUTED: Final = (
+    "select distinct projection_name, projection_version, destination from seapost.delivery_set_members"
+    " where status = 'active' and projection_name is not null order by 1, 2, 3"
+)
+_STOPPED: Final = (
+    "select projection_name, to_version from seapost.projection_switches"
+    " where producers is not null and phase in ('catching_up', 'draining_active')"
+)
+_STALLED: Final = (
+    "select projection_name, stalled_event_id from seapost.projection_versions"
+    " where is_current and stalled_event_id is not null"
+)
+
+
+def lock(connection: psycopg.Connection[Any]) -> None:
+    """Exclude other registrations until the transaction ends. Appends are not blocked."""
+    _ = call(connection, LOCK)
+
+
+def active(connection: psycopg.Connection[Any]) -> bytes | None:
+    """The canonical bytes of the active delivery set."""
+    rows = call(connection, _ACTIVE)
+    return rows[0][0] if rows else None
+
+
+def versions(connection: psycopg.Connection[Any]) -> list[str]:
+    """The versions of all registered delivery sets."""
+    return [row[0] for row in call(connection, _VERSIONS)]
+
+
+def register(connection: psycopg.Connection[Any], *, candidate: bytes, source_release: str, actor: str) -> None:
+    """Register a delivery set without activating it."""
+    _ = call(connection, _REGISTER, (candidate, source_release, actor))
+
+
+def copy(connection: psycopg.Connection[Any], *, candidate: bytes, source_release: str, actor: str) -> None:
+    """Register a producer's delivery set in a consumer's database, even if its version is in use."""
+    _ = call(connection, _COPY, (candidate, source_release, actor))
+
+
+def activate(connection: psycopg.Connection[Any], *, version: str, digest: bytes, actor: str) -> None:
+    """Activate a registered delivery set, after waiting for running appends."""
+    _ = call(connection, _ACTIVATE, (version, digest, actor))
+
+
+async def current(connection: psycopg.AsyncConnection[Any], names: Iterable[str]) -> dict[str, str]:
+    """The version that readers see, for those of these projections that are registered in this database."""
+    return {name: version for name, version in await call_async(connection, _CURRENT, (TextArray(names),)) if version}
+
+
+async def routed(connection: psycopg.AsyncConnection[Any]) -> list[tuple[str, str, str]]:
+    """The name, version and destination of each projection in the active delivery set."""
+    return [(row[0], row[1], row[2]) for row in await call_async(connection, _ROUTED)]
+
+
+async def stopped(connection: psycopg.AsyncConnection[Any]) -> dict[str, str]:
+    """The projections whose active version a cutover holds back, with the version that it switches to."""
+    return {row[0]: row[1] for row in await call_async(connection, _STOPPED)}
+
+
+async def stalled(connection: psycopg.AsyncConnection[Any]) -> dict[str, UUID]:
+    """The projections whose active version rejected an event that no delivery brings, with that event."""
+    return {row[0]: row[1] for row in await call_async(connection, _STALLED)}

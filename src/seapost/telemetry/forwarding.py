@@ -1,0 +1,86 @@
+"""Hands log records to Python's `logging`, where an application keeps its handlers and its error tracker."""
+
+from __future__ import annotations
+
+import logging
+import sys
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from contextvars import copy_context
+from functools import partial
+from threading import Thread
+from typing import Any, Final
+
+from seapost.telemetry.catalog import LogEvent
+
+FAILURES: Final = frozenset(
+    {
+        LogEvent.HANDLER_FAILED,
+        LogEvent.HANDLER_REJECTED,
+        LogEvent.HANDLER_TIMED_OUT,
+        LogEvent.TRANSACTION_FAILED,
+        LogEvent.CALLBACK_FAILED,
+    }
+)
+"""The failures of an application's own code, which are forwarded whatever the output."""
+
+_KIND: Final = ("consumer", "event_type", "code")
+_NOT_IN_MESSAGE: Final = frozenset({"at", "level", "event", "logger", "error", "error_messages", *_KIND})
+
+
+def forward(level: int, line: Mapping[str, Any], error: BaseException | None) -> bool:
+    """Log a record with its fields in the attribute `seapost`, and `error` attached. Never raises.
+
+    Returns:
+        False if the application has no handler for it, or a handler raised.
+    """
+    # Loggers are created on first use, since `dictConfig` disables those that exist by then.
+    logger = logging.getLogger(line["logger"])
+    if not logger.hasHandlers():
+        # Sentry sees records without being a handler, so log anyway, but not to `logging.lastResort`.
+        logging.getLogger(logger.name.partition(".")[0]).addHandler(logging.NullHandler())
+    # Without an exception, error trackers group by the format string, so it holds the kind of failure and no IDs.
+    kind = [line["event"], *(f"{name}={line[name]}" for name in _KIND if name in line)]
+    rest = [f"{name}={value}" for name, value in line.items() if name not in _NOT_IN_MESSAGE]
+    for described in line.get("error", ())[:1]:
+        kind.append(f"error={described['type'].removeprefix('builtins.')}")
+        rest += [f"raised_at={frame}" for frame in described["frames"][-1:]]
+        if error is None and "message" in described:
+            rest.append(f"message={described['message']}")
+    template = _one_line(kind).replace("%", "%%") + "%s"
+    exc_info = None if error is None else (type(error), error, error.__traceback__)
+    log = partial(logger.log, level, template, _one_line(["", *rest]), exc_info=exc_info, extra={"seapost": dict(line)})
+    # Sentry sends the local variables of the stack that logs, which hold the event and the withheld exception.
+    # A library's record stays on its stack, where the lock of a handler may be held.
+    hides_stack = "sentry_sdk" in sys.modules and error is None and "library" not in line
+    return _succeeds(log, in_thread=hides_stack and logger.isEnabledFor(level)) and _has_handler(logger)
+
+
+def _succeeds(log: Callable[[], None], *, in_thread: bool) -> bool:
+    done: list[None] = []
+
+    def run() -> None:
+        with suppress(Exception, SystemExit):  # the application's handlers and exceptions must not stop delivery
+            done.append(log())
+
+    if in_thread:
+        with suppress(RuntimeError):  # no thread can start
+            thread = Thread(target=copy_context().run, args=(run,), name="seapost-log", daemon=True)
+            thread.start()
+            thread.join()
+    else:
+        run()
+    return bool(done)
+
+
+def _one_line(parts: list[str]) -> str:
+    return "".join(one if one.isprintable() else ascii(one)[1:-1] for one in " ".join(parts))
+
+
+def _has_handler(logger: logging.Logger) -> bool:
+    current: logging.Logger | None = None if logger.disabled else logger
+    while current is not None:
+        if any(not isinstance(handler, logging.NullHandler) for handler in current.handlers):
+            return True
+        current = current.parent if current.propagate else None
+    return False

@@ -1,0 +1,72 @@
+"""Measures a consumer group's lag with a client and a thread of its own.
+
+Kafka answers one request at a time on a connection, so a member's own requests wait behind its fetches and rebalances.
+"""
+
+# pyright: reportUnknownMemberType=false, reportUnknownVariableType=false, reportUnknownArgumentType=false
+
+from __future__ import annotations
+
+import asyncio
+import time
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import suppress
+from typing import Any
+
+from confluent_kafka import Consumer, KafkaException, TopicPartition
+
+from seapost.transport.brokers.interface import BrokerUnavailable
+from seapost.transport.brokers.kafka_calls import CALL_SECONDS, Problems, committed_offsets, partitions_of
+
+
+class LagMeter:
+    """Its client never joins the group."""
+
+    def __init__(self, topic: str, options: dict[str, Any]) -> None:
+        self._topic, self._options, self._problems = topic, options, Problems()
+        self._thread = ThreadPoolExecutor(1, "seapost-kafka-lag")
+        self._client: Consumer | None = None
+        self._measuring: Future[int] | None = None
+        self._lag: int | None = None
+
+    async def read(self) -> int:
+        """Start a measurement and return the previous one. Wait only if there is none, or it has failed."""
+        if self._measuring is None or self._measuring.done():
+            self._measuring = self._thread.submit(self._measure)
+        return await asyncio.wrap_future(self._measuring) if (lag := self._lag) is None else lag
+
+    def close(self) -> None:
+        """Disconnect in the background."""
+        with suppress(RuntimeError):  # closed before
+            self._thread.submit(self._disconnect)
+            self._thread.shutdown(wait=False)
+
+    def _measure(self) -> int:
+        try:
+            client = self._client = self._client or Consumer({**self._options, "error_cb": self._problems.add})
+            client.poll(0)
+            led = [number for number, leader in partitions_of(client, self._topic)[0].items() if leader >= 0]
+            offsets, deadline = committed_offsets(client, self._topic, led), time.monotonic() + CALL_SECONDS
+            self._lag = sum(_behind(client, one, deadline) for one in offsets)
+        except KafkaException as error:
+            self._lag = None
+            self._disconnect()
+            raise BrokerUnavailable(self._problems.explain(error.args[0])) from None
+        return self._lag
+
+    def _disconnect(self) -> None:
+        client, self._client = self._client, None
+        if client is not None:
+            with suppress(KafkaException):
+                client.poll(0)  # for the report that explains a failure
+                client.close()
+
+
+def _behind(client: Consumer, committed: TopicPartition, deadline: float) -> int:
+    """A partition that does not answer counts as 0; its missing events show as a gap."""
+    with suppress(KafkaException):
+        asked, seconds = TopicPartition(committed.topic, committed.partition), deadline - time.monotonic()
+        if seconds > 0 and (marks := client.get_watermark_offsets(asked, timeout=seconds)):
+            low, high = marks
+            return high - (committed.offset if low <= committed.offset <= high else low)
+    return 0

@@ -1,0 +1,158 @@
+"""The aiohttp connector of one destination: it connects only to checked addresses, and bounds idle connections."""
+
+from __future__ import annotations
+
+import asyncio
+import select
+import socket
+import time
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from contextvars import ContextVar
+from functools import partial
+from http import HTTPStatus
+from typing import Any, Final
+
+import aiohttp
+from aiohttp.abc import AbstractResolver, ResolveResult
+from aiohttp.connector import Connection
+
+from seapost.model.errors import AddressRefused
+from seapost.transport.address import AddressPolicy
+from seapost.transport.exchange import Post, Unreachable
+
+# Shorter than the keep-alive of common servers (5 seconds), so that we seldom write into a closing connection.
+KEEPALIVE_SECONDS: Final = 4.0
+
+SENDING: Final[ContextVar[Post]] = ContextVar("seapost_sending")
+"""The request for which the current task asks for a connection."""
+
+
+class CheckedResolver(AbstractResolver):
+    """Resolves one host, and refuses it unless the policy allows all of its addresses.
+
+    Concurrent callers share one lookup, which has a thread of its own while it lasts: a name server that hangs for one
+    destination must not use up the threads in which the names of others are resolved (F23).
+    """
+
+    def __init__(self, policy: AddressPolicy, host: str) -> None:
+        self._policy, self._host = policy, host
+        self._lookup: asyncio.Task[Sequence[str]] | None = None
+
+    async def addresses(self) -> Sequence[str]:
+        """Raises `AddressRefused`, or `OSError` if the name does not resolve."""
+        if self._lookup is None or self._lookup.done():
+            self._lookup = asyncio.create_task(self._look_up())
+            self._lookup.add_done_callback(lambda task: task.cancelled() or task.exception())
+        lookup = self._lookup
+        _ = await asyncio.wait([lookup])
+        if lookup.cancelled():
+            raise OSError("the transport was closed")
+        return lookup.result()
+
+    async def _look_up(self) -> Sequence[str]:
+        thread = ThreadPoolExecutor(1, "seapost-resolve")
+        try:
+            return await self._policy.resolve(self._host, 0, thread)
+        finally:
+            thread.shutdown(wait=False)
+
+    async def resolve(
+        self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_INET
+    ) -> list[ResolveResult]:
+        """The checked addresses, as aiohttp takes them."""
+        return [
+            ResolveResult(hostname=host, host=address, port=port, family=family, proto=0, flags=0)
+            for address in await self.addresses()
+        ]
+
+    def new_socket(self, target: tuple[int, int, int, str, tuple[Any, ...]]) -> socket.socket:
+        """Check the address that is about to be used; aiohttp asks no resolver for a literal one."""
+        family, kind, protocol, _, address = target
+        self._policy.check_address(self._host, str(address[0]))
+        return socket.socket(family, kind, protocol)
+
+    async def close(self) -> None:
+        """Stop waiting for a lookup in progress. Its thread is left to finish."""
+        if self._lookup is not None:
+            _ = self._lookup.cancel()
+
+
+class CheckedConnector(aiohttp.TCPConnector):
+    """Opens as many connections as there are requests, and keeps at most `idle_max` for later ones."""
+
+    def __init__(self, resolver: CheckedResolver, idle_max: int) -> None:
+        super().__init__(  # pyright: ignore[reportUnknownMemberType]
+            limit=0,
+            keepalive_timeout=KEEPALIVE_SECONDS,
+            resolver=resolver,
+            use_dns_cache=False,
+            happy_eyeballs_delay=None,
+            socket_factory=resolver.new_socket,
+        )
+        self._idle_max = idle_max
+        self._idle: dict[asyncio.Transport, None] = {}
+        self._busy: set[asyncio.Transport] = set()
+        self._answered_at = time.monotonic()
+
+    async def connect(self, req: aiohttp.ClientRequest, *args: Any, **options: Any) -> Connection:
+        """A connection for the request in `SENDING`, which counts as sent from then on."""
+        post = SENDING.get()
+        post.is_attempted = True
+        # After half a timeout without a response, an idle connection may be dead, and would cost another timeout.
+        if time.monotonic() - self._answered_at > post.timeout_seconds / 2:
+            self._trim(0)
+        try:
+            connection = await super().connect(req, *args, **options)
+            while (transport := connection.transport) is not None and transport in self._idle and _has_input(transport):
+                connection.close()
+                _abort(transport)
+                connection = await super().connect(req, *args, **options)
+        except AddressRefused:
+            raise
+        except Exception as error:
+            raise Unreachable from error
+        if (transport := connection.transport) is not None:
+            self._idle.pop(transport, None)
+            self._busy.add(transport)
+            connection.add_callback(partial(self._released, transport))
+        req.headers.update(post.late_headers())
+        post.is_sent = True
+        return connection
+
+    def answered(self, status: int) -> None:
+        """Note that the server has sent a response."""
+        self._answered_at = time.monotonic()
+        if status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE:  # the server may not have read the body, and will close
+            self._trim(0)
+
+    def abort(self) -> None:
+        """Drop every connection without waiting for the server."""
+        self._trim(0)
+        for transport in self._busy:
+            _abort(transport)
+
+    def _released(self, transport: asyncio.Transport) -> None:
+        self._busy.discard(transport)
+        self._idle[transport] = None
+        _ = asyncio.get_running_loop().call_soon(self._trim, self._idle_max)  # once aiohttp has kept or closed it
+
+    def _trim(self, count_max: int) -> None:
+        """Abort the surplus, and what aiohttp has closed: that stays open while the server reads nothing."""
+        kept = [transport for transport in reversed(self._idle) if not transport.is_closing()][:count_max]
+        dropped, self._idle = self._idle.keys() - kept, dict.fromkeys(reversed(kept))
+        for transport in dropped:
+            _abort(transport)
+
+
+def _has_input(transport: asyncio.Transport) -> bool:
+    """An idle connection is readable when the server has closed it and the event loop has not yet noticed."""
+    poller = select.poll()
+    poller.register(transport.get_extra_info("socket").fileno(), select.POLLIN)
+    return bool(poller.poll(0))
+
+
+def _abort(transport: asyncio.Transport) -> None:
+    with suppress(AttributeError):  # raised by a transport of asyncio that has already lost its connection
+        transport.abort()

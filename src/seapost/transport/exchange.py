@@ -1,0 +1,69 @@
+"""What the HTTP and webhook transports need from an HTTP client. Importing it loads none."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import AbstractAsyncContextManager
+from dataclasses import dataclass
+from typing import Protocol
+
+
+class Unreachable(Exception):
+    """No connection was made, so no byte of the request was sent."""
+
+
+@dataclass(slots=True)
+class Post:
+    """One request, and how far it got.
+
+    Attributes:
+        timeout_seconds: the limit that the caller enforces by cancellation.
+        late_headers: headers that are computed once a connection is ready.
+        is_attempted: the client has asked for a connection.
+        is_sent: some of the request may have reached the server.
+        is_cut: the connection failed during the upload of a large body.
+    """
+
+    url: str
+    headers: Mapping[str, str]
+    body: bytes
+    timeout_seconds: float
+    late_headers: Callable[[], Mapping[str, str]] = dict[str, str]
+    is_attempted: bool = False
+    is_sent: bool = False
+    is_cut: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Response:
+    """A response whose body is still to be read.
+
+    Attributes:
+        headers: looked up without regard to case.
+        next_part: the next bytes of the body, not decompressed; empty at its end.
+    """
+
+    status: int
+    headers: Mapping[str, str]
+    next_part: Callable[[], Awaitable[bytes]]
+
+    async def read(self, bytes_max: int) -> bytes | None:
+        """The whole body, or None if it is larger. Raises the network error if it is incomplete."""
+        body = bytearray()
+        while part := await self.next_part():
+            body += part
+            if len(body) > bytes_max:
+                return None
+        return bytes(body)
+
+
+class Client(Protocol):
+    """Sends requests without following redirects or keeping cookies."""
+
+    def send(self, post: Post) -> AbstractAsyncContextManager[Response]:
+        """Send a request; leaving the block frees its connection. `Unreachable` and `AddressRefused` mean unsent."""
+        ...
+
+    async def aclose(self) -> None:
+        """Close every connection. Requests in progress fail."""
+        ...

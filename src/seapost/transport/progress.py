@@ -1,0 +1,80 @@
+"""Reports from a call that is still running, so that a slow event holds neither its batch nor a lane (DLV-21).
+
+A report is an optimization. The call still ends with one outcome per delivery, so a report may be lost, and a transport
+or consumer need not send any. A call that ends quickly sends none.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Generator, Mapping, Sequence
+from contextlib import contextmanager
+from time import monotonic
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from uuid import UUID
+
+from seapost.model.delivery import Claim
+from seapost.model.outcome import Outcome
+
+if TYPE_CHECKING:
+    from seapost.transport.protocol import Transport
+
+SLOW_SECONDS: Final = 0.2
+"""An event that has run this long is slow."""
+LONG_SECONDS: Final = 1.0
+"""A call that has run this long reports even without a slow event."""
+LOOK_SECONDS_MIN: Final = 0.05
+LOOK_SECONDS_MAX: Final = 0.5
+LOOKS_PER_AGE: Final = 5
+
+
+class Progress(NamedTuple):
+    """What has changed since a call's last report. A delivery that no report has named still waits for capacity."""
+
+    finished: Mapping[UUID, Outcome]
+    started: Sequence[UUID]
+
+
+OnProgress = Callable[[Progress], None]
+Look = Callable[[], tuple[Mapping[UUID, Outcome], Mapping[UUID, float]]]
+"""Returns all outcomes so far, and the monotonic time at which each running event started."""
+
+
+def deliver_with_progress(
+    transport: Transport, claims: Sequence[Claim], timeout_seconds: float, on_progress: OnProgress | None
+) -> Awaitable[Sequence[Outcome]]:
+    """Call a transport, with `on_progress` if its `deliver` has that optional keyword."""
+    deliver: Any = transport.deliver
+    if "on_progress" in (getattr(deliver, "__kwdefaults__", None) or ()):
+        return deliver(claims, timeout_seconds=timeout_seconds, on_progress=on_progress)
+    return deliver(claims, timeout_seconds=timeout_seconds)
+
+
+@contextmanager
+def reporting(on_progress: OnProgress | None, look: Look) -> Generator[None]:
+    """Report the changes that `look` shows while the block runs."""
+    if on_progress is None:
+        yield
+        return
+    loop, began_at = asyncio.get_running_loop(), monotonic()
+    ended: set[UUID] = set()
+    begun: set[UUID] = set()
+
+    def report() -> None:
+        nonlocal timer
+        now = monotonic()
+        timer = loop.call_later(min(max((now - began_at) / LOOKS_PER_AGE, LOOK_SECONDS_MIN), LOOK_SECONDS_MAX), report)
+        outcomes, running = look()
+        if now - began_at >= LONG_SECONDS or now - min(running.values(), default=now) >= SLOW_SECONDS:
+            finished = {event_id: outcome for event_id, outcome in outcomes.items() if event_id not in ended}
+            ended.update(finished)
+            started = [event_id for event_id in running if event_id not in begun and event_id not in ended]
+            begun.update(started)
+            if finished or started:
+                on_progress(Progress(finished, started))
+
+    timer = loop.call_later(SLOW_SECONDS, report)
+    try:
+        yield
+    finally:
+        timer.cancel()

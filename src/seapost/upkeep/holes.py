@@ -1,0 +1,65 @@
+"""Learns the types of the revisions between a version's events, so that it can pass over those that it does not handle.
+
+A dispatcher reports them with its deliveries. Events fetched from a producer or an archive have none (OPS-11).
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from contextlib import suppress
+from itertools import islice
+from typing import TYPE_CHECKING, Any, Final
+
+from seapost.contracts.envelope import read_envelope
+from seapost.model.delivery import UnroutedRevision
+from seapost.model.errors import ArchiveUnreadable
+from seapost.store import completeness as store
+from seapost.store import projections
+from seapost.store.projections import AggregateKey, Gap
+from seapost.upkeep.archive.reading import sealed_archive
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from psycopg import Connection
+
+    from seapost.model.delivery_set import ProjectionTarget
+
+HOLES_MAX: Final = 200_000
+ASKED_TOGETHER: Final = 1_000
+NOTED_TOGETHER: Final = 5_000
+
+
+def fill_holes(local: Connection[Any], producer: Connection[Any], target: ProjectionTarget) -> None:
+    """Ask the producer, and then its archives beyond the horizon. What remains is a real gap, or another producer's."""
+    archives = store.forgotten(producer, kinds=None)
+    if producer is local and not archives:
+        return
+    before: set[Gap] = set()
+    while (holes := store.holes(local, target=target, limit=HOLES_MAX)) and set(holes) != before:
+        before, known = set(holes), 0
+        for start in () if producer is local else range(0, len(holes), ASKED_TOGETHER):
+            found = store.revision_types(producer, gaps=holes[start : start + ASKED_TOGETHER], limit=NOTED_TOGETHER)
+            known += len(found)
+            _note(local, found)
+        for archive in () if known else archives:
+            with suppress(ArchiveUnreadable):  # the proof then names the awaited revisions
+                _note(
+                    local, _within(holes, sealed_archive(archive.location, archive.manifest_digest.hex()).envelopes())
+                )
+
+
+def _within(holes: Sequence[Gap], envelopes: Iterable[bytes]) -> Iterable[UnroutedRevision]:
+    ranges: defaultdict[AggregateKey, list[range]] = defaultdict(list)
+    for hole in holes:
+        ranges[hole.key].append(range(hole.expected, hole.seen))
+    for envelope in map(read_envelope, envelopes):
+        key = AggregateKey(envelope.producer, envelope.aggregate.kind, envelope.aggregate.id)
+        if any(envelope.aggregate.revision in one for one in ranges.get(key, ())):
+            yield UnroutedRevision(*key, envelope.aggregate.revision, envelope.event_type)
+
+
+def _note(local: Connection[Any], revisions: Iterable[UnroutedRevision]) -> None:
+    rest = iter(revisions)
+    while part := list(islice(rest, NOTED_TOGETHER)):
+        projections.note_revisions(local, revisions=part)

@@ -1,0 +1,218 @@
+"""Takes a version of a projection from code to its readers: registers, rebuilds, proves and switches.
+
+Every step finds its state in the databases, so the same call resumes an interrupted one, repairs the routes after a
+restore, and does no harm when the version is active already.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from threading import Event
+from typing import TYPE_CHECKING, Final
+
+import psycopg
+
+from seapost.model.errors import InvalidSetting, NotReady, SeapostError, WrongPhase
+from seapost.projections.batch_reader import refusing_poison
+from seapost.projections.cutover import Cutover, CutoverSettings, Phase, finish_if_followed, run_step
+from seapost.projections.problems import producer_problems
+from seapost.projections.rebuild import Progress, Rebuild, RebuildReport, RebuildSettings
+from seapost.projections.routing import Rerouting, reroute, source_of
+from seapost.store import projection_cutover, projection_feed, projection_routes
+from seapost.upkeep.archive.source import ArchiveSource, needed_archives
+from seapost.upkeep.producers import Connect, Connection, Producers
+
+if TYPE_CHECKING:
+    from seapost.projections.projection import Projection
+
+REBUILDS_MAX: Final = 3
+FOLLOWER_SECONDS_MAX: Final = 5.0
+PAUSE_SECONDS: Final = 0.2
+CONSUMER_ROLE: Final = "seapost_consumer"
+_SERVE_BOTH: Final = "Pass the inboxes of both versions to `seapost serve` or `seapost dispatch --app`"
+
+
+@dataclass(frozen=True, slots=True)
+class NewVersion:
+    """One run.
+
+    Attributes:
+        connect: opens an autocommit session on the projection's database, as operator, consumer and verifier.
+        dsn: that database again, for pools.
+        direct_dsn: the same, bypassing a pooler, so that the rebuild can assume the consumer role.
+        producers: the other databases, as operator.
+        stop: ends the run, though never while the active version is held back.
+    """
+
+    projection: Projection
+    connect: Connect
+    dsn: str
+    actor: str
+    tell: Callable[[str], None]
+    direct_dsn: str | None = None
+    producers: Producers = field(default_factory=lambda: Producers({}))
+    cutover: CutoverSettings = field(default_factory=CutoverSettings)
+    rebuild: RebuildSettings = field(default_factory=RebuildSettings)
+    progress: Callable[[Progress], None] | None = None
+    stop: Event = field(default_factory=Event)
+
+    def run(self) -> bool:
+        """Whether all is done; False if the run was stopped first.
+
+        Raises:
+            NotReady: the version cannot become active, and the active one goes on. Or, as the message then says, it is
+                active, but a producer still routes to another version.
+            WrongPhase: a cutover to another version is in progress.
+        """
+        target = self.projection.target
+        with self.connect() as connection:
+            if projection_cutover.current(connection, name=target.name) is None:
+                raise NotReady(
+                    f"No version of {target.name} is registered in this database. If it is in the consumer's, pass "
+                    "--consumer. A first version needs only `seapost projection register`."
+                )
+            running = projection_cutover.under_way(connection, name=target.name)
+            if running is not None and running.to_version != target.version:
+                if running.phase == Phase.SWITCHED:
+                    finish_if_followed(connection, target.name, actor=self.actor)
+                if projection_cutover.under_way(connection, name=target.name) is not None:
+                    raise WrongPhase(
+                        f"A cutover to version {running.to_version} is in progress. Finish it, or cancel it with "
+                        "`seapost projection abandon`."
+                    )
+                running = None
+            state = self.projection.register(connection, actor=self.actor)
+            if state == "retired":
+                raise NotReady(f"Version {target.version} is retired; define a new one.")
+            if running is None and state != "active":
+                self._prepare(connection, state)
+                if self.stop.is_set():
+                    return False
+        if state != "active":
+            settings = replace(self.cutover, gather=self.producers.gather, finishes=False)
+            with refusing_poison(self.projection):
+                Cutover(self.projection, self.dsn, actor=self.actor, settings=settings).run(self.tell)
+        with self.connect() as connection:
+            return self._finish(connection)
+
+    def _prepare(self, connection: Connection, state: str) -> None:
+        """Everything that can be done and checked while the active version runs."""
+        name = self.projection.target.name
+        before = projection_cutover.applied_by_current(connection, name=name)
+        routed = [self._try_routes(place, connect) for place, connect in self._places()]
+        if not any(routed) and not self.cutover.producers:
+            raise NotReady(
+                f"No database that the settings name routes events to {name}. Name the producer's database in "
+                "`database` or `maintenance.producer_dsns`, or pass `--producer NAME` and move its routes yourself."
+            )
+        for attempt in range(1, REBUILDS_MAX + 1):
+            report = self._catch_up(connection, is_needed=state == "building")
+            # A former version may wait for deliveries of its own, which the cutover applies.
+            if report is None or report.is_complete or state == "draining" or self.stop.is_set():
+                break
+            if attempt == REBUILDS_MAX:
+                raise NotReady(
+                    f"The version is not complete, so the active one goes on. Events that wait for an earlier revision "
+                    f"or after a `Retry`: {report.waiting}. Archives that could not be read: "
+                    f"{', '.join(report.unread_archives) or 'none'}. `seapost projection prove APP` names the remedies."
+                )
+            _ = self.stop.wait(PAUSE_SECONDS)
+        if projection_cutover.applied_by_current(connection, name=name) > before and not self._is_served(connection):
+            raise NotReady(
+                f"A process is serving the active version, but none also serves version "
+                f"{self.projection.target.version}, so readers would get no new events. {_SERVE_BOTH}, and run this "
+                "again."
+            )
+
+    def _is_served(self, connection: Connection) -> bool:
+        deadline = time.monotonic() + FOLLOWER_SECONDS_MAX
+        while not projection_cutover.is_followed(connection, target=self.projection.target):
+            if time.monotonic() > deadline or self.stop.wait(PAUSE_SECONDS):
+                return self.stop.is_set()
+        return True
+
+    def _places(self) -> list[tuple[str | None, Connect]]:
+        others = self.producers.databases
+        return [(None, self.connect), *others.items()]
+
+    def _try_routes(self, place: str | None, connect: Connect) -> bool:
+        """Whether this database routes to the projection. Its new routes are registered, and that is rolled back."""
+        try:
+            with connect() as connection, connection.transaction(force_rollback=True):
+                return reroute(connection, self.projection, actor=self.actor, activate=False).is_routed
+        except psycopg.errors.InvalidSchemaName:
+            return False  # the application's database has no outbox
+        except (psycopg.Error, SeapostError) as error:
+            if place is None:
+                raise
+            raise NotReady(
+                f"The routes of the producer {place} cannot be changed ({_described(error)}). Correct that, or pass "
+                "`--local --producer NAME` and move its routes yourself."
+            ) from error
+
+    def _catch_up(self, connection: Connection, *, is_needed: bool) -> RebuildReport | None:
+        """Fetch the producers' events and apply what is missing; None if that must be left to the followers."""
+        covered = self.producers.gather(connection, self.projection)
+        if problems := [problem for producer in covered for problem in producer_problems(producer)]:
+            raise NotReady(" ".join(problems))
+        dsn, settings = self.dsn, self.rebuild
+        if projection_feed.may_append(connection) and not projection_feed.is_single_role(connection):
+            if settings.behind_pooler and self.direct_dsn is None:
+                if not is_needed:
+                    return None
+                raise InvalidSetting(
+                    f"direct_dsn: must be set, because the rebuild assumes the role {CONSUMER_ROLE}, which it cannot "
+                    "behind a pooler. Or run `seapost projection rebuild` first, with a login that cannot append."
+                )
+            dsn, settings = self.direct_dsn or dsn, replace(settings, role=CONSUMER_ROLE, behind_pooler=False)
+        archives = needed_archives(connection, self.projection.target)
+        sources = [ArchiveSource(archives)] if archives else []
+        rebuild = Rebuild(self.projection, dsn, actor=self.actor, sources=sources, settings=settings, stop=self.stop)
+        with refusing_poison(self.projection):
+            report = rebuild.run(self.progress)
+        if report.applied:
+            self.tell(f"applied {report.applied} events")
+        return report
+
+    def _finish(self, connection: Connection) -> bool:
+        """Move the routes, then apply what was routed to the former version meanwhile."""
+        target = self.projection.target
+        try:
+            for place, connect in self._places():
+                self._move_routes(connection, place, connect)
+            _ = self._catch_up(connection, is_needed=False)
+        except (psycopg.Error, SeapostError) as error:
+            raise NotReady(
+                f"Readers see version {target.version}, but it may lack new events until this command has been run "
+                f"again. {error if isinstance(error, NotReady) else _described(error)}"
+            ) from error
+        if self.stop.is_set():
+            return False
+        finish_if_followed(connection, target.name, actor=self.actor)
+        if (running := projection_cutover.under_way(connection, name=target.name)) is not None:
+            for producer in sorted(set(running.producers) - set(running.activated)):
+                self.tell(f"apply the routes of {producer}, then run `seapost projection activated APP --producer ...`")
+        if not projection_cutover.is_followed(connection, target=target):
+            self.tell(f"No process was seen that serves two versions. {_SERVE_BOTH} until one is retired.")
+        return True
+
+    def _move_routes(self, local: Connection, place: str | None, connect: Connect) -> None:
+        def move(connection: Connection) -> Rerouting:
+            moved = reroute(connection, self.projection, actor=self.actor)
+            if place is not None and moved.definition is not None:  # for an inbox that requires registration
+                candidate, source = moved.definition.candidate_bytes(), source_of(self.projection)
+                projection_routes.copy(local, candidate=candidate, source_release=source, actor=self.actor)
+            return moved
+
+        try:
+            moved = run_step(connect, move)
+        except psycopg.errors.InvalidSchemaName:
+            return
+        for line in moved.lines(place or "this database"):
+            self.tell(line)
+
+
+def _described(error: Exception) -> str:
+    return f"{type(error).__name__}: {error}".partition("\n")[0]
