@@ -71,9 +71,10 @@ def install(connection: psycopg.Connection[Any], *versions: str) -> None:
     _ = connection.execute("select seapost.delivery_set_activate_v1('1', sha256(%s::bytea), 'bench')", (candidate,))
 
 
-def rebuild(dsn: str, version: str) -> RebuildReport:
-    """Fold everything that a version lacks, with two workers, as a consumer."""
-    return Rebuild(accounts(version), dsn, actor="bench", settings=RebuildSettings(role="seapost_consumer")).run()
+def rebuild(dsn: str, version: str, *, workers: int = 2) -> RebuildReport:
+    """Fold everything that a version lacks, as a consumer."""
+    settings = RebuildSettings(workers=workers, role="seapost_consumer")
+    return Rebuild(accounts(version), dsn, actor="bench", settings=settings).run()
 
 
 _EVENTS: Final = """

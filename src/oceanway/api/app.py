@@ -5,6 +5,7 @@ from __future__ import annotations
 import psycopg
 from fastapi import FastAPI, Request, Response
 from fastapi.exceptions import RequestValidationError
+from psycopg import IntegrityError
 from starlette.exceptions import HTTPException
 
 from oceanway.api.fast_path import FastPath
@@ -14,6 +15,9 @@ from oceanway.api.routes import router
 from oceanway.api.store import OUTAGES
 from seapost.database import AsyncPool, SyncPool, is_read_only
 from seapost.server import TITLES, Refusal, problem_response
+from seapost.telemetry.logging import get_logger
+
+_log = get_logger(__name__)
 
 
 def create_app(pool: SyncPool, fast_pool: AsyncPool | None = None) -> FastAPI:
@@ -27,7 +31,7 @@ def create_app(pool: SyncPool, fast_pool: AsyncPool | None = None) -> FastAPI:
     if fast_pool is not None:
         app.add_middleware(FastPath, fast_pool, known, _respond)
     app.include_router(router)
-    for kind in (*REJECTIONS, HTTPException, RequestValidationError, Refusal, *OUTAGES, Exception):
+    for kind in (*REJECTIONS, HTTPException, RequestValidationError, Refusal, *OUTAGES, IntegrityError, Exception):
         app.add_exception_handler(kind, _respond)
 
     @app.get("/livez", include_in_schema=False)
@@ -60,6 +64,9 @@ async def _respond(_request: Request, error: Exception) -> Response:
             found, headers = problem(503, "The database is busy or unreachable."), {"retry-after": "1"}
         case psycopg.errors.ReadOnlySqlTransaction():
             found, headers = problem(503, "The database is read-only."), {"retry-after": "1"}
+        case IntegrityError():  # the functions check first, so this is a race that they did not foresee
+            _log.error("constraint_violated", exc_info=error)
+            found = problem(409, f"The request breaks the rule {error.diag.constraint_name}; nothing was changed.")
         case _:
             found = problem_of(error) if isinstance(error, REJECTIONS) else problem(500)
     return problem_response(found.model_dump(exclude_none=True), headers)

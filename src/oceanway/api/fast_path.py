@@ -19,7 +19,7 @@ from pydantic import TypeAdapter, ValidationError
 from pydantic_core import to_json
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from oceanway.api import keys, runs
+from oceanway.api import keys, runs, sources
 from oceanway.api.problems import REJECTIONS
 from oceanway.api.requests import BODY_BYTES_MAX, BODY_SECONDS_MAX, bearer, read_json
 from oceanway.api.store import OUTAGES, Names, Row
@@ -78,10 +78,13 @@ class FastPath:
             )
         else:
             closure, stored = Closure.model_validate(body), names.stored(_ID.validate_python(run_id))
-            found = await self._call("run_prices_v1", guard, stored)
+            found = await self._call("run_prices_v2", guard, stored)
             if not found or found[0]["units"] is not None:
                 return None
-            reported = closure.usage and runs.stored_usage(found[0], closure.usage)
+            reported = runs.stored_usage(found[0], closure.usage) if closure.usage else None
+            wanted = sources.of_run(found[0], closure.usage or {}, reported.obj if reported else ())
+            if wanted and await self._call(sources.CLAIM, guard, sources.argument(wanted)):
+                return None
             rows = await self._call("run_close_v2", guard, stored, closure.outcome, reported)
         return Response(to_json(runs.shown(names, rows[0])), media_type="application/json") if rows else None
 

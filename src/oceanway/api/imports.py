@@ -40,7 +40,7 @@ def count(session: Session, ordinal: int, results: Iterable[RecordResult]) -> No
 
 def list_imports(session: Session, offset: int, limit: int) -> list[Import]:
     """A page of the imports that have billed something, newest first."""
-    return [Import(**row) for row in session.call("import_list_v1", session.tenant, None, offset, limit)]
+    return [Import(**row) for row in session.call("import_list_v2", session.tenant, None, offset, limit)]
 
 
 def undo(session: Session, import_id: str) -> Import:
@@ -50,6 +50,6 @@ def undo(session: Session, import_id: str) -> Import:
 
 
 def _read(session: Session, import_id: str) -> Import:
-    for row in session.call("import_list_v1", session.tenant, import_id, 0, 1):
+    for row in session.call("import_list_v2", session.tenant, import_id, 0, 1):
         return Import(**row)
     raise NotFound(f"import: {import_id} does not exist")

@@ -14,18 +14,20 @@ from oceanway.client.models import NewPriceBook, PriceBook, Priced, UsageRecord
 from oceanway.client.models.prices import in_effect
 from oceanway.contracts import money, tiers
 from oceanway.contracts.errors import InvalidValue, NotFound
-from oceanway.contracts.usage import SYNONYMS
+from oceanway.contracts.usage import ALL_COUNTS, SYNONYMS, TOP_LEVEL, rules_needed
 
 
 def publish_prices(session: Session, new: NewPriceBook) -> PriceBook:
     """Publish a version of a price book, or confirm an identical one."""
     name = session.stored(new.name)
+    rules_min = ALL_COUNTS if tiers.tiered_units(new.prices) or new.context_tokens else TOP_LEVEL
+    if new.rules is not None and new.rules < rules_min:
+        raise InvalidValue("rules", f"must be at least {rules_min} for tiered prices or context_tokens")
     tiers.check_names(new.prices)
     prices = {unit: _unit_price(unit, price, new.per) for unit, price in sorted(new.prices.items())}
     texts = Jsonb({unit: money.text(price) for unit, price in prices.items()})
-    (row,) = session.call(
-        "price_book_publish_v2", session.tenant, name, new.version, new.currency, texts, new.effective_at
-    )
+    terms = new.currency, texts, new.effective_at, new.rules, rules_min, new.context_tokens, Jsonb(rules_needed(prices))
+    (row,) = session.call("price_book_publish_v3", session.tenant, name, new.version, *terms)
     for unit, price in prices.items():
         billing.enter_price(session.connection, billing.PriceKey(name, new.version, unit, new.currency), price)
     return _shown(session, row)
@@ -65,7 +67,7 @@ def _choose(name: str, versions: list[PriceBook], version: str | None, at: datet
 
 def list_price_books(session: Session, offset: int, limit: int | None, name: str | None = None) -> list[PriceBook]:
     """A page of the versions of all price books or of one, in order of publication."""
-    rows = session.call("price_book_list_v2", session.tenant, name and session.stored(name), offset, limit)
+    rows = session.call("price_book_list_v3", session.tenant, name and session.stored(name), offset, limit)
     return [_shown(session, row) for row in rows]
 
 

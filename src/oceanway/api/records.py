@@ -17,14 +17,14 @@ from zlib import crc32
 from psycopg.errors import SerializationFailure
 from psycopg.types.json import Json, Jsonb
 
-from oceanway.api import imports, repeats, runs
+from oceanway.api import imports, repeats, runs, sources
 from oceanway.api.prices import PriceBooks
 from oceanway.api.problems import REJECTIONS
 from oceanway.api.store import Row, Session
 from oceanway.client.models import PriceBook, RecordResult, UsageBatch, UsageRecord
 from oceanway.client.models.records import EarlierRecord, SimilarRecords
 from oceanway.contracts import money, usage
-from oceanway.contracts.errors import InvalidValue, OwnerConflict
+from oceanway.contracts.errors import InvalidValue, NotCovered, OwnerConflict
 
 
 @dataclass(slots=True)
@@ -35,6 +35,7 @@ class _Item:
     amount: Decimal
     occurred_at: datetime
     identity: dict[str, str]
+    is_long_context: bool
     run: str = ""
     result: RecordResult | None = None
     """None while the record is on its way to being billed."""
@@ -49,6 +50,7 @@ def record(session: Session, batch: UsageBatch) -> list[RecordResult]:
     records = repeats.for_expired(session, batch.records) if batch.bill_expired else batch.records
     books, now = PriceBooks(session), datetime.now(UTC)
     priced = [_price(one, books, now) for one in records]
+    _bill_once(session, books, priced, now)
     first = {item.record.id: item for item in reversed(priced) if isinstance(item, _Item)}
     if first:
         _bill(session, books, list(first.values())[::-1], batch, ordinal)
@@ -76,30 +78,78 @@ def record(session: Session, batch: UsageBatch) -> list[RecordResult]:
 
 
 def similar(session: Session, records: Sequence[UsageRecord]) -> list[SimilarRecords]:
-    """For each valid record whose ID is free, the nearest imported records with its account and quantities."""
+    """For each valid record whose ID is free, the nearest imported records with its account and quantities or row."""
     books, given = PriceBooks(session), dict[str, Row]()
     for one in records:
         with suppress(*REJECTIONS):
             likeness = _likeness(session, one, usage.identity(one.usage, books.find(one).prices))
             given[one.id] = {"record_id": session.stored(one.id), "occurred_at": _time(one), "likeness": likeness}
+            given[one.id] |= _checksums(session, one) | {"account": session.stored(one.account)}
     found: dict[str, list[EarlierRecord]] = {}
-    for row in session.call("record_similar_v1", Json(list(given.values()))):
+    for row in session.call("record_similar_v2", Json(list(given.values()))):
         earlier = found.setdefault(session.shown(row, "id")["id"], [])
         if row["earlier"] is not None:
             name = session.shown(row, "earlier")["earlier"]
-            earlier.append(EarlierRecord(id=name, occurred_at=row["occurred_at"], import_id=row["import_id"]))
-    return [SimilarRecords(id=name, earlier=earlier) for name, earlier in found.items()]
+            earlier.append(EarlierRecord(**row | {"id": name}))
+    return [SimilarRecords(id=name, earlier=found[name]) for name in given if name in found]
 
 
-def _price(one: UsageRecord, books: PriceBooks, now: datetime) -> _Item | Exception:
+def taken(session: Session, ids: Sequence[str]) -> list[str]:
+    """Those of the IDs that a record or run has."""
+    rows = session.call("record_find_v1", [session.stored(one) for one in ids])
+    return [session.shown(row, "value")["value"] for row in rows]
+
+
+def _price(one: UsageRecord, books: PriceBooks, now: datetime, rules: int | None = None) -> _Item | Exception:
     try:
         book = books.find(one)
-        quantities = usage.priced(usage.parse(one.usage, book.prices), book.prices)
+        quantities = sources.read(one.usage, book.prices, rules or book.rules, is_assumed=book.is_rules_assumed)
+        is_long = usage.is_long_context(quantities, one.usage, book.prices)
+        if is_long and book.context_tokens:
+            usage.require_one_request(quantities, book.prices, book.context_tokens)
         is_plain = quantities == one.usage  # then a second reading would find the same
         identity = usage.canonical(quantities) if is_plain else usage.identity(one.usage, book.prices)
-        return _Item(one, book, quantities, usage.cost(quantities, book.prices), one.occurred_at or now, identity)
+        amount = usage.cost(quantities, book.prices)
+        return _Item(one, book, quantities, amount, one.occurred_at or now, identity, is_long)
     except REJECTIONS as error:
         return error
+
+
+def _bill_once(session: Session, books: PriceBooks, priced: list[_Item | Exception], now: datetime) -> None:
+    """Replace the items whose counts would be billed from two sources.
+
+    A request whose separate reports repeat its nested counts exactly is from a program of older rules, and is read so.
+    """
+    found = {place: some for place, item in enumerate(priced) if (some := _sources(session, item))}
+    counts: dict[sources.Source, list[Decimal]] = {}
+    for some in found.values():
+        for source, (quantity, _) in some.items():
+            counts.setdefault(source, []).append(quantity)
+    totals = {source: money.total(quantities) for source, quantities in counts.items()}
+    paired = {one for one in totals if one.is_separate and totals[one] == totals.get(one._replace(is_separate=False))}
+    repeated = {one._replace(is_separate=False) for one in paired - sources.refused(session, paired)}
+    for place, some in found.items():
+        if (older := [some[one][1] for one in repeated & some.keys()]) and isinstance(item := priced[place], _Item):
+            priced[place] = _price(item.record, books, now, min(older))
+            found[place] = _sources(session, priced[place])
+    refused = sources.refused(session, {one for some in found.values() for one in some})
+    for place, some in found.items():
+        if own := refused & some.keys():
+            priced[place] = sources.refusal(min(own))
+
+
+def _sources(session: Session, item: _Item | Exception) -> dict[sources.Source, tuple[Decimal, int]]:
+    """Each source to claim, with its quantity and the rules that leave it to a separate report."""
+    if isinstance(item, Exception) or not item.book.is_rules_assumed or item.quantities.keys() <= sources.TOKENS:
+        return {}
+    book, reported = item.book, item.record.usage
+    names = session.stored(item.record.account), session.stored(book.name)
+    billed = [unit for unit, quantity in item.quantities.items() if quantity]
+    own = dict.fromkeys(sources.separate(reported, billed, book.prices), book.rules)
+    return {
+        sources.Source(*names, unit, unit in own): (item.quantities[unit], rules)
+        for unit, rules in (own | sources.nested(reported, billed, book.prices, book.rules)).items()
+    }
 
 
 def _time(one: UsageRecord) -> str | None:
@@ -109,6 +159,14 @@ def _time(one: UsageRecord) -> str | None:
 def _likeness(session: Session, one: UsageRecord, identity: dict[str, str]) -> int:
     """What a record keeps when a spreadsheet alters its ID or time. It is stored: keep the format."""
     return crc32(f"{session.stored(one.account)} {identity!a}".encode()) - 2**31
+
+
+def _checksums(session: Session, one: UsageRecord) -> Row:
+    """What a record keeps when its row is read with other options. It is stored: keep the format."""
+    if one.row_checksum is None:
+        return {}
+    numbers = crc32(f"{session.stored(one.account)} {one.row_checksum[:8]}".encode())
+    return {"row_numbers": numbers - 2**31, "row_text": int(one.row_checksum[8:], 16) - 2**31}
 
 
 def _bill(session: Session, books: PriceBooks, items: list[_Item], batch: UsageBatch, ordinal: int | None) -> None:
@@ -124,7 +182,7 @@ def _bill(session: Session, books: PriceBooks, items: list[_Item], batch: UsageB
     for run, group in groups.items():
         for item in group:
             item.result = (
-                repeats.rejected(item.record, refused[run])
+                _refused(item, refused[run])
                 if run in refused
                 else RecordResult(
                     id=item.record.id,
@@ -133,10 +191,16 @@ def _bill(session: Session, books: PriceBooks, items: list[_Item], batch: UsageB
                     amount=item.amount,
                     currency=item.book.currency,
                     is_settled=not batch.own_run,
+                    is_long_context=item.is_long_context,
                 )
             )
     if refused:
         session.call("record_release_v1", [session.stored(item.record.id) for run in refused for item in groups[run]])
+
+
+def _refused(item: _Item, error: Exception) -> RecordResult:
+    cost = {"uncovered": item.amount, "currency": item.book.currency, "is_long_context": item.is_long_context}
+    return repeats.rejected(item.record, error).model_copy(update=cost if isinstance(error, NotCovered) else None)
 
 
 def _name_runs(items: Sequence[_Item], *, combine: bool) -> None:
@@ -163,9 +227,10 @@ def _claim(session: Session, books: PriceBooks, items: Sequence[_Item], ordinal:
             "occurred_at": _time(item.record),
             "likeness": None if ordinal is None else _likeness(session, item.record, item.identity),
         }
+        | ({} if ordinal is None else _checksums(session, item.record))
         for record_id, item in by_id.items()
     ]
-    taken: list[_Item] = []
+    repeated: list[_Item] = []
     for row in session.call("record_claim_v2", ordinal, Json(rows)):
         item = by_id[row["id"]]
         if row["run"] is not None:
@@ -175,9 +240,9 @@ def _claim(session: Session, books: PriceBooks, items: Sequence[_Item], ordinal:
             rule = f"is before {horizon}, and the IDs of such usage have expired, so it may be billed already"
             item.result = repeats.rejected(item.record, InvalidValue("occurred_at", rule))
         else:
-            taken.append(item)
-    stored = repeats.read(session, (item.record for item in taken))
-    for item in taken:
+            repeated.append(item)
+    stored = repeats.read(session, (item.record for item in repeated))
+    for item in repeated:
         if item.record.id not in stored:
             raise SerializationFailure("an ID was freed while the request ran")  # answered with 503, and retried
         item.result = repeats.answer(session, books, item.record, stored[item.record.id])

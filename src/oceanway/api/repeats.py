@@ -10,10 +10,11 @@ from oceanway.api import runs
 from oceanway.api.prices import PriceBooks
 from oceanway.api.problems import REJECTIONS, problem_of
 from oceanway.api.store import Row, Session
-from oceanway.client.models import PriceBook, RecordResult, UsageRecord
+from oceanway.client.models import PriceBook, RecordResult, Usage, UsageRecord
 from oceanway.client.models.records import Metered
-from oceanway.contracts import usage
+from oceanway.contracts import tiers, usage
 from oceanway.contracts.errors import InvalidValue, OwnerConflict
+from oceanway.contracts.providers import service_tier
 
 EXPIRED: Final = "/expired"
 """Follows the ID of an expired call in the ID of the record that bills it. Callers cannot send such an ID."""
@@ -62,8 +63,14 @@ def answer(session: Session, books: PriceBooks, one: UsageRecord, stored: Row) -
     book = next((book for book in versions if _repeats(one, book, stored)), None)
     if book is None:
         version = stored["version"] if _has_names(session, one, stored) else None
-        return rejected(one, OwnerConflict(runs.ID_REUSED)).model_copy(update={"price_book_version": version})
-    if one.price_book_version not in {None, stored["version"]} and not _costs_the_same(one, stored, versions):
+        reason = runs.ID_REUSED
+        if stored["price_book"] not in {None, session.stored(one.price_book)}:
+            reason += f", billed with price book {session.shown(stored, 'price_book')['price_book']}"
+        return rejected(one, OwnerConflict(reason)).model_copy(update={"price_book_version": version})
+    if _was_in_another_tier(one, stored, versions):
+        return rejected(one, OwnerConflict("id: already billed in another service tier; new usage needs its own id"))
+    asked = (book for book in versions if book.version == one.price_book_version)
+    if one.price_book_version not in {None, stored["version"]} and not any(_costs(one.usage, b, stored) for b in asked):
         billed = f"version {stored['version']}" if stored["version"] else "other prices"
         return rejected(one, OwnerConflict(f"price_book_version: already billed at {billed}; undo that import first"))
     return RecordResult(
@@ -88,14 +95,23 @@ def _repeats(one: UsageRecord, book: PriceBook, stored: Row) -> bool:
     return False
 
 
-def _quantities(one: UsageRecord, book: PriceBook) -> usage.Quantities:
-    return usage.priced(usage.parse(one.usage, book.prices), book.prices)
+def _was_in_another_tier(one: UsageRecord, stored: Row, versions: Sequence[PriceBook]) -> bool:
+    """Fingerprints lack the service tier, but the stored amount shows it wherever it matters."""
+    possible = [book for book in versions if stored["version"] in {None, book.version}]
+    offered = [(book, {unit.service for unit in tiers.tiered_units(book.prices).values()}) for book in possible]
+    if not any(any(services) for _, services in offered) or any(_costs(one.usage, book, stored) for book in possible):
+        return False
+    plain = service_tier.without(one.usage)
+    return any(
+        _costs(plain | {"service_tier": service}, book, stored)
+        for book, services in offered
+        for service in {"", *services}
+    )
 
 
-def _costs_the_same(one: UsageRecord, stored: Row, versions: Sequence[PriceBook]) -> bool:
-    asked = (book for book in versions if book.version == one.price_book_version)
+def _costs(reported: Usage, book: PriceBook, stored: Row) -> bool:
     with suppress(*REJECTIONS):
-        return any(usage.cost(_quantities(one, book), book.prices) == stored["amount"] for book in asked)
+        return usage.cost(usage.read(reported, book.prices, book.rules), book.prices) == stored["amount"]
     return False
 
 
@@ -110,6 +126,6 @@ def _metered(session: Session, one: UsageRecord, call: Row, versions: Sequence[P
     if call["metered"] != "succeeded":
         return call["metered"]
     with suppress(*REJECTIONS):
-        if usage.canonical(_quantities(one, versions[0])) in call["reports"]:
+        if usage.canonical(usage.read(one.usage, versions[0].prices, versions[0].rules)) in call["reports"]:
             return "billed"
     return "differs"

@@ -16,6 +16,7 @@ from typing import Final
 
 from psycopg.types.json import Jsonb
 
+from oceanway.api import sources
 from oceanway.api.prices import PriceBooks
 from oceanway.api.store import Names, Row, Session
 from oceanway.billing import admission as billing
@@ -133,11 +134,12 @@ def run_manifest(tenant: str, account: str, run_id: str, charge_keys: Sequence[s
     return admission_manifest(subject, steps={STEP: charge_keys}, created_at=now)
 
 
-def report(session: Session, run_id: str, reported: Usage) -> Run:
+def report(session: Session, run_id: str, reported: Usage, *, is_interim: bool = False) -> Run:
     """Store a run's usage."""
 
     def store(stored: Jsonb) -> list[Row]:
-        return session.call("run_report_v1", session.stored(run_id), stored, False)  # noqa: FBT003 - no correction
+        function = "run_replace_v1" if is_interim else "run_report_v1"
+        return session.call(function, session.stored(run_id), stored, False)  # noqa: FBT003 - no correction, not final
 
     _first_report(session, run_id, reported, store)
     return read_run(session, run_id)
@@ -146,23 +148,31 @@ def report(session: Session, run_id: str, reported: Usage) -> Run:
 def close(session: Session, run_id: str, closure: Closure) -> Run:
     """End a run."""
 
-    def store(stored: Jsonb | None) -> list[Row]:
-        return session.call("run_close_v2", session.stored(run_id), closure.outcome, stored)
+    def store(stored: Jsonb) -> list[Row]:
+        return session.call("run_replace_v1", session.stored(run_id), stored, True)  # noqa: FBT003 - final
 
     if closure.usage is None:
         _read_prices(session, run_id)  # raises for an unknown run
-    (row,) = store(None) if closure.usage is None else _first_report(session, run_id, closure.usage, store)
+    else:
+        _first_report(session, run_id, closure.usage, store)
+    (row,) = session.call("run_close_v2", session.stored(run_id), closure.outcome, None)
     return shown(session, row)
 
 
 def _first_report(session: Session, run_id: str, reported: Usage, store: Callable[[Jsonb], list[Row]]) -> list[Row]:
     """Store a first report, or accept the repetition of one that release 0.2.0 read differently."""
     terms = _read_prices(session, run_id)
+
+    def read() -> Jsonb:
+        stored = stored_usage(terms, reported)
+        sources.require(session, sources.of_run(terms, reported, stored.obj))
+        return stored
+
     if terms["units"] is None:  # an admitted call, which that release did not have
-        return store(stored_usage(terms, reported))
+        return store(read())
     try:
         with session.connection.transaction():
-            return store(stored_usage(terms, reported))
+            return store(read())
     except (InvalidValue, OwnerConflict):
         earlier = usage.billed_by_0_2(reported, terms["prices"])
         if earlier is None or read_run(session, run_id).usage is None:
@@ -171,18 +181,26 @@ def _first_report(session: Session, run_id: str, reported: Usage, store: Callabl
 
 
 def _read_prices(session: Session, run_id: str) -> Row:
-    for row in session.call("run_prices_v1", session.stored(run_id)):
+    for row in session.call("run_prices_v2", session.stored(run_id)):
         return row
     raise _missing(session, run_id)
 
 
-def stored_usage(terms: Row, reported: Usage) -> Jsonb:
-    """A report in the units of a row of `run_prices_v1`."""
+def read_usage(terms: Row, reported: Usage) -> usage.Quantities:
+    """A report or correction in the units of a row of `run_prices_v2`."""
     prices = {unit: Decimal(price) for unit, price in terms["prices"].items()}
-    quantities = usage.priced(usage.parse(reported, prices), prices)
-    usage.cost(quantities, prices)
-    stored = usage.canonical(quantities)
-    if added := stored.keys() - (terms["units"] or prices):
+    quantities = sources.read(reported, prices, terms["rules"], is_assumed=terms["is_rules_assumed"])
+    is_one_prompt = not reported.get("iterations")  # otherwise the usage has the length of each
+    if terms["context_tokens"] and is_one_prompt and usage.is_long_context(quantities, reported, prices):
+        usage.require_one_request(quantities, prices, terms["context_tokens"])
+    usage.cost(quantities, prices)  # raises if it is out of range
+    return quantities
+
+
+def stored_usage(terms: Row, reported: Usage) -> Jsonb:
+    """A report as it is stored."""
+    stored = usage.canonical(read_usage(terms, reported))
+    if added := stored.keys() - (terms["units"] or terms["prices"]):
         raise InvalidValue(f"usage.{min(added)}", "was not in the original record; record it under a new ID")
     return Jsonb(stored)
 

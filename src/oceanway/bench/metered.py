@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import csv
 import itertools
-import json
 import random
 import subprocess
 import sys
@@ -26,6 +25,7 @@ from typing import Any, Final, NamedTuple
 import psycopg
 
 from oceanway.bench import store_bench as store
+from oceanway.bench.up import started
 from oceanway.bench.waiting import wait_for
 from oceanway.client import Client
 from oceanway.contracts import money
@@ -34,7 +34,7 @@ from oceanway.installation.databases import named_dsn
 from oceanway.installation.layout import Database
 from seapost.database import EmbeddedServer
 from seapost.errors import InvalidSetting
-from seapost.harness import DemoFailed, inherited_environment, last_lines, percentile
+from seapost.harness import DemoFailed, percentile
 
 ACCOUNTS: Final = [f"customer-{number}" for number in range(100)]
 PRICES: Final = {"small": ("0.15", "0.60"), "medium": ("2.50", "10"), "large": ("15", "75")}
@@ -222,27 +222,16 @@ class _Site:
 
 @contextmanager
 def _installed(source: Path | None) -> Generator[_Site]:
-    environment = {name: value for name, value in inherited_environment().items() if not name.startswith("OCEANWAY_")}
-    if source is not None:
-        environment["PYTHONPATH"] = str(source.absolute())
     with ExitStack() as stack:
         folder = stack.enter_context(supervise.open_folder())
         server = stack.enter_context(EmbeddedServer(folder / "data", settings=supervise.SERVER_SETTINGS))
         stack.callback(server.stop, immediate=True)
         private = folder / supervise.PRIVATE
         private.mkdir(mode=0o700, exist_ok=True)
-        log = private / "up.log"
-        command = [sys.executable, *supervise.OCEANWAY, "up", "--dsn", server.dsn(), "--port", "0", "--no-console"]
-        output = stack.enter_context(log.open("w", encoding="utf-8"))
-        up = subprocess.Popen(command, cwd=private, env=environment, stdout=output, stderr=output)  # noqa: S603 - as above
-        stack.callback(up.wait)
-        stack.callback(up.kill)
-        wait_for("oceanway up", lambda: up.poll() is None and "is ready" not in log.read_text(encoding="utf-8"))
-        if up.poll() is not None:
-            raise DemoFailed(f"oceanway up exited with code {up.returncode}:\n{last_lines(log)}")
-        saved = json.loads((private / ".oceanway/client.json").read_bytes())
+        up = stack.enter_context(started(private, source, "--dsn", server.dsn()))
+        client = stack.enter_context(up.client())
         sessions = {
             one: stack.enter_context(psycopg.connect(named_dsn(server.dsn(), f"oceanway_{one}"), autocommit=True))
             for one in Database
         }
-        yield _Site(private, environment, stack.enter_context(Client(saved["url"], saved["key"])), sessions)
+        yield _Site(private, up.environment, client, sessions)

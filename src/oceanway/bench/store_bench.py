@@ -92,3 +92,9 @@ def settled_by_account(billing: Connection[Any]) -> dict[str, Decimal]:
     """The ledger's charges."""
     query = "select billing_account_id, sum(amount) from billing.ledger_entry where kind = 'settle' group by 1"
     return dict(billing.execute(query).fetchall())
+
+
+def other_connections(connection: Connection[Any]) -> int:
+    """The server's client connections, without this one."""
+    [(count,)] = connection.execute("select count(*) - 1 from pg_stat_activity where backend_type = 'client backend'")
+    return count

@@ -132,7 +132,13 @@ def register_reads(serving: Serving, pool: SyncPool) -> None:
 
 
 def steps_of(
-    loop: str, pool: SyncPool, reader: Reader, *, lease: timedelta, charge_failed_attempts: bool = False
+    loop: str,
+    pool: SyncPool,
+    reader: Reader,
+    *,
+    lease: timedelta,
+    charge_failed_attempts: bool = False,
+    collect_debt: bool = True,
 ) -> list[tuple[str, Step]]:
     """The steps of a worker process, each with the name of its loop."""
     match loop:
@@ -148,7 +154,7 @@ def steps_of(
             from oceanway.billing.catch_up import worker as catch_up
             from oceanway.billing.late_commands.collector import DebtCollector
 
-            runners = [catch_up.CatchUpRunner(pool, reader, lease=lease), DebtCollector(pool)]
+            runners = [catch_up.CatchUpRunner(pool, reader, lease=lease), *([DebtCollector(pool)] * collect_debt)]
         case _:
             raise KeyError(loop)
     return [(f"{loop}-{number}", runner.step) for number, runner in enumerate(runners, start=1)]

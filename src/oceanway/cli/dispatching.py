@@ -6,6 +6,7 @@ import asyncio
 import gc
 from collections.abc import AsyncGenerator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
+from functools import partial
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
@@ -14,12 +15,12 @@ from oceanway.cli.monitoring import exported
 from oceanway.contracts.alerts import WEBHOOK
 from oceanway.installation.keys import load_signer
 from oceanway.installation.layout import DESTINATIONS, Kind, process_of
-from seapost.dispatcher import Destination, DestinationSettings, Dispatcher
+from seapost.dispatcher import Destination, DestinationSettings, Dispatcher, DispatcherSettings
 from seapost.errors import AddressRefused, InvalidSetting
 from seapost.runtime import assemble_dispatcher
 from seapost.runtime.signals import stop_signals
 from seapost.telemetry import metrics
-from seapost.transport import AddressPolicy, HttpLimits, HttpTransport, WebhookTransport
+from seapost.transport import AddressPolicy, HttpTransport, WebhookTransport
 
 if TYPE_CHECKING:
     from oceanway.installation.layout import Database, Process
@@ -59,25 +60,36 @@ async def dispatcher(
 ) -> AsyncGenerator[tuple[Dispatcher, Callable[[], list[str]]]]:
     """Open a database's dispatcher and its readiness check. Installs no signal handler and opens no port."""
     process = process_of(Kind.DISPATCH, database.value)
-    signer = load_signer(settings.trust.folder, process.workload, issuer=settings.trust.issuer)
+    signer = load_signer(settings.trust.source, process.workload, issuer=settings.trust.issuer)
     metrics.worker(process.workload, region=settings.monitor.region)
     names = settings.dispatched(database)
     async with AsyncExitStack() as stack:
-        destinations = [
-            Destination(one, await stack.enter_async_context(_transport(settings, signer, one.name, one.lanes)))
-            for one in (_destination_settings(settings, name) for name in names)
-        ]
+        destinations: list[Destination] = []
+        for name in names:
+            opener = partial(_transport, settings, signer, name)
+            destinations.append(Destination.replaceable(_destination_settings(settings, name), opener))
+            stack.push_async_callback(destinations[-1].transport.aclose)
         yield await stack.enter_async_context(
             assemble_dispatcher(
                 settings.process_dsn(process),
                 destinations,
                 receipts=receipts(),
+                settings=_dispatcher_settings(settings),
                 sample_seconds=settings.monitor.interval_seconds,
                 event_types={event.event_type for event in events_of(database, has_webhook=WEBHOOK in names)},
                 program="oceanway",
                 part=f"dispatch-{process.subject}",
             )
         )
+
+
+def _dispatcher_settings(settings: Settings) -> DispatcherSettings:
+    """New events notify the dispatcher, so it polls only as often as its retry delays and leases call for."""
+    poll_seconds = min(max(8 * settings.dispatch.backoff_base_seconds, 0.5), 4.0)
+    return DispatcherSettings(
+        poll_seconds=(0.005, 0.05, *(poll_seconds / part for part in (8, 8, 8, 4, 2, 1))),
+        recover_every_seconds=min(max(settings.dispatch.lease_seconds / 6, 1.0), 5.0),
+    )
 
 
 def _destination_settings(settings: Settings, name: str) -> DestinationSettings:
@@ -95,19 +107,12 @@ def _destination_settings(settings: Settings, name: str) -> DestinationSettings:
     )
 
 
-def _transport(
-    settings: Settings, signer: TokenSigner, destination: str, lanes: int
-) -> HttpTransport | WebhookTransport:
+def _transport(settings: Settings, signer: TokenSigner, destination: str) -> HttpTransport | WebhookTransport:
     """The transport to a destination's service. Its configured address may be a private one."""
     if destination == WEBHOOK:
         return _webhook_transport(settings.webhook)
     url = settings.address(DESTINATIONS[destination])
-    return HttpTransport(
-        url,
-        signer=signer,
-        policy=AddressPolicy.allowing(urlsplit(url).hostname or ""),
-        limits=HttpLimits(connections_max=lanes),
-    )
+    return HttpTransport(url, signer=signer, policy=AddressPolicy.allowing(urlsplit(url).hostname or ""))
 
 
 def _webhook_transport(webhook: WebhookSettings) -> WebhookTransport:

@@ -8,15 +8,16 @@ from __future__ import annotations
 import asyncio
 import gc
 import socket
-from collections.abc import AsyncGenerator, Callable, Coroutine, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AbstractContextManager, AsyncExitStack, asynccontextmanager
+from contextlib import AbstractContextManager, AsyncExitStack, asynccontextmanager, nullcontext
 from dataclasses import dataclass, field
 from datetime import timedelta
 from threading import Event
 from typing import Any, Final
 
 from fastapi import FastAPI
+from starlette.types import ASGIApp, Receive, Scope, Send
 
 from oceanway.api.app import create_app
 from oceanway.api.forwarder import DATABASES, Forwarder
@@ -28,6 +29,7 @@ from oceanway.cli.starting import wait_for_release
 from oceanway.installation.layout import WORKS, Database, Kind, process_of
 from oceanway.installation.settings import Settings
 from oceanway.upkeep import retention
+from oceanway.works.activity import Activity
 from oceanway.works.loop import Pace, WorkLoop, run_loops
 from seapost.database import SyncPool, open_pool, open_sync_pool
 from seapost.dispatcher import Dispatcher
@@ -35,6 +37,7 @@ from seapost.inbox import Receiving
 from seapost.runtime import Drain
 from seapost.runtime.http import HttpServer
 from seapost.runtime.signals import stop_signals
+from seapost.telemetry import deferred_sampling
 
 POOL_WAIT_SECONDS: Final = 10.0
 _PURGE: Final = Pace(batch=1_000, idle_seconds_min=60, idle_seconds_max=60)
@@ -42,8 +45,9 @@ _PURGE: Final = Pace(batch=1_000, idle_seconds_min=60, idle_seconds_max=60)
 
 @dataclass(slots=True)
 class _Pipeline:
-    """The parts that can abandon work at a stop."""
+    """The parts that can abandon work at a stop, and the activity of all parts."""
 
+    activity: Activity = field(default_factory=Activity)
     receivings: list[Receiving] = field(default_factory=list[Receiving])
     dispatchers: list[Dispatcher] = field(default_factory=list[Dispatcher])
 
@@ -68,26 +72,35 @@ async def run(
     Returns:
         Whether the pipeline finished its running deliveries.
     """
-    stopped, pipeline = asyncio.Event(), _Pipeline()
+    stopped, stop, pipeline = asyncio.Event(), Event(), _Pipeline()
     drain = Drain(pipeline.receivings)
 
     def stop_all() -> None:
         stopped.set()
         drain.start()
 
+    def stop_loops() -> None:
+        stop.set()
+        pipeline.activity.note()
+
     with stop_signals() as orders:
         orders.passed_to(stop_all)
         # Workers and dispatchers take no more work once `stopped` is set. The services that they call stop last.
         async with AsyncExitStack() as stack:
-            loops = await _start_pipeline(stack, settings, services, stopped, pipeline) if services else []
+            loops: list[WorkLoop] = []
+            if services:
+                with deferred_sampling() if metrics_port is None else nullcontext() as before_scrape:
+                    loops += await _start_pipeline(stack, settings, services, stopped, pipeline, before_scrape)
             app, own = await stack.enter_async_context(_open_api(settings))
             loops += own
+            for loop in loops:
+                loop.follow(pipeline.activity)
             if metrics_port is not None or not services:  # services in this process already show its metrics
                 stack.enter_context(_monitored(settings, metrics_port, loops))
-            stop = Event()
-            await stack.enter_async_context(_background(_work(loops, stop), stop.set, stopped))
+            await stack.enter_async_context(_background(_work(loops, stop), stop_loops, stopped))
+            noted = _noting(app, pipeline.activity, lambda scope: scope["method"] not in {"GET", "HEAD"})
             await stack.enter_async_context(
-                HttpServer(app, drain_seconds=settings.serve.drain_seconds).running(listener)
+                HttpServer(noted, drain_seconds=settings.serve.drain_seconds).running(listener)
             )
             gc.freeze()  # full collections would otherwise pause every part to scan the loaded code
             ready()
@@ -101,17 +114,35 @@ async def _start_pipeline(
     services: Mapping[str, socket.socket],
     stopped: asyncio.Event,
     pipeline: _Pipeline,
+    before_scrape: Callable[[], Awaitable[None]] | None,
 ) -> list[WorkLoop]:
     for owner, listener in services.items():
-        app = await stack.enter_async_context(serving.application(settings, owner))
+        app = await stack.enter_async_context(
+            serving.application(settings, owner, size_min=0, before_scrape=before_scrape)
+        )
         pipeline.receivings += app.receivings
-        await stack.enter_async_context(HttpServer(app, drain_seconds=settings.serve.drain_seconds).running(listener))
+        noted = _noting(app, pipeline.activity, lambda scope: scope["path"].endswith("/deliveries"))
+        server = HttpServer(noted, drain_seconds=settings.serve.drain_seconds, date_header=False)  # saves a timer
+        await stack.enter_async_context(server.running(listener))
     for database in Database:
         dispatcher, _ = await stack.enter_async_context(dispatching.dispatcher(settings, database))
         pipeline.dispatchers.append(dispatcher)
         await stack.enter_async_context(_background(dispatcher.run(), dispatcher.stop, stopped))
     await stack.enter_async_context(retention.running(settings))
     return [loop for name in (*WORKS, working.EXPIRY) for loop in stack.enter_context(working.loops(settings, name))]
+
+
+def _noting(app: ASGIApp, activity: Activity, creates_work: Callable[[Scope], bool]) -> ASGIApp:
+    """Note the activity after each request that may have committed work items."""
+
+    async def noted(scope: Scope, receive: Receive, send: Send) -> None:
+        try:
+            await app(scope, receive, send)
+        finally:
+            if scope["type"] == "http" and creates_work(scope):
+                activity.note()
+
+    return noted
 
 
 @asynccontextmanager
@@ -121,7 +152,14 @@ async def _open_api(settings: Settings) -> AsyncGenerator[tuple[FastAPI, list[Wo
         def pool(database: Database, part: str, size: int) -> SyncPool:
             dsn = settings.process_dsn(process_of(Kind.DRIVE, database))
             return stack.enter_context(
-                open_sync_pool(dsn, part=part, size_max=size, wait_seconds=POOL_WAIT_SECONDS, pin_search_path=True)
+                open_sync_pool(
+                    dsn,
+                    part=part,
+                    size_min=0,
+                    size_max=size,
+                    wait_seconds=POOL_WAIT_SECONDS,
+                    pin_search_path=True,
+                )
             )
 
         requests = pool(Database.BILLING, "api", settings.serve.pool_size)

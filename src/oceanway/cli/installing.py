@@ -12,7 +12,7 @@ from psycopg import conninfo
 
 from oceanway.cli.composition import projections_of, release, trees_of
 from oceanway.contracts.release import check_definition
-from oceanway.installation.databases import ensure_databases, install
+from oceanway.installation.databases import drop_obsolete, ensure_databases, install, is_unused
 from oceanway.installation.grant_keys import ensure_grant_keys, read_public_key
 from oceanway.installation.keys import ensure_keys
 from oceanway.installation.layout import LOGIN_PREFIX, OWNERS, Database
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 
 def prepare(
-    file: Path, *, server: str | None, prefix: str, grant_keys: Sequence[Path] = ()
+    file: Path, *, server: str | None, prefix: str, grant_keys: Sequence[Path] = (), post: bool = False
 ) -> Generator[tuple[str, str]]:
     """Create the missing parts of an installation, and report the result of each step.
 
@@ -38,6 +38,7 @@ def prepare(
         server: a superuser's connection string for creating databases. Without it, the settings name existing ones.
         prefix: the prefix of the new databases' names.
         grant_keys: public keys to trust for grants, in addition to the generated one.
+        post: drop obsolete objects even if clients are connected.
 
     Raises:
         ContractError: the release routes an event to anything but the four consumers (SET-09, SET-10).
@@ -51,6 +52,8 @@ def prepare(
         made = dict(zip(Database, ensure_databases(server, [f"{prefix}_{one}" for one in Database]), strict=True))
         yield str(file), _write_settings(file, made, login_prefix)
     settings = load_settings(file if file.exists() else None)
+    if trusted and settings.trust.secret is not None:
+        raise InvalidSetting("--grant-key: is stored in trust.folder, so it must not be combined with trust.secret.")
     view = current_view(made.get(Database.CORE) or settings.dsn(Database.CORE))
     dsns = {one: made.get(one) or settings.dsn(one) for one in Database}
     # The route stays when the setting is removed, because an earlier version cannot be activated again.
@@ -66,10 +69,24 @@ def prepare(
     for database, installed in reports.items():
         yield f"database {installed.database}", "installed" if installed.changed else "current"
         if settings.trust.own_logins:
-            logins = ensure_logins(dsns[database], database, settings.trust.folder, login_prefix)
+            logins = ensure_logins(dsns[database], database, settings.trust.source, login_prefix)
             yield f"logins of {installed.database}", f"{len(logins)} made" if logins else "kept"
-    keys = ensure_keys(settings.trust.folder) + ensure_grant_keys(settings.trust.folder, trusted)
-    yield "keys", f"{len(keys)} made" if keys else "kept"
+    if left := [database for database, installed in reports.items() if installed.has_obsolete]:
+        yield "obsolete objects", _finish_upgrade(dsns, left, post=post)
+    if settings.trust.secret is None:
+        keys = ensure_keys(settings.trust.folder) + ensure_grant_keys(settings.trust.folder, trusted)
+        yield "keys", f"{len(keys)} made" if keys else "kept"
+    else:
+        yield "keys", "derived from trust.secret"
+
+
+def _finish_upgrade(dsns: Mapping[Database, str], databases: Sequence[Database], *, post: bool) -> str:
+    """Drop the obsolete objects, unless a process of an earlier release may still need them."""
+    if not post and not all(map(is_unused, dsns.values())):
+        return "kept for older processes; once they have stopped, run `oceanway init --post`"
+    for database in databases:
+        drop_obsolete(dsns[database], trees_of(database))
+    return "dropped"
 
 
 def _login_prefix(file: Path, server: str | None, prefix: str) -> str:

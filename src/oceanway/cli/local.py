@@ -30,7 +30,8 @@ from seapost.runtime.http import listen, url_of
 BEGIN: Final = "# `oceanway up` rewrites this block at every start. Add your own settings below it.\n"
 END: Final = "# End of the generated block.\n"
 FROZEN_RETRY_SECONDS: Final = 2.0
-SERVER_SETTINGS: Final = {"shared_buffers": "32MB", "jit": "off"}
+SERVER_SETTINGS: Final = {"shared_buffers": "32MB", "jit": "off", "autovacuum_naptime": "1min"}
+"""The naptime is PostgreSQL's default: autovacuum starts a process for each of eight databases in that time."""
 
 
 @contextmanager

@@ -39,7 +39,7 @@ def exported(
     """Export this process's metrics while the block runs: on `port`, or else through its database's server."""
     stop, interval = Event(), settings.monitor.interval_seconds
     replica = f"{socket.gethostname()[:48]}:{os.getpid()}"
-    signer = load_signer(settings.trust.folder, process.workload, issuer=settings.trust.issuer)
+    signer = load_signer(settings.trust.source, process.workload, issuer=settings.trust.issuer)
     metrics.worker(process.workload, region=settings.monitor.region)
 
     def report(reader: HttpReader) -> None:

@@ -7,7 +7,6 @@ import gc
 import socket
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
-from functools import partial
 from threading import Event
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
@@ -80,7 +79,7 @@ async def run(settings: Settings, owner: str, *, wait_seconds: float) -> dict[st
 
 async def _serve(settings: Settings, process: Process, wait_seconds: float, orders: StopSignals) -> bool:
     dsn = settings.process_dsn(process)
-    _ = load_signer(settings.trust.folder, process.workload, issuer=settings.trust.issuer)  # fail before waiting
+    _ = load_signer(settings.trust.source, process.workload, issuer=settings.trust.issuer)  # fail before waiting
     written = events_of(process.database)
     waiting = Event()
     try:
@@ -103,10 +102,16 @@ async def _serve(settings: Settings, process: Process, wait_seconds: float, orde
 
 
 @asynccontextmanager
-async def application(settings: Settings, owner: str) -> AsyncGenerator[OwnerApplication]:
-    """The owner's ASGI application, with its pools, its reader and its consumers open."""
+async def application(
+    settings: Settings, owner: str, *, size_min: int = 1, before_scrape: Callable[[], Awaitable[None]] | None = None
+) -> AsyncGenerator[OwnerApplication]:
+    """The owner's ASGI application, with its pools, its reader and its consumers open.
+
+    Args:
+        size_min: the connections that each pool keeps while it is unused.
+    """
     trust, size, process = settings.trust, settings.serve.pool_size, process_of(Kind.SERVE, owner)
-    dsn, signer = settings.process_dsn(process), load_signer(trust.folder, process.workload, issuer=trust.issuer)
+    dsn, signer = settings.process_dsn(process), load_signer(trust.source, process.workload, issuer=trust.issuer)
     metrics.worker(process.workload, region=settings.monitor.region)
     async with AsyncExitStack() as stack:
         reader = stack.enter_context(HttpReader(settings.owners, signer=signer))
@@ -114,12 +119,13 @@ async def application(settings: Settings, owner: str) -> AsyncGenerator[OwnerApp
             open_sync_pool(
                 dsn,
                 part=f"reads-{process.subject}",
+                size_min=size_min,
                 size_max=size,
                 role=f"oceanway_{process.subject}_reader",
                 pin_search_path=True,
             )
         )
-        serving = Serving(process.subject, verifier=load_verifier(trust.folder, issuer=trust.issuer))
+        serving = Serving(process.subject, verifier=load_verifier(trust.source, issuer=trust.issuer))
         register_reads(serving, pool)
         relayed, health = relay.Relay(), Health(pool)
         serving.register(relay.operation(process.database), relayed.keep)
@@ -128,30 +134,40 @@ async def application(settings: Settings, owner: str) -> AsyncGenerator[OwnerApp
         versions = (
             await asyncio.to_thread(projected_versions, dsn, process.subject) if process.subject in CONSUMERS else []
         )
-        receivings = await _receivings(stack, dsn, inboxes_of(process.subject, reader, versions), size)
+        receivings = await _receivings(stack, dsn, inboxes_of(process.subject, reader, versions), size_min, size)
 
         async def check(_: Gauges) -> None:
             if not await health.is_ready():
                 raise ConnectionError("The database does not answer.")
 
+        async def scrape() -> bytes:
+            if before_scrape is not None:
+                await before_scrape()
+            return await asyncio.to_thread(relayed.exposition)
+
         sampler = Sampler({"reads": check}, every_seconds=settings.monitor.interval_seconds, part=process.workload)
         await stack.enter_async_context(sampler)
         await asyncio.gather(*(receiving.sampler.start() for receiving in receivings))
-        scrape = partial(asyncio.to_thread, relayed.exposition)
         yield OwnerApplication(endpoint, _receiver(settings, receivings) if receivings else health, scrape, receivings)
 
 
-async def _receivings(stack: AsyncExitStack, dsn: str, inboxes: list[Inbox], size: int) -> list[Receiving]:
+async def _receivings(
+    stack: AsyncExitStack, dsn: str, inboxes: list[Inbox], size_min: int, size: int
+) -> list[Receiving]:
     """The inboxes with the pools of their destination, which the versions of a projection share."""
     pools: dict[str, tuple[AsyncPool, SyncPool | None]] = {}
     receivings: list[Receiving] = []
     for inbox in inboxes:
         if inbox.destination not in pools:
             part = f"inbox-{inbox.destination}"[:40]
-            pool = await stack.enter_async_context(open_pool(dsn, part=part, size_max=size, program="oceanway"))
+            pool = await stack.enter_async_context(
+                open_pool(dsn, part=part, size_min=size_min, size_max=size, program="oceanway")
+            )
             threads = None
             if needs_sync_pool(inbox):
-                threads = stack.enter_context(open_sync_pool(dsn, part="inbox-threads", size_max=size))
+                threads = stack.enter_context(
+                    open_sync_pool(dsn, part="inbox-threads", size_min=size_min, size_max=size)
+                )
             pools[inbox.destination] = pool, threads
         # A version of the read model has one lock, so concurrent transactions would only conflict and be repeated.
         receiving = Receiving(inbox, *pools[inbox.destination], concurrency=1 if inbox.projection else None)
@@ -162,7 +178,7 @@ async def _receivings(stack: AsyncExitStack, dsn: str, inboxes: list[Inbox], siz
 def _receiver(settings: Settings, receivings: list[Receiving]) -> ASGIApp:
     from seapost.server import create_app  # noqa: PLC0415 - this import takes half of the startup time
 
-    dispatchers = load_verifier(settings.trust.folder, issuer=settings.trust.issuer, kinds=frozenset({Kind.DISPATCH}))
+    dispatchers = load_verifier(settings.trust.source, issuer=settings.trust.issuer, kinds=frozenset({Kind.DISPATCH}))
     return create_app(receivings, verifier=dispatchers)
 
 

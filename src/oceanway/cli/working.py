@@ -39,7 +39,7 @@ def run(settings: Settings, loop: str, *, wait_seconds: float, metrics_port: int
     # Expiry acts in place of an application, so it has the applications' identity.
     process = process_of(Kind.DRIVE, "billing") if loop == EXPIRY else process_of(Kind.WORK, loop)
     dsn = settings.process_dsn(process)
-    _ = load_signer(settings.trust.folder, process.workload, issuer=settings.trust.issuer)  # fail before waiting
+    _ = load_signer(settings.trust.source, process.workload, issuer=settings.trust.issuer)  # fail before waiting
     running: list[WorkLoop] = []
     has_webhook = settings.webhook.url is not None
     routes, written = release(has_webhook=has_webhook), events_of(process.database, has_webhook=has_webhook)
@@ -76,14 +76,15 @@ def loops(settings: Settings, loop: str) -> Generator[list[WorkLoop]]:
         return
     process = process_of(Kind.WORK, loop)
     dsn = settings.process_dsn(process)
-    signer = load_signer(settings.trust.folder, process.workload, issuer=settings.trust.issuer)
+    signer = load_signer(settings.trust.source, process.workload, issuer=settings.trust.issuer)
     with (
         HttpReader(settings.owners, signer=signer) as reader,
         open_sync_pool(dsn, part=f"work-{loop}", size_max=work.pool_size, pin_search_path=True) as pool,
         ExitStack() as stack,
     ):
         lease = timedelta(seconds=work.lease_seconds)
-        steps = steps_of(loop, pool, reader, lease=lease, charge_failed_attempts=policy.charge_failed_attempts)
+        policies = policy.model_dump(include={"charge_failed_attempts", "collect_debt"})
+        steps = steps_of(loop, pool, reader, lease=lease, **policies)
         running = [WorkLoop(name, step, _pace(work)) for name, step in steps]
         if loop == "finalization":
             running.append(stack.enter_context(counting_unbilled(settings, pool)))

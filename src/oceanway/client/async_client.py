@@ -11,7 +11,7 @@ from typing import Any, Self
 
 from oceanway.client import calls, operations
 from oceanway.client.accounts import AsyncAccountMethods
-from oceanway.client.errors import ApiError
+from oceanway.client.errors import ApiError, Conflict, InvalidRequest
 from oceanway.client.models import (
     Outcome,
     Run,
@@ -21,6 +21,8 @@ from oceanway.client.operations import Amount, ResultT
 from oceanway.client.prices import AsyncPriceMethods
 from oceanway.client.records import AsyncRecordMethods
 from oceanway.client.transport import AsyncTransport
+
+_Send = Callable[[object], Awaitable[Run]]
 
 
 class AsyncClient(AsyncAccountMethods, AsyncPriceMethods, AsyncRecordMethods):
@@ -79,9 +81,12 @@ class AsyncClient(AsyncAccountMethods, AsyncPriceMethods, AsyncRecordMethods):
             )
         )
 
-    async def report(self, run_id: str, usage: object) -> Run:
-        """Report a run's usage: quantities by unit, or a provider's `usage`, response or list of stream events."""
-        return await self._api.send(operations.report(run_id, usage))
+    async def report(self, run_id: str, usage: object, *, interim: bool = False) -> Run:
+        """Report a run's usage: quantities by unit, or a provider's `usage`, response or list of stream events.
+
+        With `interim` it is the usage so far, and replaces the earlier reports of the open run.
+        """
+        return await self._api.send(operations.report(run_id, usage, interim=interim))
 
     async def correct(self, run_id: str, usage: object, *, idempotency_key: str | None = None) -> Run:
         """Replace a run's usage, before or after it is billed."""
@@ -115,25 +120,32 @@ class AsyncClient(AsyncAccountMethods, AsyncPriceMethods, AsyncRecordMethods):
             own_run=own_run,
             tags=tags,
         )
-        call = AsyncMeteredCall(run.id, lambda usage: self._complete(self.close_run(run.id, usage)))
+        call = AsyncMeteredCall(
+            run.id,
+            lambda usage: self._complete(self.close_run(run.id, usage)),
+            lambda usage: self.report(run.id, usage, interim=True),
+        )
         calls.require_open(run)
         try:
             yield call
-            calls.require_report(call)
         except BaseException as error:
             try:
                 await self._complete(self._abandon(call))
             except ApiError as failure:
                 calls.note_not_closed(error, call, failure)
             raise
-        await self._complete(self._abandon(call))
+        if not await self._complete(self._abandon(call)):
+            calls.require_report(call)
 
-    async def _abandon(self, call: AsyncMeteredCall) -> None:
-        if call.is_refused:
-            run = await self.run(call.id)
-            await self.close_run(call.id, outcome=calls.outcome_after_refusal(run))
-        elif not call.has_usage:
-            await self.close_run(call.id, outcome="failed")
+    async def _abandon(self, call: calls.CallState) -> bool:
+        """Close a run that the block has left open, and return whether it has usage."""
+        if call.needs_closing:
+            try:
+                await self.close_run(call.id)
+            except (InvalidRequest, Conflict):  # it has no report, or has failed or expired
+                await self.close_run(call.id, outcome="failed")
+                return False
+        return True
 
     async def run(self, run_id: str) -> Run:
         """Read a run as it is now."""
@@ -189,14 +201,19 @@ class AsyncMeteredCall(calls.CallState):
 
     Attributes:
         id: the run's ID.
-        has_usage: whether `report` was called.
+        has_usage: whether a final report was sent.
     """
 
-    def __init__(self, run_id: str, close: Callable[[object], Awaitable[Run]]) -> None:
+    def __init__(self, run_id: str, close: _Send, report_interim: _Send | None = None) -> None:
         super().__init__(run_id)
         self._close = close
+        self._report_interim = report_interim
 
-    async def report(self, usage: object) -> Run:
-        """Report the usage, close the run and return its bill. It is sent even if the task is cancelled."""
+    async def report(self, usage: object, *, interim: bool = False) -> Run:
+        """Report the usage, as `MeteredCall.report` does. The final report is sent even if the task is cancelled."""
+        if interim:
+            if self._report_interim is None:
+                raise InvalidRequest("interim: needs a call from AsyncClient.meter")
+            return await self._report_interim(usage)
         with calls.reporting(self):
             return await self._close(usage)

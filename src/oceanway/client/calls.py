@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from oceanway.client.errors import ApiError, Conflict, InvalidRequest, Unavailable
-from oceanway.client.models import Outcome, Run
+from oceanway.client.models import Run
 
 BILL_POLL_SECONDS: Final = 0.1
 
@@ -17,7 +17,7 @@ class CallState:
 
     Attributes:
         id: the run's ID.
-        has_usage: whether `report` was called.
+        has_usage: whether a final report was sent.
         is_refused: whether every report was rejected for its content. A report that met an outage may have been stored.
     """
 
@@ -26,11 +26,16 @@ class CallState:
         self.has_usage = False
         self.is_refused = False
 
+    @property
+    def needs_closing(self) -> bool:
+        """Whether the block has neither closed the run nor left it open for the retry of its final report."""
+        return self.is_refused or not self.has_usage
+
 
 @contextmanager
 def reporting(call: CallState) -> Generator[None]:
     """Note the result of the report that the block sends."""
-    is_first = call.is_refused or not call.has_usage
+    is_first = call.needs_closing
     call.has_usage, call.is_refused = True, False
     try:
         yield
@@ -49,11 +54,6 @@ def require_report(call: CallState) -> None:
     """Raise `InvalidRequest` if the block did not call `report`."""
     if not call.has_usage:
         raise InvalidRequest("usage: call report() before leaving the meter() block")
-
-
-def outcome_after_refusal(run: Run) -> Outcome:
-    """How to close a run whose report was refused: usage that was stored earlier is billed."""
-    return "failed" if run.usage is None or run.outcome == "failed" else "succeeded"
 
 
 def note_not_closed(error: BaseException, call: CallState, failure: ApiError) -> None:

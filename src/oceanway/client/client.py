@@ -10,7 +10,7 @@ from typing import Self
 
 from oceanway.client import calls, operations
 from oceanway.client.accounts import AccountMethods
-from oceanway.client.errors import ApiError
+from oceanway.client.errors import ApiError, Conflict, InvalidRequest
 from oceanway.client.models import (
     Outcome,
     Run,
@@ -73,9 +73,12 @@ class Client(AccountMethods, PriceMethods, RecordMethods):
             )
         )
 
-    def report(self, run_id: str, usage: object) -> Run:
-        """Report a run's usage: quantities by unit, or a provider's `usage`, response or list of stream events."""
-        return self._api.send(operations.report(run_id, usage))
+    def report(self, run_id: str, usage: object, *, interim: bool = False) -> Run:
+        """Report a run's usage: quantities by unit, or a provider's `usage`, response or list of stream events.
+
+        With `interim` it is the usage so far, and replaces the earlier reports of the open run.
+        """
+        return self._api.send(operations.report(run_id, usage, interim=interim))
 
     def correct(self, run_id: str, usage: object, *, idempotency_key: str | None = None) -> Run:
         """Replace a run's usage, before or after it is billed."""
@@ -98,10 +101,9 @@ class Client(AccountMethods, PriceMethods, RecordMethods):
         own_run: bool = False,
         tags: Mapping[str, str] | None = None,
     ) -> Generator[MeteredCall]:
-        """Admit a run for the block, which must call `report`. If it raises before that, the run is closed as failed.
+        """Admit a run for the block, which must call `report`.
 
-        If the block ends after a refused report, the run is closed too: with the usage reported earlier, if there is
-        any, and otherwise as failed.
+        However the block ends, the run is closed: with the last accepted report, or as failed if there is none.
 
         Raises:
             InsufficientFunds: the block did not run.
@@ -122,21 +124,24 @@ class Client(AccountMethods, PriceMethods, RecordMethods):
         calls.require_open(run)
         try:
             yield call
-            calls.require_report(call)
         except BaseException as error:
             try:
                 self._abandon(call)
             except ApiError as failure:
                 calls.note_not_closed(error, call, failure)
             raise
-        self._abandon(call)
+        if not self._abandon(call):
+            calls.require_report(call)
 
-    def _abandon(self, call: MeteredCall) -> None:
-        if call.is_refused:
-            run = self.run(call.id)
-            self.close_run(call.id, outcome=calls.outcome_after_refusal(run))
-        elif not call.has_usage:
-            self.close_run(call.id, outcome="failed")
+    def _abandon(self, call: calls.CallState) -> bool:
+        """Close a run that the block has left open, and return whether it has usage."""
+        if call.needs_closing:
+            try:
+                self.close_run(call.id)
+            except (InvalidRequest, Conflict):  # it has no report, or has failed or expired
+                self.close_run(call.id, outcome="failed")
+                return False
+        return True
 
     def run(self, run_id: str) -> Run:
         """Read a run as it is now."""
@@ -192,14 +197,19 @@ class MeteredCall(calls.CallState):
 
     Attributes:
         id: the run's ID.
-        has_usage: whether `report` was called.
+        has_usage: whether a final report was sent.
     """
 
     def __init__(self, client: Client, run_id: str) -> None:
         super().__init__(run_id)
         self._client = client
 
-    def report(self, usage: object) -> Run:
-        """Report the usage, close the run and return its bill. After an error, the block can report again."""
+    def report(self, usage: object, *, interim: bool = False) -> Run:
+        """Report the usage, close the run and return its bill. After an error, the block can report again.
+
+        With `interim` it is the usage so far: the run stays open, and a later report replaces this one.
+        """
+        if interim:
+            return self._client.report(self.id, usage, interim=True)
         with calls.reporting(self):
             return self._client.close_run(self.id, usage)

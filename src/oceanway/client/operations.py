@@ -68,9 +68,11 @@ def admit(
     return Operation("runs", Run.model_validate_json, content)
 
 
-def report(run_id: str, usage: object) -> Operation[Run]:
-    """POST /runs/{run}/usage."""
-    return Operation(f"runs/{path_segment(run_id)}/usage", Run.model_validate_json, json_body(usage=_usage(usage)))
+def report(run_id: str, usage: object, *, interim: bool) -> Operation[Run]:
+    """POST /runs/{run}/usage. The key keeps a delayed attempt of an interim report from replacing a newer one."""
+    content = json_body(usage=_usage(usage), **({"interim": True} if interim else {}))
+    headers = {"idempotency-key": str(uuid4())} if interim else {}
+    return Operation(f"runs/{path_segment(run_id)}/usage", Run.model_validate_json, content, headers=headers)
 
 
 def correct(run_id: str, usage: object, idempotency_key: str | None) -> Operation[Run]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Mapping
 from datetime import date, datetime
 from functools import partial
@@ -15,15 +16,31 @@ from oceanway.client.models import (
     PriceBook,
 )
 from oceanway.client.operations import Amount, Operation, json_body
+from oceanway.contracts.usage import rules_needed
 
 _PRICE_BOOKS: Final = TypeAdapter(list[PriceBook])
 
 
-def _publish_prices(effective_at: date | None, **body: object) -> Operation[PriceBook]:
-    """POST /price-books. A server of release 0.2.0 rejects `effective_at`, so it is sent only when set."""
-    return Operation(
-        "price-books", PriceBook.model_validate_json, json_body(**body, **_time("effective_at", effective_at))
-    )
+def _publish_prices(options: Mapping[str, object], **body: object) -> Operation[PriceBook]:
+    """POST /price-books. Servers of earlier releases reject the options, so they are sent only when set."""
+    chosen = {name: value for name, value in options.items() if value is not None}
+    parse = PriceBook.model_validate_json if "rules" in chosen else _with_inherited_rules
+    return Operation("price-books", parse, json_body(**body, **chosen))
+
+
+def _with_inherited_rules(content: bytes) -> PriceBook:
+    """Refusing such a version would stop a program that reports these units separately, and is billed right."""
+    book = PriceBook.model_validate_json(content)
+    if missed := sorted(unit for unit, rules in rules_needed(book.prices).items() if rules > book.rules):
+        logging.getLogger(__name__).warning(
+            "Price book %s has reading rules %d, which can miss %s in a provider's response. Publish a version with "
+            "rules=3 to bill that, or pass rules=%d if you report it separately.",
+            book.name,
+            book.rules,
+            ", ".join(missed),
+            book.rules,
+        )
+    return book
 
 
 def _price_books(name: str | None, offset: int) -> Operation[list[PriceBook]]:
@@ -56,13 +73,21 @@ class PriceMethods(ClientBase):
         version: str = "1",
         currency: str = "USD",
         effective_at: date | None = None,
+        rules: int | None = None,
+        context_tokens: int | None = None,
     ) -> PriceBook:
         """Publish a version of a price book, with prices for `per` units.
 
         It prices usage from `effective_at`, which is a time or a day in UTC. By default it replaces the current prices.
+
+        Args:
+            rules: how usage objects are read. 1 reads their top-level and cache counts, 2 all counts and the tier, and
+                3 also the usage elsewhere in a response. By default the book keeps its rules.
+            context_tokens: the longest prompt. A larger usage record is a sum, and gets no long-context price.
         """
+        options = _time("effective_at", effective_at) | {"rules": rules, "context_tokens": context_tokens}
         return self._api.send(
-            _publish_prices(effective_at, name=name, prices=prices, per=per, version=version, currency=currency)
+            _publish_prices(options, name=name, prices=prices, per=per, version=version, currency=currency)
         )
 
     def price_books(self, name: str | None = None) -> list[PriceBook]:
@@ -86,13 +111,21 @@ class AsyncPriceMethods(AsyncClientBase):
         version: str = "1",
         currency: str = "USD",
         effective_at: date | None = None,
+        rules: int | None = None,
+        context_tokens: int | None = None,
     ) -> PriceBook:
         """Publish a version of a price book, with prices for `per` units.
 
         It prices usage from `effective_at`, which is a time or a day in UTC. By default it replaces the current prices.
+
+        Args:
+            rules: how usage objects are read. 1 reads their top-level and cache counts, 2 all counts and the tier, and
+                3 also the usage elsewhere in a response. By default the book keeps its rules.
+            context_tokens: the longest prompt. A larger usage record is a sum, and gets no long-context price.
         """
+        options = _time("effective_at", effective_at) | {"rules": rules, "context_tokens": context_tokens}
         return await self._api.send(
-            _publish_prices(effective_at, name=name, prices=prices, per=per, version=version, currency=currency)
+            _publish_prices(options, name=name, prices=prices, per=per, version=version, currency=currency)
         )
 
     async def price_books(self, name: str | None = None) -> list[PriceBook]:

@@ -17,6 +17,7 @@ from oceanway.client.operations import Operation, json_body, path_segment
 
 _RESULTS: Final = TypeAdapter(list[RecordResult])
 _SIMILAR: Final = TypeAdapter(list[SimilarRecords])
+_IDS: Final = TypeAdapter(list[str])
 _IMPORTS: Final = TypeAdapter(list[Import])
 
 
@@ -29,6 +30,11 @@ def _record(records: Sequence[UsageRecord], *, combine: bool, **options: object)
 def _similar(records: Sequence[UsageRecord]) -> Operation[list[SimilarRecords]]:
     """POST /usage/similar."""
     return Operation("usage/similar", _SIMILAR.validate_json, json_body(records=list(records)))
+
+
+def _taken(ids: Sequence[str]) -> Operation[list[str]]:
+    """POST /usage/taken."""
+    return Operation("usage/taken", _IDS.validate_json, json_body(ids=list(ids)))
 
 
 def _begin(name: str, digest: str) -> Operation[Import]:
@@ -92,6 +98,10 @@ class RecordMethods(ClientBase):
         """For each of up to 1,000 unbilled records, find imported ones with the same account and quantities."""
         return self._api.send(_similar(records))
 
+    def taken_ids(self, ids: Sequence[str]) -> list[str]:
+        """Of up to 1,000 IDs, find those that a usage record or run has."""
+        return self._api.send(_taken(ids))
+
     def begin_import(self, name: str, *, digest: str) -> Import:
         """Begin an import, or resume the one whose content has this digest."""
         return self._api.send(_begin(name, digest))
@@ -136,6 +146,10 @@ class AsyncRecordMethods(AsyncClientBase):
     async def similar_records(self, records: Sequence[UsageRecord]) -> list[SimilarRecords]:
         """For each of up to 1,000 unbilled records, find imported ones with the same account and quantities."""
         return await self._api.send(_similar(records))
+
+    async def taken_ids(self, ids: Sequence[str]) -> list[str]:
+        """Of up to 1,000 IDs, find those that a usage record or run has."""
+        return await self._api.send(_taken(ids))
 
     async def begin_import(self, name: str, *, digest: str) -> Import:
         """Begin an import, or resume the one whose content has this digest."""

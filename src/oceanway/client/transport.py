@@ -6,13 +6,15 @@ import asyncio
 import json
 import os
 import random
+import ssl
 import time
 from contextlib import aclosing, closing
 from pathlib import Path
 from typing import Any, Final
 from urllib.request import getproxies
 
-import httpx
+import certifi
+import httpx2
 from pydantic import ValidationError
 
 from oceanway.client.errors import BY_STATUS, ApiError, Unavailable
@@ -23,7 +25,7 @@ from seapost.errors import InvalidSetting
 CREDENTIALS_FILE: Final = Path(".oceanway/client.json")
 """Written by `oceanway up`."""
 RETRIED_STATUSES: Final = frozenset({408, 429, 502, 503, 504})
-LIMITS: Final = httpx.Limits(max_connections=100, max_keepalive_connections=20)
+LIMITS: Final = httpx2.Limits(max_connections=100, max_keepalive_connections=20)
 
 
 class Transport:
@@ -33,10 +35,10 @@ class Transport:
         self._retry_seconds = retry_seconds
         self._endpoint = _Endpoint(url, key, timeout_seconds)
         if self._endpoint.may_use_proxy:
-            self._http = httpx.Client()
+            self._http = httpx2.Client(verify=self._endpoint.tls)
             self._send = self._http.send
         else:
-            self._http = httpx.HTTPTransport(limits=LIMITS, trust_env=self._endpoint.is_remote)
+            self._http = httpx2.HTTPTransport(limits=LIMITS, verify=self._endpoint.tls)
             self._send = self._http.handle_request
 
     def close(self) -> None:
@@ -50,7 +52,7 @@ class Transport:
             try:
                 with closing(self._send(request)) as response:
                     response.read()
-            except httpx.TransportError as error:
+            except httpx2.TransportError as error:
                 time.sleep(retries.delay(_unreachable(request, error)))
                 continue
             if response.is_success:
@@ -65,10 +67,10 @@ class AsyncTransport:
         self._retry_seconds = retry_seconds
         self._endpoint = _Endpoint(url, key, timeout_seconds)
         if self._endpoint.may_use_proxy:
-            self._http = httpx.AsyncClient()
+            self._http = httpx2.AsyncClient(verify=self._endpoint.tls)
             self._send = self._http.send
         else:
-            self._http = httpx.AsyncHTTPTransport(limits=LIMITS, trust_env=self._endpoint.is_remote)
+            self._http = httpx2.AsyncHTTPTransport(limits=LIMITS, verify=self._endpoint.tls)
             self._send = self._http.handle_async_request
 
     async def close(self) -> None:
@@ -82,7 +84,7 @@ class AsyncTransport:
             try:
                 async with aclosing(await self._send(request)) as response:
                     await response.aread()
-            except httpx.TransportError as error:
+            except httpx2.TransportError as error:
                 await asyncio.sleep(retries.delay(_unreachable(request, error)))
                 continue
             if response.is_success:
@@ -109,7 +111,7 @@ class _Endpoint:
     """Builds requests for the API.
 
     Attributes:
-        may_use_proxy: whether httpx's client must choose a proxy. Otherwise its transport is used alone, because the
+        may_use_proxy: whether httpx2's client must choose a proxy. Otherwise its transport is used alone, because the
             client's cookies, redirects and merging of URLs take a third of a request's time.
     """
 
@@ -122,12 +124,13 @@ class _Endpoint:
             "content-type": "application/json",
             "user-agent": "oceanway",
         }
-        self._timeout = httpx.Timeout(timeout_seconds).as_dict()
-        self.is_remote = httpx.URL(url).host not in {"127.0.0.1", "::1", "localhost"}
-        self.may_use_proxy = self.is_remote and bool(getproxies())
+        self._timeout = httpx2.Timeout(timeout_seconds).as_dict()
+        is_remote = httpx2.URL(url).host not in {"127.0.0.1", "::1", "localhost"}
+        self.may_use_proxy = is_remote and bool(getproxies())
+        self.tls = _tls(url, is_remote=is_remote)
 
-    def request(self, operation: Operation[Any]) -> httpx.Request:
-        return httpx.Request(
+    def request(self, operation: Operation[Any]) -> httpx2.Request:
+        return httpx2.Request(
             "GET" if operation.content is None else "POST",
             f"{self._base}{operation.path}",
             content=operation.content,
@@ -137,11 +140,20 @@ class _Endpoint:
         )
 
 
-def _unreachable(request: httpx.Request, error: httpx.TransportError) -> Unavailable:
+def _tls(url: str, *, is_remote: bool) -> ssl.SSLContext:
+    """The authorities that the environment names for a remote API, or else certifi's. Plain HTTP loads none."""
+    if not url.startswith("https:"):
+        return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    if is_remote and (os.environ.get("SSL_CERT_FILE") or os.environ.get("SSL_CERT_DIR")):
+        return httpx2.create_ssl_context()
+    return ssl.create_default_context(cafile=certifi.where())
+
+
+def _unreachable(request: httpx2.Request, error: httpx2.TransportError) -> Unavailable:
     return Unavailable(f"Cannot reach OceanWay at {request.url.netloc.decode()}: {error}")
 
 
-def _rejection(response: httpx.Response) -> ApiError:
+def _rejection(response: httpx2.Response) -> ApiError:
     status = response.status_code
     kind = Unavailable if status in RETRIED_STATUSES else BY_STATUS.get(status, ApiError)
     return kind(_message(response), status=status)
@@ -165,7 +177,7 @@ def _credentials(url: str | None, key: str | None) -> tuple[str, str]:
     return url, key
 
 
-def _message(response: httpx.Response) -> str:
+def _message(response: httpx2.Response) -> str:
     try:
         problem = Problem.model_validate_json(response.content)
     except ValidationError:

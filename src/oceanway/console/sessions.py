@@ -15,7 +15,7 @@ from oceanway.installation.settings import Settings
 from seapost.console import Problem
 from seapost.database import RoleTimeouts, SessionOptions, connect, part_dsn
 
-_OPTIONS: Final = SessionOptions(RoleTimeouts(5.0, 3.0, 30.0))
+_OPTIONS: Final = SessionOptions(RoleTimeouts(5.0, 3.0, 30.0), read_only=True)
 
 
 @contextmanager
@@ -27,7 +27,6 @@ def reading(settings: Settings, database: Database, kind: Kind = Kind.AUDIT) -> 
     except psycopg.OperationalError as error:
         raise Problem(503, f"The {database} database is unavailable", "`oceanway doctor` shows the error.") from error
     with connection:
-        connection.execute("set default_transaction_read_only = on; set jit = off")
         try:
             yield connection
         except (

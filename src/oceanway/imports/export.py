@@ -7,20 +7,22 @@ import re
 import unicodedata
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from decimal import Decimal
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, NamedTuple, TypeVar, cast
 from zoneinfo import ZoneInfo
 
-from oceanway.contracts import usage
+from oceanway.contracts import money, usage
 from oceanway.contracts.errors import InvalidValue
 from oceanway.contracts.providers.counts import TOKEN_UNITS
-from oceanway.contracts.tiers import UnpricedTier
-from oceanway.imports import files, values
-from oceanway.imports.columns import CACHED_SUBSET, HEADINGS, NESTED, TAG, TIER, Columns
+from oceanway.contracts.providers.responses import recorded
+from oceanway.contracts.tiers import Tiered, UnpricedTier
+from oceanway.imports import checksums, files, responses, values
+from oceanway.imports.columns import CACHED_SUBSET, HEADINGS, NESTED, REST, SOURCE, TAG, TIER, UNBILLED, Columns
 from oceanway.imports.files import BadRow
 from oceanway.imports.options import DateOrder, Options, UnreadableFile
 
@@ -28,13 +30,31 @@ CELL_LENGTH_MAX: Final = 200
 USAGE_LENGTH_MAX: Final = 50_000
 ROWS_KEPT_MAX: Final = 200_000
 """A longer file is parsed again instead of being kept in memory."""
-SAMPLE_MAX: Final = 500
+_TIME_LENGTHS: Final = range(6, 50)
 _COUNT: Final = re.compile(r"[0-9]{1,18}")
 _SURROGATE: Final = re.compile(r"[\ud800-\udfff]")
 _SUMMARY: Final = re.compile(r"((grand |sub-?)?totals?|sum):?", re.IGNORECASE)
 _ROUNDED_ID: Final = re.compile(r"\d([.,]\d+)?E\+\d+")
 
+_ALWAYS_KNOWN: Final = frozenset({*TOKEN_UNITS, *usage.SYNONYMS, *usage.DETAILS, TIER})
+
 ValueT = TypeVar("ValueT")
+
+
+class Content(NamedTuple):
+    """The usage of a row without an ID.
+
+    Attributes:
+        counts: what its ID is made from. They do not depend on the price book that bills it.
+        top_level: the counts that release 0.3.0 would make the ID from.
+        cells: the usage, with the columns that are not billed.
+        columns: those of `cells` that are known only as the unit of some price book.
+    """
+
+    counts: dict[str, str]
+    top_level: dict[str, str]
+    cells: dict[str, Any]
+    columns: frozenset[str] = frozenset()
 
 
 @dataclass(slots=True)
@@ -42,7 +62,9 @@ class Row:
     """A row that can be sent for billing. `quantities` is the provider's object if the server must read it.
 
     Attributes:
-        identity: the counts that a generated ID is made from; None if the file has IDs.
+        content: None if the file has IDs.
+        checksum: of the row as the file has it; None if the file has IDs.
+        texts: its cells that may hold a time; none if the file has IDs.
     """
 
     line: int
@@ -53,7 +75,9 @@ class Row:
     quantities: dict[str, Any]
     price_version: str | None = None
     tags: dict[str, str] | None = None
-    identity: dict[str, str] | None = None
+    content: Content | None = None
+    checksum: str | None = None
+    texts: tuple[str, ...] = ()
 
 
 class Export:
@@ -61,10 +85,10 @@ class Export:
 
     Args:
         units: the units that have a price, or those of each price book.
+        id_units: the units of all versions of every price book.
 
     Attributes:
         ids: the first line and a hash of the content of each ID.
-        sample: evenly spaced rows.
     """
 
     def __init__(
@@ -79,25 +103,25 @@ class Export:
         except (KeyError, ValueError, OSError):
             raise UnreadableFile("--timezone: must be an IANA name, such as Europe/Berlin.") from None
         self._options = options
-        self._id_units = id_units or {}  # of all versions of each book, so that naming a version changes no ID
+        self._id_units = id_units or {}
         self._book_units = cast("Mapping[str, Collection[str]]", units if isinstance(units, Mapping) else {})
         self._units = {unit for book in self._book_units.values() for unit in book} or set(
             cast("Collection[str]", units)
         )
-        self.columns = Columns(options, self._units)
+        self.columns = Columns(options, self._units, {unit for book in self._id_units.values() for unit in book})
         self._text = files.read_text(path, options.encoding)
         self._order = options.date_order
         self.ids: dict[str, tuple[int, int]] = {}
         self._replaced: dict[int, Row | BadRow] = {}
         try:
-            self.row_count, self._kept, self.sample = self._scan()
+            self.row_count, self._kept = self._scan()
         except UnreadableFile:
             if self._order is not None or (order := self._proven_order()) is None:
                 raise
             self._order = order
-            self.row_count, self._kept, self.sample = self._scan()
+            self.row_count, self._kept = self._scan()
         if self.columns.required:
-            self.row_count, self._kept, self.sample = self._scan()
+            self.row_count, self._kept = self._scan()
 
     @property
     def digest(self) -> str:
@@ -112,26 +136,34 @@ class Export:
         """Send or reject these rows in place of those with the same lines."""
         self._replaced |= {row.line: row for row in rows}
         self.ids |= {row.id: (row.line, 0) for row in rows if isinstance(row, Row)}
-        self.sample = [new for row in self.sample if isinstance(new := self._replaced.get(row.line, row), Row)]
 
-    def id_stem(self, account: str, book: str, time: datetime | None, identity: dict[str, str]) -> str:
-        """A generated ID without its last part, which numbers the identical rows of a file."""
+    def id_stem(self, row: Row, counts: dict[str, str], *, is_former: bool = False) -> str:
+        """A generated ID without its last part, which numbers the identical rows of a file.
+
+        Args:
+            is_former: as releases 0.2.0 and 0.3.0 made it. Such an ID says nothing about the tier or nested counts.
+        """
         # IDs are stored, so changing this format would bill old files again. --price-book is left out so that
         # importing a file again at other prices is a conflict instead of a second charge.
-        content = [account, None if self._options.price_book else book, time and time.isoformat(), identity]
+        book = None if self._options.price_book else row.price_book
+        content = [row.account, book, row.time and row.time.isoformat(), counts, *([] if is_former else ["all counts"])]
         return f"row-{sha256(json.dumps(content).encode()).hexdigest()[:32]}"
 
-    def _scan(self) -> tuple[int, list[Row | BadRow], list[Row]]:
+    def has_time(self, row: Row, time: datetime) -> bool:
+        """Whether any column of the row has this time."""
+        for text in row.texts:
+            with suppress(ValueError, values.Ambiguous):
+                if self._instant(text.strip()) == time:
+                    return True
+        return False
+
+    def _scan(self) -> tuple[int, list[Row | BadRow]]:
         self.ids.clear()
-        count, kept, sample, step = 0, list[Row | BadRow](), list[Row](), 1
+        count, kept = 0, list[Row | BadRow]()
         for count, row in enumerate(self._parse(), start=1):
             if count <= ROWS_KEPT_MAX:
                 kept.append(row)
-            if count % step == 0 and isinstance(row, Row):
-                sample.append(row)
-                if len(sample) > SAMPLE_MAX:
-                    sample, step = sample[::2], step * 2
-        return count, kept if count <= ROWS_KEPT_MAX else [], sample
+        return count, kept if count <= ROWS_KEPT_MAX else []
 
     def _parse(self) -> Iterator[Row | BadRow]:
         occurrences: Counter[str] = Counter()
@@ -153,6 +185,7 @@ class Export:
         return orders.pop() if len(orders) == 1 else None
 
     def _row(self, line: int, cells: dict[str, Any], occurrences: Counter[str]) -> Row:
+        source = cells.pop(SOURCE)
         account = self._options.account or _cell(cells, "account", str)
         book = self._options.price_book or _cell(cells, "price_book", str)
         version = _cell(cells, "price_book_version", str) if "price_book_version" in cells else None
@@ -160,21 +193,54 @@ class Export:
         time = None
         if "time" in cells or "id" not in cells:
             time = _cell(cells, "time", self._instant)
-        units = self._book_units.get(book, self._units)
-        id_units = self._id_units.get(book, units)
-        quantities, identity = _plain_counts(cells, units) or _read(self._usage(cells), units, id_units)
+        quantities, content = self._content(cells, book)
+        row = Row(line, "", account, book, time, quantities, version, tags)
         if "id" in cells:
-            name = _cell(cells, "id", _given_id)
+            row.id = _cell(cells, "id", _given_id)
         else:
-            stem = self.id_stem(account, book, time, identity)
+            stem = self.id_stem(row, content.counts)
             occurrences[stem] += 1
-            name = f"{stem}-{occurrences[stem]}"
+            row.id, row.content = f"{stem}-{occurrences[stem]}", content
+            source = list(source)
+            row.checksum = checksums.of_row(source, self._options.decimal)
+            row.texts = tuple(text for _, one in source if len(text := str(one)) in _TIME_LENGTHS)
         # Batches overlap, so the server cannot tell which of two rows with one ID came first.
-        content_hash = hash((account, book, version, time, *identity.items(), *(tags or {}).items()))
-        first_line, first_hash = self.ids.setdefault(name, (line, content_hash))
+        counts = *content.counts.items(), *content.top_level.items()
+        content_hash = hash((account, book, version, time, *counts, *(tags or {}).items()))
+        first_line, first_hash = self.ids.setdefault(row.id, (line, content_hash))
         if first_hash != content_hash:
             raise InvalidValue("id", f"already used with different content in line {first_line}")
-        return Row(line, name, account, book, time, quantities, version, tags, None if "id" in cells else identity)
+        return row
+
+    def _content(self, cells: dict[str, Any], book: str) -> tuple[dict[str, Any], Content]:
+        """What to send for a row's usage, and what identifies it."""
+        units = self._book_units.get(book, self._units)
+        rest = cells.pop(REST)
+        is_nested = cells.get(NESTED) not in (None, "")
+        if not is_nested:
+            rest = responses.beside_columns(rest, self._numbers)
+        if (plain := _plain_counts(cells, units)) and not responses.adds_to(plain[0], rest):
+            return plain[0], Content(plain[1], plain[1], plain[0])
+        others = {name.removeprefix(UNBILLED): cells.pop(name) for name in list(cells) if name.startswith(UNBILLED)}
+        reported = self._usage(cells)
+        whole = responses.of_line(reported, rest) if is_nested else responses.of_columns(reported, rest)
+        quantities, top_level = _read(whole, units, id_units := self._id_units.get(book, units))
+        if whole != reported:  # earlier releases made the ID from the usage alone
+            top_level = usage.identity(reported, id_units)
+        columns = frozenset[str]()
+        if not is_nested:
+            unbilled = self._numbers(others if "id" not in cells else {})
+            reported, whole = unbilled | reported, unbilled | whole
+            columns = frozenset(reported) - _ALWAYS_KNOWN
+        return quantities, Content(usage.all_counts(whole, columns), top_level, reported, columns)
+
+    def _numbers(self, cells: Mapping[str, Any]) -> dict[str, Decimal]:
+        found: dict[str, Decimal] = {}
+        for name, value in cells.items():
+            with suppress(ValueError, InvalidValue, values.Ambiguous):
+                number = values.number(value, self._options.decimal) if isinstance(value, str) else value
+                found[name] = money.parse_quantity(number)
+        return found
 
     def _instant(self, text: str) -> datetime:
         return values.instant(text, self._order, self._zone)
@@ -184,10 +250,11 @@ class Export:
         found = {name: value for name, value in cells.items() if name not in HEADINGS and value not in (None, "")}
         tier = {TIER: found.pop(TIER)} if TIER in found else {}
         if NESTED in found:
-            if len(found) > 1 or not isinstance(found[NESTED], dict):
+            if len(found) > 1 or not isinstance(nested := recorded(found[NESTED]), dict):
                 raise InvalidValue(NESTED, "must be a JSON object that holds all quantities of the row")
-            nested = cast("dict[str, Any]", found[NESTED])
-            return nested if nested.get(TIER) else nested | tier
+            return responses.in_tier(cast("dict[str, Any]", nested), tier.get(TIER))
+        if found:  # without this 0, a sum would get the long-context price
+            found |= {name: 0 for name in cells if name not in found and "__" in name and Tiered.of(name).above}
         for name, value in found.items():
             if isinstance(value, str):
                 found[name] = _cell(cells, name, lambda text: values.number(text, self._options.decimal))
@@ -213,9 +280,9 @@ def _read(
 ) -> tuple[dict[str, Any], dict[str, str]]:
     """What to send for a row's usage, and its identity."""
     try:
-        quantities = usage.parse(reported, units)
+        quantities = usage.parse(reported, units, usage.WHOLE_RESPONSE)
     except InvalidValue as error:
-        if not isinstance(error, UnpricedTier) and usage.billed_by_0_2(reported, units) is None:
+        if not isinstance(error, UnpricedTier) and not _has_older_reading(reported, units):
             raise
         quantities = None  # the server knows the row's version, and whether the row is billed already
     identity = usage.identity(reported, id_units)
@@ -225,6 +292,12 @@ def _read(
     if len(text) > USAGE_LENGTH_MAX or _SURROGATE.search(text):
         raise InvalidValue(NESTED, f"must be valid Unicode of at most {USAGE_LENGTH_MAX:,} characters")
     return reported, identity
+
+
+def _has_older_reading(reported: dict[str, Any], units: Collection[str]) -> bool:
+    with suppress(InvalidValue):
+        return bool(usage.parse(reported, units, usage.ALL_COUNTS))
+    return usage.billed_by_0_2(reported, units) is not None
 
 
 def _tag(value: object, name: str) -> str:

@@ -71,7 +71,7 @@ def split(text: str, columns: Columns) -> Iterator[Cells | BadRow]:
 
 def _json_lines(text: str, columns: Columns) -> Iterator[Cells | BadRow]:
     match = lru_cache(columns.match)
-    found, omitted = set[str](), set[str]()
+    found, omitted, rest = set[str](), set[str](), set[str]()
     for line, content in enumerate(io.StringIO(text), start=1):
         if content.isspace():
             continue
@@ -85,10 +85,11 @@ def _json_lines(text: str, columns: Columns) -> Iterator[Cells | BadRow]:
         row = cast("dict[str, Any]", document)
         layout = match(tuple(row))
         found.update(layout.positions)
+        rest.update(layout.rest)
         omitted.update(DEFAULTED.difference(layout.positions))
         yield line, dict.fromkeys(columns.required) | layout.cells(list(row.values()))
     columns.required = found & omitted
-    columns.check(found)
+    columns.check(found, rest)
     columns.check_unknown()
 
 
@@ -104,7 +105,7 @@ def _csv(text: str, columns: Columns) -> Iterator[Cells | BadRow]:
     rows = _csv_rows(text, skipped, delimiter)
     _, header = next(rows)
     layout = columns.match(header)
-    columns.check(layout.positions)
+    columns.check(layout.positions, layout.rest)
     width = max(position for position, heading in enumerate(header, start=1) if heading)
     for line, cells in rows:
         if not any(cells) or cells == header:

@@ -1,136 +1,179 @@
-"""Finds the rows without IDs that were billed before one of their counts had a price.
+"""Finds the rows without IDs that are billed under another ID than they get now.
 
-A generated ID covers the counts that are priced, so it changes when a further one gets a price. Each version of a price
-book therefore gives a row a former ID, and so do all versions up to it together. If the server knows that ID, the row
-is sent as it was then.
+Releases 0.2.0 and 0.3.0 made the ID from the top-level counts that the price book had, so each version gives a row a
+former ID, and so do all versions up to it together. Besides, a column is known to hold a count only once some price
+book has its unit. If the server knows a former ID, the row is sent under it.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
-from http import HTTPStatus
-from itertools import count
+from functools import cache
+from itertools import accumulate, groupby, islice
 from typing import NamedTuple
 
 from oceanway.client import Client, RecordResult
-from oceanway.client.models import PriceBook
-from oceanway.contracts.usage import SYNONYMS
+from oceanway.client.models import BATCH_MAX, PriceBook
+from oceanway.contracts import usage
+from oceanway.contracts.errors import InvalidValue
+from oceanway.contracts.providers.counts import TOKEN_UNITS
 from oceanway.imports import importer
-from oceanway.imports.export import Export, Row
+from oceanway.imports.columns import TIER
+from oceanway.imports.export import Content, Export, Row
 from oceanway.imports.files import BadRow
 
-_Versions = Mapping[str, Mapping[str, frozenset[str]]]
-"""The units of each version, by price book, in order of publication."""
+_Units = frozenset[str]
 
 
 class _Former(NamedTuple):
-    """A row, and what was sent for it while the units `unpriced` had no price."""
+    """A row, and the stem of the ID that it had while its counts `unpriced` had no price."""
 
     row: Row
-    then: Row
-    unpriced: frozenset[str]
+    content: Content
+    stem: str
+    unpriced: tuple[str, ...]
+
+
+class _History:
+    """The units that earlier imports may have known. With --price-book, any book may have billed a row."""
+
+    def __init__(self, books: Sequence[PriceBook], *, is_book_given: bool) -> None:
+        self._is_book_given = is_book_given
+        self._versions: dict[str, dict[str, _Units]] = defaultdict(dict)
+        for book in books:
+            self._versions[book.name][book.version] = frozenset(book.prices).difference(TOKEN_UNITS)
+        self._known = _unions(self._versions[book.name][book.version] for book in books)
+        self._units = max(self._known, key=len)
+        self._readings = cache(self._find_readings)
+
+    def _find_readings(self, name: str | None, present: _Units) -> set[_Units]:
+        books = self._versions.values() if name is None else [self._versions.get(name, {})]
+        return {units & present for book in books for units in (*book.values(), *_unions(book.values()))}
+
+    def formers(self, export: Export) -> Iterator[_Former]:
+        """Each former ID of each row."""
+        for row in export:
+            if isinstance(row, Row) and (content := row.content):
+                stems = {export.id_stem(row, content.top_level, is_former=True): ()}
+                if present := self._units.intersection(content.cells):
+                    for stem, kept in self._stems(export, row, content, present):
+                        stems.setdefault(stem, tuple(sorted(content.top_level.keys() & present - kept)))
+                yield from (_Former(row, content, stem, unpriced) for stem, unpriced in stems.items())
+
+    def _stems(self, export: Export, row: Row, content: Content, present: _Units) -> Iterator[tuple[str, _Units]]:
+        for kept in self._readings(None if self._is_book_given else row.price_book, present):
+            cells = {name: one for name, one in content.cells.items() if name in kept or name not in content.columns}
+            with suppress(InvalidValue):
+                if identity := usage.identity(cells, kept):
+                    yield export.id_stem(row, identity, is_former=True), kept
+        for unknown in {content.columns - units for units in self._known}:
+            counts = {name: one for name, one in content.counts.items() if name not in unknown}
+            if counts and counts != content.counts:
+                yield export.id_stem(row, counts), present - unknown
+
+    def is_same(self, former: _Former, result: RecordResult) -> bool | None:
+        """Whether the stored record is this row, or None if that cannot be told.
+
+        If the version that billed it priced a count that it lacks, it is another call, which used none of that unit.
+        """
+        own = self._versions.get(former.row.price_book, {})
+        if result.price_book_version in own:
+            possible = [own[result.price_book_version]]
+        else:  # a later version can replace the one in effect at the row's time, so that time proves nothing
+            named = [own] if result.status == "duplicate" or not self._is_book_given else self._versions.values()
+            possible = [units for book in named for units in book.values()]
+        answers = {units.isdisjoint(former.unpriced) for units in possible}
+        return answers.pop() if len(answers) == 1 else None
+
+
+def _unions(versions: Iterable[_Units]) -> set[_Units]:
+    return set(accumulate(versions, frozenset[str].union))
 
 
 def restore(client: Client, export: Export, books: Sequence[PriceBook], *, is_book_given: bool) -> None:
-    """Give each such row the ID under which it is billed. With --price-book, any book may have billed it."""
-    versions: dict[str, dict[str, frozenset[str]]] = defaultdict(dict)
-    for book in books:
-        versions[book.name][book.version] = frozenset({*book.prices, *SYNONYMS.values()})
-    formers = list(_formers(export, versions, is_book_given=is_book_given))
-    billed: dict[str, list[tuple[Row, bool]]] = defaultdict(list)
-    for former, result in _billed(client, formers, versions):
-        own = versions.get(former.then.price_book, {})
-        if known := own.get(result.price_book_version or ""):
-            possible = [known]
-        else:  # a later version can replace the one in effect at the row's time, so that time proves nothing
-            named = [own] if result.status == "duplicate" or not is_book_given else versions.values()
-            possible = [units for book in named for units in book.values()]
-        # If the version priced the count, the stored row is another call, which used none of it.
-        is_same = [former.unpriced.isdisjoint(units) for units in possible]
-        if any(is_same):
-            billed[_stem(former.then)].append((former.then, all(is_same)))
-    formers = [one for one in formers if _stem(one.then) in billed]
-    done = {formers[place].row.line for place, one in _tried(client, [one.row for one in formers]) if _is_taken(one)}
+    """Give each such row the ID under which it is billed, or reject it if that is in doubt."""
+    history = _History(books, is_book_given=is_book_given)
+    free: dict[str, list[str]] = defaultdict(list)
+    for name in sorted(_taken(client, _ids(history.formers(export), export.ids)), key=_number, reverse=True):
+        free[_stem(name)].append(name)
+    if free:
+        export.substitute(_match(client, history, [one for one in history.formers(export) if one.stem in free], free))
+
+
+def _match(client: Client, history: _History, formers: list[_Former], free: dict[str, list[str]]) -> list[Row | BadRow]:
+    """Give the taken IDs of each stem to its rows, first to those that lack the fewest counts in it."""
+    done = set(_taken(client, {one.row.id for one in formers}))
     restored: list[Row | BadRow] = []
-    for row, then, unpriced in formers:
-        if row.line not in done and (free := billed[_stem(then)]):
-            done.add(row.line)
-            stored, is_certain = free.pop()
-            restored.append(
-                replace(then, id=stored.id, quantities=stored.quantities, price_version=row.price_version)
-                if is_certain
-                else BadRow(row.line, _doubt(stored, unpriced))
-            )
-    export.substitute(restored)
+    conflicts: dict[str, str] = {}
+    formers.sort(key=lambda one: (len(one.unpriced), one.unpriced))
+    for _, group in groupby(formers, key=lambda one: one.unpriced):
+        pairs: list[tuple[_Former, Row]] = []
+        for one in group:
+            if one.row.id not in done and free[one.stem]:
+                done.add(one.row.id)
+                pairs.append((one, replace(one.row, id=free[one.stem].pop(), quantities=_sent(one))))
+        for place, result in _tried(client, [then for _, then in pairs]):
+            one, then = pairs[place]
+            is_same = history.is_same(one, result)
+            if is_same is False:
+                done.remove(one.row.id)
+                free[one.stem].append(then.id)
+                continue
+            restored.append(then if is_same else _doubt(one, then.id))
+            if result.status == "rejected":
+                conflicts[one.stem] = then.id
+    for one in formers:  # a record that did not match one row may be that of another with the same stem
+        if one.stem in conflicts and one.row.id not in done:
+            done.add(one.row.id)
+            restored.append(_doubt(one, conflicts[one.stem]))
+    return restored
 
 
-def _doubt(stored: Row, unpriced: frozenset[str]) -> str:
-    return (
-        f"id: may repeat {stored.id}, which was billed without {', '.join(sorted(unpriced))} at prices that are no "
-        "longer known or in another price book; if the row is new usage, give it an id"
-    )
+def _sent(former: _Former) -> dict[str, object]:
+    """The usage to repeat. With a tier it is a provider's object, which the server reads by each version's units."""
+    if not former.unpriced:
+        return former.row.quantities
+    kept = {name: one for name, one in former.content.top_level.items() if name not in former.unpriced}
+    return {**kept, TIER: former.content.counts.get(TIER, "standard")}
 
 
-def _stem(row: Row) -> str:
-    return row.id.rpartition("-")[0]
+def _doubt(former: _Former, stored: str) -> BadRow:
+    how = "with other content"
+    if former.unpriced:
+        how = f"without {', '.join(former.unpriced)} at prices that are no longer known or in another price book"
+    reason = f"id: may repeat {stored}, which was billed {how}; if the row is new usage, give it an id"
+    return BadRow(former.row.line, reason)
 
 
-def _formers(export: Export, versions: _Versions, *, is_book_given: bool) -> Iterator[_Former]:
+def _stem(name: str) -> str:
+    return name.rpartition("-")[0]
+
+
+def _number(name: str) -> int:
+    return int(name.rpartition("-")[2])
+
+
+def _ids(formers: Iterable[_Former], present: Mapping[str, object]) -> Iterator[str]:
     """Identical rows are numbered after those whose present ID has the same stem."""
-    readings: dict[str | None, set[frozenset[str]]] = defaultdict(set)
-    for name, book in versions.items():
-        # An ID covers the units of all published versions; in release 0.2.0, only those of a named one.
-        units = list(book.values())
-        unions = (frozenset[str]().union(*units[:end]) for end in range(2, len(units) + 1))
-        readings[None if is_book_given else name].update(units, unions)
-    gaps = {name: {frozenset[str]().union(*sets) - units for units in sets} for name, sets in readings.items()}
-    if not any(any(sets) for sets in gaps.values()):
-        return
-    numbers: dict[str, Iterator[int]] = defaultdict(lambda: count(1))
-    for row in export:
-        if not isinstance(row, Row) or row.identity is None:
-            continue
-        counted = frozenset(row.identity)
-        choices = {gap & counted for gap in gaps.get(None if is_book_given else row.price_book, ())}
-        for unpriced in sorted(choices - {frozenset[str](), counted}, key=lambda units: (len(units), sorted(units))):
-            identity = {unit: quantity for unit, quantity in row.identity.items() if unit not in unpriced}
-            stem = export.id_stem(row.account, row.price_book, row.time, identity)
-            name = next(name for number in numbers[stem] if (name := f"{stem}-{number}") not in export.ids)
-            yield _Former(row, replace(row, id=name, quantities=identity, price_version=None), unpriced)
+    numbers: Counter[str] = Counter()
+    for one in formers:
+        numbers[one.stem] += 1
+        while (name := f"{one.stem}-{numbers[one.stem]}") in present:
+            numbers[one.stem] += 1
+        yield name
 
 
-def _billed(client: Client, formers: Sequence[_Former], versions: _Versions) -> list[tuple[_Former, RecordResult]]:
-    """Those whose ID is taken. The server may have kept fewer counts than the ID has: those of a single version."""
-    found: dict[int, tuple[_Former, RecordResult]] = {}
-    untried = {place: _contents(one.then, versions) for place, one in enumerate(formers)}
-    while untried:
-        asked = [(place, replace(formers[place].then, quantities=left.pop(0))) for place, left in untried.items()]
-        for position, result in _tried(client, [then for _, then in asked]):
-            place, then = asked[position]
-            if result.status == "duplicate" or (_is_taken(result) and place not in found):
-                found[place] = formers[place]._replace(then=then), result
-            if result.status != "rejected":
-                untried[place].clear()
-        untried = {place: left for place, left in untried.items() if left}
-    return list(found.values())
-
-
-def _contents(then: Row, versions: _Versions) -> list[dict[str, str]]:
-    found = [then.quantities]
-    for units in versions.get(then.price_book, {}).values():
-        if (kept := {unit: one for unit, one in then.quantities.items() if unit in units}) and kept not in found:
-            found.append(kept)
-    return found
-
-
-def _is_taken(result: RecordResult) -> bool:
-    return result.status == "duplicate" or (result.problem is not None and result.problem.status == HTTPStatus.CONFLICT)
+def _taken(client: Client, ids: Iterable[str]) -> Iterator[str]:
+    remaining = iter(ids)
+    while batch := list(islice(remaining, BATCH_MAX)):
+        yield from client.taken_ids(batch)
 
 
 def _tried(client: Client, rows: Sequence[Row]) -> Iterator[tuple[int, RecordResult]]:
     """The position of each valid row, and its result in a dry run."""
-    numbered = (replace(row, line=place) for place, row in enumerate(rows))
+    numbered = (replace(row, line=place, price_version=None) for place, row in enumerate(rows))
     for batch in importer.batches(numbered, None, [], combine=True, own_run=False):
         yield from zip(batch, client.record(list(batch.values()), combine=True, dry_run=True), strict=True)

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from decimal import Decimal
 from functools import partial
 from itertools import islice
-from typing import Final
+from typing import Final, TypeVar
 
 from pydantic import ValidationError
 
@@ -24,11 +24,14 @@ RUNS_PER_REQUEST_MAX: Final = 100
 """For whole runs. A request locks its accounts until it commits, and must not keep live admissions waiting long."""
 REQUEST_BYTES_MAX: Final = 300_000
 """Under a third of the API's limit, because JSON escapes can triple the size of UTF-8."""
-RECORD_BYTES: Final = 150
-"""For a record's field names, time and version."""
+RECORD_BYTES: Final = 185
+"""For a record's field names, time, version and checksum."""
 REQUESTS_MAX: Final = 2
 ROWS_SORTED_MAX: Final = 50_000
+_ID_REUSED: Final = "id: already used with different content"
+_UNDO: Final = "; to replace it, find its import with --list and --undo that first"
 
+ResultT = TypeVar("ResultT")
 Progress = Callable[[int], None]
 Batch = dict[int, UsageRecord]
 """The records of a request, by line."""
@@ -48,6 +51,7 @@ class Imported:
     """The result of an import.
 
     Attributes:
+        long_context: how many accepted rows got a long-context price for their size.
         metered: the rows that have the ID of a metered call, by what had become of it. Those that are `billed` count
             as duplicates, and the others as rejected, unless the import has billed them.
         runs: the runs that may not be settled yet, as an ordered set.
@@ -55,6 +59,7 @@ class Imported:
 
     accepted: int = 0
     duplicates: int = 0
+    long_context: int = 0
     rejected: list[BadRow] = field(default_factory=list[BadRow])
     metered: Counter[str] = field(default_factory=Counter[str])
     accounts: dict[str, Total] = field(default_factory=dict[str, Total])
@@ -74,9 +79,11 @@ class Imported:
         if result.status == "duplicate" or result.metered == "billed":
             self.duplicates += 1
         elif result.problem is not None:
-            self.rejected.append(BadRow(line, result.problem.detail or result.problem.title))
+            reason = result.problem.detail or result.problem.title
+            self.rejected.append(BadRow(line, reason + _UNDO if reason.startswith(_ID_REUSED) else reason))
         elif result.currency is not None and result.amount is not None:
             self.accepted += 1
+            self.long_context += result.is_long_context
             total = self.accounts.get(account) or self.accounts.setdefault(account, Total(result.currency))
             total.rows, total.amount = total.rows + 1, money.total([total.amount, result.amount])
         if result.run is not None and not result.is_settled:
@@ -95,19 +102,21 @@ def send(
     dry_run: bool = False,
     bill_expired: bool = False,
 ) -> Imported:
-    """Bill the rows that the server has not seen. A dry run checks the funds for each batch, not for their sum."""
+    """Bill the rows that the server has not seen. A dry run counts them as if every account had the funds."""
     imported, done, bad, tried = Imported(), 0, list[BadRow](), set[str]()
     record = partial(
         client.record, combine=combine, own_run=own_run, import_id=import_id, dry_run=dry_run, bill_expired=bill_expired
     )
-    for batch, results in _overlapped(record, batches(rows, version, bad, combine=combine, own_run=own_run)):
+    for batch, results in overlapped(record, batches(rows, version, bad, combine=combine, own_run=own_run)):
         for (line, one), result in zip(batch.items(), results, strict=True):
-            if dry_run and result.status == "accepted":  # the server has forgotten the earlier batches
-                if one.id in tried:
-                    imported.duplicates += 1
-                    continue
+            if not dry_run or (result.status != "accepted" and result.uncovered is None):
+                imported.add(line, one.account, result)
+            elif one.id in tried:  # the server has forgotten the earlier batches
+                imported.duplicates += 1
+            else:
                 tried.add(one.id)
-            imported.add(line, one.account, result)
+                funded = {"status": "accepted", "problem": None, "amount": result.uncovered or result.amount}
+                imported.add(line, one.account, result.model_copy(update=funded))
         previous, done = done, imported.accepted + imported.duplicates + len(imported.rejected) + len(bad)
         progress(done - previous)
     imported.rejected = sorted(imported.rejected + bad, key=lambda row: row.line)
@@ -126,15 +135,15 @@ def shortfalls(client: Client, imported: Imported) -> dict[str, Decimal]:
     return found
 
 
-def _overlapped(
-    record: Callable[[list[UsageRecord]], list[RecordResult]], upcoming: Iterable[Batch]
-) -> Iterator[tuple[Batch, list[RecordResult]]]:
+def overlapped(
+    request: Callable[[list[UsageRecord]], ResultT], upcoming: Iterable[Batch]
+) -> Iterator[tuple[Batch, ResultT]]:
     """Keep this process, the API and its database busy at the same time."""
-    sent: deque[tuple[Batch, Future[list[RecordResult]]]] = deque()
+    sent: deque[tuple[Batch, Future[ResultT]]] = deque()
     threads = ThreadPoolExecutor(REQUESTS_MAX)
     try:
         for batch in upcoming:
-            sent.append((batch, threads.submit(record, list(batch.values()))))
+            sent.append((batch, threads.submit(request, list(batch.values()))))
             if len(sent) > REQUESTS_MAX:
                 oldest, results = sent.popleft()
                 yield oldest, results.result()
@@ -161,6 +170,7 @@ def _records(
                     usage=row.quantities,
                     occurred_at=row.time,
                     tags=row.tags,
+                    row_checksum=row.checksum,
                 )
             except ValidationError as error:
                 first = error.errors()[0]

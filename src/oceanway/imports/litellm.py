@@ -10,7 +10,16 @@ from decimal import Decimal
 from typing import Any, Final, cast
 
 from oceanway.contracts.errors import InvalidValue
-from oceanway.contracts.providers.counts import CACHE_WRITE, CACHED, INPUT, OUTPUT, REASONING, SEARCHES
+from oceanway.contracts.providers.counts import (
+    CACHE_WRITE,
+    CACHED,
+    INPUT,
+    MAPS,
+    OUTPUT,
+    PER_PROMPT,
+    REASONING,
+    SEARCHES,
+)
 from oceanway.contracts.tiers import Tiered
 
 _MEDIA: Final = ("audio", "image", "video")
@@ -25,7 +34,7 @@ _UNITS: Final = {
     "output_cost_per_reasoning_token": REASONING,
     "citation_cost_per_token": "citation_tokens",
     "search_context_cost_per_query": SEARCHES,
-    "google_maps_grounding_cost_per_query": "google_maps_requests",
+    "google_maps_grounding_cost_per_query": MAPS,
     **{f"{side}_cost_per_{one}_token": f"{side}_{one}_tokens" for side in ("input", "output") for one in _MEDIA},
     **{f"cache_read_input_{one}_token_cost": f"cached_{one}_tokens" for one in _MEDIA},
 }
@@ -41,10 +50,18 @@ _UNITS_WITHOUT_TOKENS: Final = {
 """A usage object with tokens does not count these, so beside a price for tokens they would go unbilled."""
 _WHOLES: Final = {REASONING: OUTPUT} | {f"{w.split('_')[0]}_{m}_tokens": w for w in (INPUT, OUTPUT) for m in _MEDIA}
 _FIELD: Final = re.compile(
-    r"(?P<base>.*?)(_above_(?P<above>[1-9][0-9]{0,5})k_tokens)?(_(?P<service>batches|flex|priority|ultrafast|balanced))?",
+    r"(?P<base>.*?)(_above_(?P<above>[1-9][0-9]{0,5})k_tokens)?(_(?P<service>batches|flex|priority|ultrafast|balanced|decisions))?",
     re.DOTALL,
 )
 _ABOUT_MONEY: Final = re.compile(r"^(?!supports_).*(cost|pric|multiplier|uplift|discount|free|billing)", re.IGNORECASE)
+_OPTIONS: Final = {
+    re.compile(r"(fedramp|regional_[a-z]+)_uplift_multiplier(_[a-z]+)?"): "usage with a data_residency is rejected",
+    re.compile(r"search_free_requests"): "is an allowance of the seller's; every search is billed",
+    re.compile(r"(input|output)_dbu_cost_per_token"): "repeats a price in Databricks units",
+}
+"""Fields that change the price of no ordinary call."""
+_PAID_PER_PROMPT: Final = frozenset({"gemini", "vertex_ai", "vertex_ai-language-models"})
+"""The providers whose search fees are per grounded prompt, unless the entry says otherwise."""
 _REPEATED: Final = object()
 
 
@@ -54,10 +71,14 @@ class Model:
 
     Attributes:
         gaps: why a field is not in `prices`, by its name.
+        options: the same for the fields that the model can do without.
+        context_tokens: the longest prompt, if the prices depend on the prompt's length.
     """
 
     prices: dict[Tiered, Decimal] = field(default_factory=dict[Tiered, Decimal])
     gaps: dict[str, str] = field(default_factory=dict[str, str])
+    options: dict[str, str] = field(default_factory=dict[str, str])
+    context_tokens: int | None = None
 
 
 def read(content: bytes) -> dict[str, Model]:
@@ -91,8 +112,9 @@ def _model(entry: object, models: Mapping[str, object]) -> Model:
     fields = _members(models.get(str(fields.get("alias_of")))) | fields
     fields = {name: value for name, value in fields.items() if value is not None}
     model, sources = Model(), dict[Tiered, str]()
-    if fields.get("web_search_billing_unit") == "per_query":
-        del fields["web_search_billing_unit"]
+    model.options = {name: why for name in fields for pattern, why in _OPTIONS.items() if pattern.fullmatch(name)}
+    fields = {name: value for name, value in fields.items() if name not in model.options}
+    renamed = PER_PROMPT if _is_per_prompt(fields) else {}
     extras = _members(fields.pop("provider_specific_entry", None))
     found = list(_price_fields(fields, model))
     has_tokens = any(_UNITS.get(key.unit, "").endswith("_tokens") and price for _, key, price in found)
@@ -102,10 +124,13 @@ def _model(entry: object, models: Mapping[str, object]) -> Model:
     units = _UNITS if has_tokens else _UNITS | _UNITS_WITHOUT_TOKENS
     for name, key, price in found:
         if key.unit not in units:
-            model.gaps[name] = "is not counted beside tokens" if key.unit in _UNITS_WITHOUT_TOKENS else "has no unit"
+            why = "is not counted beside tokens" if key.unit in _UNITS_WITHOUT_TOKENS else "has no unit"
+            (model.gaps if price else model.options)[name] = why
             continue
         is_inclusive = key.above and fields.get("litellm_provider") == "xai"  # its threshold is the first long prompt
-        unit = Tiered(units[key.unit], key.service, key.above - 1 if is_inclusive else key.above)
+        unit = Tiered(
+            renamed.get(units[key.unit], units[key.unit]), key.service, key.above - 1 if is_inclusive else key.above
+        )
         if model.prices.setdefault(unit, price) != price:
             model.gaps[name] = f"contradicts {sources[unit]}"
         sources.setdefault(unit, name)
@@ -114,7 +139,17 @@ def _model(entry: object, models: Mapping[str, object]) -> Model:
         del model.prices[unit]
     _drop_repeated_parts(model.prices)
     _add_surcharges(model, extras)
+    threshold = max((unit.above for unit in model.prices), default=0)
+    if 0 < threshold < (context := _number(fields.get("max_input_tokens")) or 0):  # some entries omit a longer context
+        model.context_tokens = int(context)
     return model
+
+
+def _is_per_prompt(fields: dict[str, Any]) -> bool:
+    """Whether searches are paid per prompt. Removes the field that says so, unless its value is unknown."""
+    if fields.get("web_search_billing_unit") in ("per_query", "per_prompt"):
+        return fields.pop("web_search_billing_unit") == "per_prompt"
+    return str(fields.get("litellm_provider")) in _PAID_PER_PROMPT
 
 
 def _price_fields(fields: Mapping[str, Any], model: Model) -> Iterator[tuple[str, Tiered, Decimal]]:

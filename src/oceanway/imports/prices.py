@@ -15,9 +15,11 @@ from oceanway.client import Client
 from oceanway.client.models.prices import NewPriceBook, PriceBook, in_effect
 from oceanway.contracts import money
 from oceanway.contracts.errors import InvalidValue
+from oceanway.contracts.usage import TOP_LEVEL
 from oceanway.imports import litellm
 
 CURRENCY: Final = "USD"
+_OLD_RULES: Final = "would have reading rules 1; pass --rules 3 once your program no longer bills nested counts itself"
 _SMALLEST: Final = Decimal(1).scaleb(-money.PRICE_PLACES_MAX)
 
 
@@ -36,14 +38,21 @@ class Gap(NamedTuple):
     reason: str
 
 
+class _Terms(NamedTuple):
+    exact: Mapping[str, Decimal]
+    rules: int | None
+    context_tokens: int | None
+
+
 @dataclass(slots=True)
 class Plan:
     """What an import does with each selected model.
 
     Attributes:
         skipped: why models are not imported.
-        ignored: the fields that are left out on request.
+        ignored: the fields that are left out: on request, or because they change no ordinary call's price.
         rounded: the models with a price that had more decimal places than a price book stores.
+        free: the models that get a version without any price above 0.
     """
 
     changes: list[Change] = field(default_factory=list[Change])
@@ -51,6 +60,7 @@ class Plan:
     skipped: list[Gap] = field(default_factory=list[Gap])
     ignored: list[Gap] = field(default_factory=list[Gap])
     rounded: list[str] = field(default_factory=list[str])
+    free: list[str] = field(default_factory=list[str])
 
 
 def plan(
@@ -61,17 +71,20 @@ def plan(
     markup_percent: Decimal = Decimal(0),
     models: Sequence[str] = (),
     ignore_fields: Sequence[str] = (),
+    rules: int | None = None,
 ) -> Plan:
     """Compare LiteLLM's price file with the versions in effect at `effective_at`.
 
     Args:
         models: shell-style patterns, each of which must match a model. By default all models are selected.
         ignore_fields: patterns of the fields that a model may be imported without.
+        rules: by default a book keeps its reading rules, and is skipped if they cannot bill the file's prices.
     """
     versions: dict[str, list[PriceBook]] = {}
     for book in published:
         versions.setdefault(book.name, []).append(book)
     result = Plan()
+    outdated = {name for name, books in versions.items() if books[-1].rules == TOP_LEVEL}
     with localcontext(Context(prec=120)):
         entries = litellm.read(content)
         for pattern in models:
@@ -84,9 +97,13 @@ def plan(
             if blocking := [gap for gap in gaps if not _matches(gap.field, ignore_fields)]:
                 result.skipped += blocking
                 continue
-            result.ignored += gaps
+            if rules is None and (name in outdated if name in versions else outdated):
+                result.skipped.append(Gap(name, "", _OLD_RULES))
+                continue
+            result.ignored += gaps + [Gap(name, *gap) for gap in sorted(model.options.items())]
             exact = {unit.name: price * (100 + markup_percent) / 100 for unit, price in model.prices.items()}
-            if reason := _compare(result, name, exact, versions.get(name, []), effective_at):
+            terms = _Terms(exact, rules, model.context_tokens)
+            if reason := _compare(result, name, terms, versions.get(name, []), effective_at):
                 result.skipped.append(Gap(name, "", reason))
     return result
 
@@ -96,9 +113,10 @@ def _matches(name: str, patterns: Iterable[str]) -> bool:
 
 
 def _compare(
-    result: Plan, name: str, exact: Mapping[str, Decimal], versions: Sequence[PriceBook], effective_at: datetime
+    result: Plan, name: str, terms: _Terms, versions: Sequence[PriceBook], effective_at: datetime
 ) -> str | None:
     """Add a model to the plan, or return why it cannot be imported."""
+    exact, rules, context_tokens = terms
     prices = {unit: Decimal(money.text(price.quantize(_SMALLEST))) for unit, price in sorted(exact.items())}
     if not prices:
         return "has no price"
@@ -107,16 +125,27 @@ def _compare(
     if other := {book.currency for book in versions} - {CURRENCY}:
         return f"is published in {min(other)}, but the file is in {CURRENCY}"
     current = in_effect(versions, effective_at)
-    if current and current.prices == prices:
+    has_rules = current and (rules is None or (current.rules == rules and not current.is_rules_assumed))
+    if current and has_rules and (current.prices, current.context_tokens) == (prices, context_tokens):
         result.unchanged.append(name)
         return None
     version = 1 + max((int(book.version) for book in versions if book.version.isdecimal()), default=0)
     try:
-        new = NewPriceBook(name=name, version=str(version), currency=CURRENCY, prices=prices, effective_at=effective_at)
+        new = NewPriceBook(
+            name=name,
+            version=str(version),
+            currency=CURRENCY,
+            prices=prices,
+            effective_at=effective_at,
+            rules=rules,
+            context_tokens=context_tokens,
+        )
     except ValidationError as error:
         first = error.errors()[0]
         return f"{first['loc'][0]}: {first['msg'].removeprefix('Value error, ')}"
     result.changes.append(Change(new, current.prices if current else {}))
+    if not any(prices.values()):
+        result.free.append(name)
     if prices != exact:
         result.rounded.append(name)
     return None
@@ -126,5 +155,11 @@ def publish(client: Client, change: Change) -> PriceBook:
     """Publish one version of a plan."""
     new = change.new
     return client.publish_prices(
-        new.name, new.prices, version=new.version, currency=new.currency, effective_at=new.effective_at
+        new.name,
+        new.prices,
+        version=new.version,
+        currency=new.currency,
+        effective_at=new.effective_at,
+        rules=new.rules,
+        context_tokens=new.context_tokens,
     )

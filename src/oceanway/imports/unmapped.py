@@ -7,12 +7,14 @@ from collections.abc import Collection, Sequence
 from decimal import Decimal
 from typing import Final
 
+from oceanway.contracts.providers import service_tier
 from oceanway.imports import values
 
 _TIME: Final = re.compile(r"\b(\w*time|\w*stamp|date|ts|day|month|period|when|at$|datum|\w*zeit\w*|fecha)\b")
 _DURATION: Final = re.compile(r"latency|elapsed|response time|\b(ttft|queue|processing|first|total|took|zone)\b")
 _VERSION: Final = re.compile(r"^version$|tariff|(price|pricing|rate) ?(book|list|card|plan|ver|rev)")
 _TIER: Final = re.compile(r"^((service|pricing|price|processing) )?tier$|^(is )?batch$")
+_LABEL: Final = re.compile(r"\b(service tier|speed|inference geo|data residency|traffic type)$")
 _TIERS: Final = frozenset({"batch", "flex", "priority", "scale", "true", "yes"})
 _QUANTITY: Final = re.compile(
     r"\b(count|quantity|qty|usage|used|volume|num|n|input|output|prompt|completion|cached?|reasoning|audio"
@@ -27,7 +29,7 @@ _UNIX_TIME: Final = re.compile(r"(1[5-9]|2[01])\d{8}(\d{3}){0,3}(\.\d+)?")
 
 
 def meaning(heading: str, samples: Sequence[object], units: Collection[str]) -> str | None:
-    """`time`, `price_book_version`, `service_tier` or `UNIT`, judged by the heading and some non-empty values."""
+    """`time`, `price_book_version`, a field of the tier or `UNIT`, judged by the heading and some non-empty values."""
     words = " ".join(re.findall(r"[^\W_]+", re.sub(r"(?<=[a-z])(?=[A-Z])", " ", heading))).casefold()
     if not samples:
         return None
@@ -37,14 +39,20 @@ def meaning(heading: str, samples: Sequence[object], units: Collection[str]) -> 
     numbers = [text for text in texts if _NUMBER.fullmatch(text)]
     if _VERSION.search(words):
         return "price_book_version"
-    if _TIER.search(words) and any(text.casefold() in _TIERS for text in texts):
-        return "service_tier"
+    if tier := _tier_field(words, texts):
+        return tier
     if _is_time(words, texts):
         return "time"
     names = {word.removesuffix("s") for unit in units for word in unit.split("_")} - {"token"}
     is_named = _QUANTITY.search(words) or not names.isdisjoint(words.split())
     is_counted = 2 * len(numbers) >= len(texts) and any(re.search("[1-9]", text) for text in numbers)
     return "UNIT" if is_named and is_counted and not _NO_QUANTITY.search(words) else None
+
+
+def _tier_field(words: str, texts: Sequence[str]) -> str | None:
+    if (match := _LABEL.search(words)) and any(map(service_tier.is_special, texts)):
+        return match[1].replace(" ", "_")
+    return "service_tier" if _TIER.search(words) and any(text.casefold() in _TIERS for text in texts) else None
 
 
 def _is_time(words: str, texts: Sequence[str]) -> bool:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from psycopg import conninfo
 
@@ -16,6 +17,8 @@ from seapost.database import GuardLevel, SqlTree, check_dsn, connect, migrate
 if TYPE_CHECKING:
     from seapost import Application, ProjectionTarget
 
+CLOSING_SECONDS: Final = 2
+
 
 @dataclass(frozen=True, slots=True)
 class Installed:
@@ -25,6 +28,7 @@ class Installed:
     schemas: tuple[str, ...]
     migrated: bool
     activated: bool
+    has_obsolete: bool = False
 
     @property
     def changed(self) -> bool:
@@ -63,7 +67,25 @@ def install(
         schemas=("seapost", *(tree.schema for tree in trees)),
         migrated=any(report.changed for report in reports),
         activated=activated,
+        has_obsolete=any(report.plan.post_pending for report in reports),
     )
+
+
+def drop_obsolete(dsn: str, trees: Sequence[SqlTree]) -> None:
+    """Remove from an installed database what only earlier releases use, Seapost's objects last."""
+    for tree in (*reversed(trees), None):
+        _ = migrate(dsn, tree=tree, post=True)
+
+
+def is_unused(dsn: str) -> bool:
+    """Whether no client is connected to the database. Waits briefly for the sessions that have just been closed."""
+    with connect(dsn, autocommit=True) as connection:
+        deadline = time.monotonic() + CLOSING_SECONDS
+        while store.has_other_sessions(connection):
+            if time.monotonic() > deadline:
+                return False
+            time.sleep(0.05)
+    return True
 
 
 def ensure_databases(server_dsn: str, names: Sequence[str]) -> list[str]:

@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING, Final
 
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from oceanway.installation.keys import PRIVATE, PUBLIC, WorkloadVerifier
+from oceanway.installation.keys import CALLERS, PRIVATE, PUBLIC, WorkloadVerifier
 from oceanway.installation.layout import COMMAND_GATEWAY, Kind
+from oceanway.installation.secret import Secret, Source
 from seapost.errors import InvalidSetting
 from seapost.runtime.keys import ensure_pair
 from seapost.transport import load_public_key
@@ -20,11 +21,6 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 GRANTS: Final = "grants"
-
-
-def signing_key_file(folder: Path) -> Path:
-    """The private key that `oceanway init` generates for grants."""
-    return folder / PRIVATE / f"{GRANTS}.pem"
 
 
 def ensure_grant_keys(folder: Path, trusted: Iterable[Ed25519PublicKey] = ()) -> list[str]:
@@ -45,16 +41,21 @@ def ensure_grant_keys(folder: Path, trusted: Iterable[Ed25519PublicKey] = ()) ->
     return new
 
 
-def load_grant_keys(folder: Path) -> list[Ed25519PublicKey]:
+def load_grant_keys(folder: Source) -> list[Ed25519PublicKey]:
     """The registered keys; raises `InvalidSetting` if there is none."""
+    if isinstance(folder, Secret):
+        return [folder.key(GRANTS).public_key()]
     keys = [read_public_key(file) for file in sorted((folder / PUBLIC / GRANTS).glob("*.pem"))]
     if not keys:
         raise InvalidSetting("trust.folder: no key is registered for grants; run `oceanway init`.")
     return keys
 
 
-def load_presenters(folder: Path, *, issuer: str) -> WorkloadVerifier:
+def load_presenters(folder: Source, *, issuer: str) -> WorkloadVerifier:
     """Authenticates the `drive.*` workloads; a server, dispatcher or worker cannot present a grant."""
+    if isinstance(folder, Secret):
+        names = {COMMAND_GATEWAY, *(one for one in CALLERS if one.startswith(f"{Kind.DRIVE}."))}
+        return WorkloadVerifier({name: folder.key(name).public_key() for name in names}, issuer=issuer)
     files = (folder / PUBLIC).glob(f"{Kind.DRIVE}.*.pem")
     return WorkloadVerifier({file.stem: read_public_key(file) for file in files}, issuer=issuer)
 

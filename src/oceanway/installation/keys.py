@@ -12,10 +12,11 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Final, cast
 
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 from jwt.utils import base64url_decode
 
 from oceanway.installation.layout import PROCESSES, Kind
+from oceanway.installation.secret import Secret, Source
 from seapost.errors import InvalidSetting, InvalidToken
 from seapost.runtime.keys import ensure_pair
 from seapost.transport import TokenClaims, TokenSigner, TokenVerifier, key_id, load_private_key, load_public_key
@@ -78,15 +79,26 @@ def ensure_keys(folder: Path) -> list[str]:
     ]
 
 
-def load_signer(folder: Path, workload: str, *, issuer: str) -> TokenSigner:
+def private_key(folder: Source, name: str) -> Ed25519PrivateKey:
+    """The key of a workload, or that for grants; raise InvalidSetting when it is missing or malformed."""
+    return folder.key(name) if isinstance(folder, Secret) else load_private_key(_read(folder / PRIVATE / f"{name}.pem"))
+
+
+def _public_key(folder: Source, workload: str) -> Ed25519PublicKey:
+    if isinstance(folder, Secret):
+        return folder.key(workload).public_key()
+    return load_public_key(_read(folder / PUBLIC / f"{workload}.pem"))
+
+
+def load_signer(folder: Source, workload: str, *, issuer: str) -> TokenSigner:
     """The identity of one workload; raise InvalidSetting when its key is missing or malformed."""
-    return TokenSigner(load_private_key(_read(folder / PRIVATE / f"{workload}.pem")), issuer=issuer, workload=workload)
+    return TokenSigner(private_key(folder, workload), issuer=issuer, workload=workload)
 
 
-def load_verifier(folder: Path, *, issuer: str, kinds: frozenset[Kind] = frozenset(Kind)) -> WorkloadVerifier:
+def load_verifier(folder: Source, *, issuer: str, kinds: frozenset[Kind] = frozenset(Kind)) -> WorkloadVerifier:
     """A verifier with the public keys of the workloads of these kinds."""
     keys = {
-        process.workload: load_public_key(_read(folder / PUBLIC / f"{process.workload}.pem"))
+        process.workload: _public_key(folder, process.workload)
         for process in PROCESSES
         if process.workload in CALLERS and process.kind in kinds
     }

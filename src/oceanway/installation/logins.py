@@ -15,6 +15,7 @@ from psycopg import conninfo
 
 from oceanway.installation import store
 from oceanway.installation.layout import LOGIN_PREFIX, PROCESSES, Database, Kind, Process
+from oceanway.installation.secret import Secret, Source
 from oceanway.installation.settings import password_file
 from seapost.database import check_dsn, connect
 
@@ -44,15 +45,15 @@ def other_installation(dsn: str, database: Database, prefix: str, name: str | No
     return None
 
 
-def ensure_logins(dsn: str, database: Database, folder: Path, prefix: str = LOGIN_PREFIX) -> list[str]:
+def ensure_logins(dsn: str, database: Database, folder: Source, prefix: str = LOGIN_PREFIX) -> list[str]:
     """Create a database's login roles and restrict connections to them. Return the roles that got a new password.
 
     Args:
         dsn: a superuser, or a login that may create roles and grant the roles of the services' schemas.
-        folder: the directory of the password file.
+        folder: the directory of the password file. With a secret, every password is set.
     """
     name = str(conninfo.conninfo_to_dict(check_dsn(dsn)).get("dbname", ""))
-    passwords = _Passwords(password_file(folder))
+    passwords = folder if isinstance(folder, Secret) else _Passwords(password_file(folder))
     changed: list[str] = []
     with connect(dsn, autocommit=True) as connection, connection.transaction():
         for process in processes_of(database):
@@ -64,17 +65,20 @@ def ensure_logins(dsn: str, database: Database, folder: Path, prefix: str = LOGI
             if process.kind in {Kind.WORK, Kind.DRIVE}:
                 store.grant_registry(connection, login)
         store.confine(connection, name, [process.login_under(prefix) for process in processes_of(database)])
-        passwords.save()
+        if isinstance(passwords, _Passwords):
+            passwords.save()
     return changed
 
 
-def _ensure_login(connection: Connection[Any], login: str, database: str, passwords: _Passwords) -> bool:
+def _ensure_login(connection: Connection[Any], login: str, database: str, passwords: _Passwords | Secret) -> bool:
     exists = store.login_role_exists(connection, login)
-    if exists and passwords.knows(database, login):
+    if isinstance(passwords, Secret):
+        password = passwords.password(login).encode()
+    elif exists and passwords.knows(database, login):
         return False
-    verifier = connection.pgconn.encrypt_password(
-        passwords.make(database, login), login.encode(), b"scram-sha-256"
-    ).decode()
+    else:
+        password = passwords.make(database, login)
+    verifier = connection.pgconn.encrypt_password(password, login.encode(), b"scram-sha-256").decode()
     if exists:
         store.set_password(connection, login, verifier)
     else:

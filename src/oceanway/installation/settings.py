@@ -16,6 +16,7 @@ from pydantic import BaseModel, ConfigDict, Field, SecretStr, model_validator
 
 from oceanway.contracts.alerts import WEBHOOK
 from oceanway.installation.layout import DISPATCHED, LOGIN_PREFIX, SERVED, Database, Process
+from oceanway.installation.secret import Secret, Source
 from seapost.database import check_dsn
 from seapost.errors import InvalidSetting
 from seapost.runtime.settings.loader import find_file, load_model
@@ -63,6 +64,11 @@ class TrustSettings(_Section):
     folder: Path = Field(
         default=Path(".oceanway"), description="Directory for keys and passwords, relative to the settings file."
     )
+    secret: SecretStr | None = Field(
+        default=None,
+        min_length=32,
+        description="Random text that yields all keys and passwords; replaces `folder`.",
+    )
     own_logins: bool = Field(default=True, description="Use a separate login role for each process.")
     login_prefix: str = Field(
         default=LOGIN_PREFIX,
@@ -70,6 +76,11 @@ class TrustSettings(_Section):
         max_length=LOGIN_PREFIX_LENGTH_MAX,
         description="Name prefix of the login roles; each installation on a server needs its own.",
     )
+
+    @property
+    def source(self) -> Source:
+        """Where the keys and passwords come from."""
+        return self.folder if self.secret is None else Secret(self.secret)
 
 
 class DispatchSettings(_Section):
@@ -136,6 +147,7 @@ class PolicySettings(_Section):
     """What is charged, and how long a run may hold money."""
 
     charge_failed_attempts: bool = Field(default=False, description="Charge the reported usage of failed attempts.")
+    collect_debt: bool = Field(default=True, description="Charge open cases as soon as the balance covers them.")
     abandon_after_seconds: float = Field(
         default=86_400.0, gt=0, le=1e9, description="Time after admission at which an unfinished run is closed."
     )
@@ -225,10 +237,11 @@ class Settings(_Section):
             return dsn
         parameters: dict[str, Any] = dict(conninfo.conninfo_to_dict(dsn))
         _ = parameters.pop("password", None)
-        parameters |= {
-            "user": process.login_under(self.trust.login_prefix),
-            "passfile": str(password_file(self.trust.folder)),
-        }
+        login, source = process.login_under(self.trust.login_prefix), self.trust.source
+        if isinstance(source, Secret):
+            parameters |= {"user": login, "password": source.password(login)}
+        else:
+            parameters |= {"user": login, "passfile": str(password_file(source))}
         return conninfo.make_conninfo("", **parameters)
 
     def address(self, owner: str) -> str:

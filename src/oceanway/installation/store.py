@@ -22,6 +22,14 @@ def database_exists(connection: Connection[Any], name: str) -> bool:
     return found is not None
 
 
+def has_other_sessions(connection: Connection[Any]) -> bool:
+    """Whether another client is connected to this database. Every role can see that."""
+    query = """
+        select from pg_catalog.pg_stat_activity
+        where datname = current_database() and pid <> pg_backend_pid() and usesysid is not null"""
+    return connection.execute(query).fetchone() is not None
+
+
 def is_installed(connection: Connection[Any]) -> bool:
     """Whether Seapost's schema is installed, including its projection versions."""
     found = connection.execute("select pg_catalog.to_regprocedure('seapost.projection_current(text)') is not null")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import ssl
 from collections.abc import Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
@@ -10,7 +11,8 @@ from http import HTTPStatus
 from types import MappingProxyType
 from typing import Final, Self, TypeVar
 
-import httpx
+import certifi
+import httpx2
 
 from oceanway.contracts.base import Contract
 from oceanway.contracts.reads import ReadOperation
@@ -64,12 +66,15 @@ class HttpReader:
         self._owners = MappingProxyType({owner: url.rstrip("/") for owner, url in owners.items()})
         self._signer = signer
         self._limits = limits or ReadLimits()
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        if any(url.lower().startswith("https:") for url in owners.values()):
+            tls = ssl.create_default_context(cafile=certifi.where())
         # The transport is used without a client, so redirects, proxies and environment settings do not apply.
-        self._transport = httpx.HTTPTransport(
-            limits=httpx.Limits(
+        self._transport = httpx2.HTTPTransport(
+            limits=httpx2.Limits(
                 max_connections=self._limits.connections_max, max_keepalive_connections=self._limits.connections_max
             ),
-            trust_env=False,
+            verify=tls,
         )
 
     def __enter__(self) -> Self:
@@ -96,12 +101,12 @@ class HttpReader:
 
     def _post(self, operation: ReadOperation[A, R], url: str, body: bytes) -> bytes:
         owner, name = operation.audience, operation.name
-        request = httpx.Request(
+        request = httpx2.Request(
             "POST",
             url,
             content=body,
             headers={"content-type": MEDIA_TYPE, "accept-encoding": "identity"},
-            extensions={"timeout": httpx.Timeout(self._limits.seconds_max).as_dict()},
+            extensions={"timeout": httpx2.Timeout(self._limits.seconds_max).as_dict()},
         )
         try:
             with closing(self._transport.handle_request(request)) as response:
@@ -112,7 +117,7 @@ class HttpReader:
                     content += piece
                     if len(content) > bytes_max:
                         raise OwnerUnreadable(owner, name, "its response is too large", is_outage=False)
-        except (httpx.HTTPError, httpx.StreamError, OSError) as error:
+        except (httpx2.HTTPError, httpx2.StreamError, OSError) as error:
             cause = network_cause(error)
             raise OwnerUnreadable(owner, name, f"{type(error).__name__}{f', {cause}' if cause else ''}") from None
         if status == HTTPStatus.OK:

@@ -67,7 +67,7 @@ with call_unit as (
             or (a.run_id is null) <> (r.run_id is null) or (a.run_id is not null and w.state in ('open', 'closed'))
             or r.billing_account_id is distinct from a.account or a.account <> w.account
             or (w.due_at is null
-                and coalesce(s.report, '{}') <> coalesce((a.reports -> -1) - 'digest' - 'amount', '{}'))
+                and coalesce(s.report, '{}') <> coalesce((a.reports -> -1) - 'digest' - 'amount' - 'fraction', '{}'))
             or (w.due_at is null and w.state = 'posted' and a.run_id is not null
                 and n.digest is distinct from a.reports -> -1 ->> 'digest') as is_wrong,
         w.state = 'closed' or w.due_at < now() or (w.state <> 'open' and (
@@ -94,13 +94,24 @@ with call_unit as (
         union all
         select billing_account_id, amount from billing.advance) as m
     group by billing_account_id
-), wrong_advance as (  -- a window's is what the ledger has yet to return, and a call stays due until it is repaid
-    select v.billing_account_id from billing.advance as v
-    left join billing.reservation as r using (billing_reservation_id)
+), wrong_advance as (  -- the difference between the ledger and a window's amount or a run's accepted charges
+    select billing_account_id from billing.advance as v
+    full join (
+        select billing_reservation_id, billing_account_id, sum(paid) as paid,
+            sum(quantity * unit_price - paid - waived) as debt
+        from billing.accepted_charge group by 1, 2) as k using (billing_reservation_id, billing_account_id)
+    left join billing.reservation as r using (billing_reservation_id, billing_account_id)
+    cross join lateral (values (case r.state when 'open' then r.reserved_amount else r.settled end)) as l (paid)
     left join api.spending_window as w using (run_id)
     left join api.call as c on c.call_id = rtrim(r.run_id, '/')
-    where case when w.run_id is null then c.run_due_at is null
-        else v.amount <> case r.state when 'open' then r.reserved_amount else r.settled end - w.amount end
+    where case
+        when k.paid is not null then (coalesce(v.amount, 0), coalesce(v.debt, 0))
+            <> (coalesce(l.paid, 0) - k.paid, k.debt - coalesce(r.exposure_open, 0))
+        when w.run_id is null then c.run_due_at is null else v.amount <> l.paid - w.amount end
+    union all  -- credit has paid for no more than is gone from it
+    select c.account from api.credit as c
+    left join (select credit_ref, sum(high - low) as used from api.credit_use group by 1) as u using (credit_ref)
+    where c.unspent + coalesce(u.used, 0) > c.amount
 )
 select c.*, w.*, a.*
 from (
@@ -125,7 +136,7 @@ class WindowCheck(NamedTuple):
         open_windows: windows that are not posted. They are checked against their accounts' held funds.
         pending_windows: windows that are due or posted, and whose amount is not in the ledger.
         wrong_windows: windows whose count, amount, reported quantities or digest are not those of their calls.
-        wrong_accounts: accounts whose held funds, advances or balance do not follow from calls, windows and the ledger.
+        wrong_accounts: accounts whose held funds, advances, credit or balance do not follow from calls and the ledger.
     """
 
     calls: int

@@ -20,6 +20,7 @@ from threading import Event, Thread
 from typing import Final, Generic, NamedTuple, TypeVar, cast
 
 from oceanway.reads.errors import OwnerUnreadable
+from oceanway.works.activity import Activity
 from oceanway.works.isolation import is_connection_lost, isolated
 from seapost.contracts import write_timestamp
 from seapost.dispatcher import LoopHeartbeat
@@ -32,6 +33,7 @@ OutcomeT = TypeVar("OutcomeT")
 
 LEASE: Final = timedelta(seconds=30)
 JITTER: Final = 0.25
+REST_FACTOR: Final = 5
 STEP_SECONDS_MAX: Final = 120.0
 """A step that takes longer counts as hanging."""
 
@@ -181,6 +183,7 @@ class WorkLoop:
 
     def __init__(self, name: str, step: Step, pace: Pace | None = None) -> None:
         self.name = name
+        self._activity: Activity | None = None
         self._step = step
         self._pace = pace or Pace()
         self.done = 0
@@ -188,16 +191,25 @@ class WorkLoop:
         self.is_failing = False
         self.heartbeat = LoopHeartbeat(name, time.monotonic)
 
+    def follow(self, activity: Activity) -> None:
+        """Poll `REST_FACTOR` times less often while `activity` is quiet. A loop with a fixed interval keeps that.
+
+        The process must note the activity whenever it creates work items, and after it sets `stop`.
+        """
+        if self._pace.idle_seconds_min < self._pace.idle_seconds_max:
+            self._activity = activity
+
     def run(self, stop: Event) -> None:
         """Work until `stop` is set."""
         with metrics.PROCESS.reading() as reading:
             self._run(stop, reading)
 
     def _run(self, stop: Event, reading: Reading) -> None:
-        pace = self._pace
+        pace, activity = self._pace, self._activity
+        rest = 0.0 if activity is None else REST_FACTOR * pace.idle_seconds_max
         idle, failing = pace.idle_seconds_min, pace.failure_seconds_min
         while not stop.is_set():
-            self.heartbeat.expect(STEP_SECONDS_MAX + (1 + JITTER) * max(idle, failing))
+            self.heartbeat.expect(STEP_SECONDS_MAX + (1 + JITTER) * max(idle, failing, rest))
             valid_seconds = self.heartbeat.status().limit_seconds
             reading.healthy(f"loop.{self.name}", working=not self.is_failing, valid_seconds=valid_seconds)
             count = self._try_step()
@@ -210,8 +222,14 @@ class WorkLoop:
             if count:
                 self.done += count
                 idle = pace.idle_seconds_min
+                if activity is not None:
+                    activity.note()
                 if count < pace.batch:
                     _ = stop.wait(pace.linger_seconds)
+                continue
+            if activity is not None and activity.is_quiet and not stop.is_set():
+                if activity.rest(_jittered(rest)):
+                    idle = pace.idle_seconds_min
                 continue
             _ = stop.wait(_jittered(idle))
             idle = min(pace.idle_seconds_max, idle * 2)

@@ -22,6 +22,8 @@ from seapost.database.pool import open_pool, open_sync_pool
 from seapost.runtime.http import HttpServer, listen, url_of
 from tests.oceanway.kit.pipeline import Pipeline
 
+pytest.register_assert_rewrite("tests.oceanway.kit.books")
+
 
 @dataclass
 class Api:

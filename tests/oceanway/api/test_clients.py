@@ -7,7 +7,8 @@ from decimal import Decimal
 
 import pytest
 
-from oceanway.client import AsyncClient, Client, InsufficientFunds, InvalidRequest, NotFound, Unavailable
+from oceanway.api.keys import Scope
+from oceanway.client import AsyncClient, Client, Conflict, InsufficientFunds, InvalidRequest, NotFound, Unavailable
 
 USAGE = {"input_tokens": 1000}
 COST = Decimal("0.00015")
@@ -34,6 +35,76 @@ def test_a_refused_report_ends_the_hold_with_the_block(client):
         call.report(USAGE)
     assert [client.run(name).outcome for name in "abc"] == ["failed", "succeeded", "succeeded"]
     assert (client.account("acme").reserved, client.account("acme").charged) == (0, 2 * COST)
+
+
+@pytest.mark.parametrize("own_run", [False, True])
+def test_the_last_report_of_a_stream_is_billed(api, client, own_run):
+    """It replaces interim reports and corrections, and can be repeated. A call takes any number of interim ones."""
+    with client.meter("acme", "mini", reserve="0.1", run_id="a", own_run=own_run) as call:
+        for count in range(1, 4 if own_run else 104):
+            assert call.report({"input_tokens": count}, interim=True).usage == {"input_tokens": count}
+            if count == 2:
+                api.settle()
+        client.correct("a", {"input_tokens": 5000})
+        with pytest.raises(Conflict, match="send a correction"):
+            client.report("a", {"input_tokens": 7000})
+        call.report(USAGE)
+    client.close_run("a", USAGE)
+    with pytest.raises(Conflict, match="send a correction"):
+        client.report("a", {"input_tokens": 7000}, interim=True)
+    client.report(client.admit("acme", "mini", reserve="0.1", run_id="b", own_run=own_run).id, {"input_tokens": 1})
+    client.correct("b", USAGE)
+    client.close_run("b", {"input_tokens": 1})  # a repeated first report undoes no correction
+    api.settle()
+    assert [client.bill(name, wait_seconds=0).total for name in "ab"] == [COST, COST]
+
+
+@pytest.mark.req("REF-59")
+def test_a_final_report_may_equal_an_interim_one(api, client):
+    """It replaces what came between, even a correction. Afterwards it, and no interim one, is the first report."""
+    client.publish_prices("units", {"a": "0.01", "b": "0.01"})
+    three, five, seven = ({"a": count} for count in (3, 5, 7))
+    for own_run in (False, True):
+        for is_corrected in (False, True):
+            with client.meter("acme", "units", reserve="0.1", own_run=own_run) as call:
+                call.report(three, interim=True)
+                if is_corrected:
+                    client.correct(call.id, five)
+                else:
+                    call.report(five, interim=True)
+                assert call.report(three).total == Decimal("0.03")
+        with client.meter("acme", "units", reserve="0.1", own_run=own_run) as call:
+            call.report(three, interim=True)
+            call.report(five)
+        for correction in (seven, {"b": 7}, {"b": 6}):  # the second makes a whole run a call
+            client.correct(call.id, correction)
+            assert client.close_run(call.id, five).usage == client.report(call.id, five).usage == correction
+            for send in (client.close_run, client.report):
+                with pytest.raises(Conflict, match="send a correction"):
+                    send(call.id, three)
+    for _ in range(2):
+        api.settle()
+    assert (client.statement("acme").pending_runs, client.account("acme").charged) == (0, Decimal("0.24"))
+
+
+async def test_leaving_the_block_keeps_what_was_reported(api, tenant, client, service):
+    """With or without an exception, and with a key that cannot read."""
+    with Client(api.url, api.key(tenant, [Scope.METER])) as metering:
+        with suppress(KeyError), metering.meter("acme", "mini", reserve="0.1", run_id="a"):
+            metering.report("a", USAGE)
+            raise KeyError
+        with metering.meter("acme", "mini", reserve="0.1", run_id="b") as call:
+            call.report(USAGE, interim=True)
+    with suppress(KeyError):
+        async with service.meter("acme", "mini", reserve="0.1", run_id="c") as call:
+            await call.report({"input_tokens": 1}, interim=True)
+            await call.report(USAGE, interim=True)
+            raise KeyError
+    with pytest.raises(InvalidRequest, match="before leaving"):
+        async with service.meter("acme", "mini", reserve="0.1", run_id="d"):
+            pass
+    found = [(run.outcome, run.total) for run in map(client.run, "abcd")]
+    assert found == [("succeeded", COST)] * 3 + [("failed", 0)]
 
 
 def test_an_outage_leaves_the_run_open_for_its_report(client, monkeypatch):

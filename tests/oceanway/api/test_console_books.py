@@ -77,6 +77,14 @@ async def test_the_pages_show_what_the_api_does(api, client, tenant, console, mo
         assert f"{name}:" in await read(browser, f"/account/{path}", 400, id=account, **{name: "?"})
 
 
+async def test_an_account_with_an_unposted_call_does_not_say_no_charges(client, tenant, console):
+    """The ledger gets the call with its window."""
+    record = UsageRecord(id="new", account="acme", price_book="mini", usage=USAGE)
+    await asyncio.to_thread(client.record, [record])
+    page = await read(mounted(console(Access())), "/account", id=f"ow.api/{tenant}|acme")
+    assert ("Not in the ledger yet" in page, "No charges" in page) == (True, False)
+
+
 async def test_stuck_pages_continue_after_an_unposted_window(api, client, tenant, console, monkeypatch):
     """Each account has its own window, and a page holds one."""
 

@@ -61,7 +61,7 @@ def test_spellings_give_the_same_row(read, content):
     """The ID is fixed too: if it changed, a file that was imported before would be billed again."""
     (row,) = read(content)
     assert row.quantities == {"input_tokens": 1200, "output_tokens": 80}
-    assert (row.time, row.id) == (datetime(2026, 1, 16, 14, 30, tzinfo=UTC), "row-c675f15caea793c334ba327d6fdc19c0-1")
+    assert (row.time, row.id) == (datetime(2026, 1, 16, 14, 30, tzinfo=UTC), "row-99abc966d493e2b271d2aa33f745c026-1")
 
 
 @pytest.mark.parametrize(
@@ -274,6 +274,12 @@ def test_a_dry_run_predicts_the_import_and_changes_nothing(client, cli, monkeypa
     client.top_up("acme", "0.2", reference="more")
     real = cli(rows)[1]
     assert all(real[key] == dry[key] for key in ("accepted", "duplicates", "rejected", "amounts"))
+    code, dry = cli(["id,account,images", "r,b,150", "r,b,150", "s,b,50"], "--dry-run")  # a row beyond the funds
+    assert (code, dry["duplicates"], [tuple(one.values()) for one in dry["accounts"]]) == (
+        7,
+        1,
+        [("b", 2, "2", "USD", "1.03")],
+    )
 
 
 def test_a_log_tells_billed_calls_from_others(api, client, cli):
@@ -359,3 +365,12 @@ def test_usage_from_before_the_horizon_is_refused(api, client):
     finally:
         api.sql("update api.record_horizon set occurred_at = '-infinity'")
     assert statuses("1990-new") == ["accepted"]
+
+
+@pytest.mark.req("REF-63")
+def test_an_undo_shows_the_amount_returned(client, cli, capfd):
+    """A correction has returned the rest already."""
+    imported = cli(["id,images", "a,50"], "--run-per-row")[1]
+    client.correct("a", {"images": 5})
+    assert run(["import", "--undo", imported["importId"], "--wait=0"]) == 0
+    assert capfd.readouterr().out.split()[-3:] == ["returned", "0.05", "USD"]

@@ -50,9 +50,9 @@ def test_totals_and_lists_follow_corrections_of_every_kind_of_run(api, client, m
     api.settle()
     for run_id, images in (("up", 3), ("down", 2), ("own", 6), ("debt", 500)):
         client.correct(run_id, {"images": images})
-    assert _ids(client, state="pending") == ["own", "debt", "down", "up"]
-    assert _ids(client, "acme", state="settled") == ["plain"]
-    assert [one.pending_runs for one in client.totals("project", "acme")] == [0, 2, 3]
+    assert _ids(client, state="pending") == ["own", "debt", "down"]
+    assert _ids(client, "acme", state="settled") == ["plain", "up"]
+    assert [one.pending_runs for one in client.totals("project", "acme")] == [0, 2, 2]
     api.settle()
     assert _totals(client, "project") == [
         (None, "USD", 1, 0, "0.08"),

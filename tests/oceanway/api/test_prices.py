@@ -68,6 +68,30 @@ def test_a_repeat_stays_a_duplicate_when_the_units_change(client):
     ]
 
 
+@pytest.mark.req("REF-64")
+def test_a_sum_gets_no_long_context_price_from_a_correction_or_report(client):
+    """It is known by its run, its earlier quantities or the model's context. One request may still become long."""
+    long = f"{IN}__above_1k"
+    client.publish_prices("m/1", {IN: 2, long: 4}, per=10**6, context_tokens=5000)
+    at = "2020-01-01T00:00:00Z"
+    combined = client.record([record(f"r{n}", {IN: 100}, at) for n in range(3)], combine=True)[0].run
+    client.record([record("day", {IN: 3000, long: 0}, at), record("mixed", {IN: 600, long: 1001}, at)])
+    client.record([record("one", {IN: 100}, at)])
+    for run_id in (combined, "day", "mixed"):
+        for named in ({}, {"service_tier": "default"}):
+            with pytest.raises(InvalidRequest, match=r"sum of requests|another tier"):
+                client.correct(run_id, {"prompt_tokens": 2000} | named)
+        assert client.correct(run_id, {"prompt_tokens": 2000, long: 0}).total == Decimal("0.004")
+    assert client.correct("one", {"prompt_tokens": 2000}).total == Decimal("0.008")
+    for send in (client.correct, client.report, client.close_run):
+        run_id = "one" if send == client.correct else client.admit("acme", "m/1", reserve="0.1").id
+        with pytest.raises(InvalidRequest, match="context of 5,000, so it is a sum"):
+            send(run_id, {"prompt_tokens": 5001})
+    turns = {IN: 3000, OUT: 0}
+    usage = turns | {"iterations": [turns | {"type": "compaction"}, turns | {"type": "message"}]}
+    assert client.close_run(run_id, usage).usage == {long: 6000}
+
+
 @pytest.mark.req("REF-64", "REF-37")
 def test_each_request_has_its_own_tier_and_a_free_model_needs_no_funds(api, client):
     """Short requests stay short when they are summed, also through a correction."""

@@ -19,9 +19,9 @@ def test_statements_and_idempotency_survive_a_purge(api, client, tmp_path):
         client.record([record], own_run=True)
         for name in names[:2]:
             client.close_run(client.admit("acme", "mini", reserve="0.01", run_id=name, own_run=True).id, USAGE)
-        client.close_run(client.admit("acme", "mini", reserve="0.01", run_id="call").id, USAGE)
+        client.close_run(client.admit("acme", "mini", reserve="0.01", run_id="call", own_run=True).id, USAGE)
         api.settle()
-        client.correct("call", USAGE | {"input_tokens": 3600})  # exceeds its share, so it gets a run too
+        client.correct("call", {"input_tokens": 4000})  # a unit falls, so it joins a window and keeps its run
         client.correct("corrected", USAGE | {"input_tokens": 1600})
         api.settle()
         site.advance(100)

@@ -14,6 +14,7 @@ import pytest
 from oceanway.api import forwarder
 from oceanway.cli import main
 from oceanway.client import Client, Conflict, InsufficientFunds, InvalidRequest, UsageRecord
+from oceanway.installation.layout import Database
 
 pytestmark = pytest.mark.req("REF-37")
 USAGE = {"input_tokens": 1000, "output_tokens": 100}
@@ -61,8 +62,7 @@ def test_provider_usage_is_billed_at_the_admitted_prices(api, client, own_run):
         client.publish_prices("mini", prices | {"images": 1}, per=1_000_000, version="2")
 
 
-@BOTH
-def test_retries_never_undo_a_correction(api, client):
+def test_retries_never_undo_a_correction(api, client, own_run):
     """The first report and an earlier correction can both arrive again. An uncovered correction becomes a case."""
     run = client.admit("acme", "mini", reserve="0.01").id
     client.close_run(run, USAGE)
@@ -70,8 +70,8 @@ def test_retries_never_undo_a_correction(api, client):
     client.correct(run, {"input_tokens": 5}, idempotency_key="first")
     client.correct(run, {"input_tokens": 2000})
     client.correct(run, {"input_tokens": 5}, idempotency_key="first")
-    assert client.report(run, USAGE).state == "pending"
-    assert client.statement("acme").pending_runs == 1
+    assert client.report(run, USAGE).state == ("pending" if own_run else "settled")
+    assert client.statement("acme").pending_runs == own_run
     with pytest.raises(Conflict, match="send a correction"):
         client.report(run, {"input_tokens": 7})
     api.settle()
@@ -178,7 +178,7 @@ def test_forwarding_resumes_after_a_crash_at_every_step(api, client, own_run, mo
     assert (client.account("acme").charged, client.account("acme").reserved) == (survived * COST, 0)
 
 
-def test_a_slow_forwarder_cannot_undo_a_correction(api, client, monkeypatch):
+def test_a_slow_forwarder_cannot_undo_a_correction(api, client, tenant, monkeypatch):
     """A second forwarder overtakes one that has lost its lease. A correction during a lease is not dropped."""
     client.record([record("r")], own_run=True)
     admit = forwarder.core.admit_many
@@ -193,9 +193,11 @@ def test_a_slow_forwarder_cannot_undo_a_correction(api, client, monkeypatch):
     monkeypatch.setattr(forwarder.core, "admit_many", overtaken)
     api.forwarder.step(100)
     api.pipeline.settle()
-    assert client.run("r").total == Decimal("0.0003")
-    api.settle()
-    assert client.run("r").total == Decimal("0.00045")
+    with api.pipeline.connect(Database.BILLING) as billing:
+        posted = "select settled from billing.reservation where run_id = %s", [f"ow.api/{tenant}|r"]
+        assert billing.execute(*posted).fetchone() == (Decimal("0.0003"),)
+        api.settle()
+        assert billing.execute(*posted).fetchone() == (Decimal("0.00045"),)
 
 
 def test_a_bad_run_does_not_hold_up_its_batch(api, client, tenant):

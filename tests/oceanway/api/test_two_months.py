@@ -3,11 +3,10 @@
 import json
 import os
 import random
-from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
-from zoneinfo import ZoneInfo
+from functools import partial
 
 import pytest
 
@@ -15,119 +14,23 @@ from oceanway.api.store import call
 from oceanway.cli.main import run
 from oceanway.client import Conflict, InsufficientFunds, UsageRecord
 from oceanway.installation.layout import Database
+from tests.oceanway.kit.books import CHANGE, NEW, OLD, Books, price
 from tests.oceanway.kit.retention import simulated
 
-BERLIN = ZoneInfo("Europe/Berlin")
-CHANGE = datetime(2025, 2, 10, tzinfo=UTC)
-OLD = {"input_tokens": "3", "output_tokens": "15", "cached_input_tokens": "0.3"}
-NEW = {"input_tokens": "2.5", "output_tokens": "10", "cached_input_tokens": "0.25"}
+TOP_UP, HOLD = Decimal("0.4"), Decimal("0.05")
 PURGE = """
 select api.window_purge_v1(e.window_id, sha256(e.lines)) from api.window_export_v1(interval '0') as e"""
 
 pytestmark = pytest.mark.req("REF-59", "REF-37")
 
 
-def price(at, usage):
-    """The cost of one call."""
-    return sum(Decimal((NEW if at >= CHANGE else OLD)[unit]) * quantity / 1_000_000 for unit, quantity in usage.items())
-
-
-class Credit:
-    """Promotional credit, as a stack of what has paid for the charges. The source None is cash."""
-
-    def __init__(self):
-        self.left, self.ends, self.ended, self.spent, self.expired = Counter(), {}, set(), [], 0
-
-    def follow(self, charged, cash):
-        """Pay for new charges and an overdraft, earliest end first, or return what was spent last."""
-        self._take_back(sum(amount for _, amount in self.spent) - charged)
-        self._take_back(sum(amount for source, amount in self.spent if source is None) - cash)
-        for name in self.ended:
-            self.expired += self.left.pop(name, 0)
-        due = charged - sum(amount for _, amount in self.spent)
-        for name in sorted(self.left, key=self.ends.get):
-            part = min(due, self.left[name])
-            self.spent.append((name, part))
-            self.left[name] -= part
-            due -= part
-        self.spent.append((None, due))
-
-    def _take_back(self, excess):
-        while excess > 0:
-            source, amount = self.spent.pop()
-            if amount > excess:
-                self.spent.append((source, amount - excess))
-            if source is not None:
-                self.left[source] += min(amount, excess)
-            excess -= amount
-
-
-class Books:
-    """What the customer owes, from the list of calls and payments alone."""
-
-    def __init__(self):
-        self.calls, self.payments, self.closed = {}, [], {}
-        self.projects, self.credit, self.granted = {}, Credit(), 0
-
-    def cost(self, month=None):
-        """Of the calls up to the end of a month."""
-        return sum(price(at, usage) for at, usage in self.calls.values() if month is None or month_of(at) <= month)
-
-    def balance(self, month=None):
-        """At the end of a month, as known now, without credit."""
-        return sum(amount for at, amount in self.payments if month is None or month_of(at) <= month) - self.cost(month)
-
-    def refundable(self):
-        """The cash, once everything is settled."""
-        return max(self.balance() + self.granted - self.credit.expired - self.credit.left.total(), 0)
-
-    def close(self, client, month, previous):
-        """Close a month and check its statement. Whatever changed in earlier months is an adjustment."""
-        client.close_period(month, time_zone=BERLIN.key)
-        found, opening = client.statement("shop", period=month), self.closed.get(previous)
-        stated = sum(one.billed for one in self.closed.values())
-        assert (found.opening_balance, found.closing_balance) == (
-            opening.closing_balance if opening else 0,
-            self.balance(month),
-        )
-        assert (found.total, found.adjusted) == (self.cost(month) - self.cost(previous), self.cost(previous) - stated)
-        assert found.opening_balance + found.top_ups - found.refunds - found.billed == found.closing_balance
-        self.closed[month] = found
-        return found
-
-    def check(self, api, client):
-        """Settle everything, then compare. Only the split of the cost into charges and debt is taken on trust."""
-        api.settle()
-        api.settle()
-        with api.pools[Database.BILLING].connection() as billing:
-            call(billing, "credit_expire_v1", 100, True)  # noqa: FBT003
-        account, statement = client.account("shop"), client.statement("shop")
-        self.credit.follow(self.cost() - account.debt, sum(amount for _, amount in self.payments))
-        assert account.balance == self.balance() + self.granted - self.credit.expired
-        assert (account.credit, account.refundable) == (self.credit.left.total(), self.refundable())
-        assert (statement.total, statement.pending_runs) == (self.cost(), 0)
-        assert (statement.credits, statement.expired_credit) == (self.granted, self.credit.expired)
-        assert statement.top_ups - statement.refunds - statement.voids == self.balance() + self.cost()
-        totals = Counter()
-        for name, (at, usage) in self.calls.items():
-            totals[self.projects.get(name)] += price(at, usage)
-        assert {one.value: one.total for one in client.totals("project", "shop") if one.total} == totals
-        assert {month: client.statement("shop", period=month) for month in self.closed} == self.closed
-        assert not any(count for name, count in api.prove()._asdict().items() if name.startswith("wrong"))
-
-
-def month_of(at):
-    """The seller's month."""
-    return f"{at.astimezone(BERLIN):%Y-%m}"
-
-
 @pytest.fixture
-def books(client):
+def books(client, tenant):
     """An account, and a price book whose prices fall on 10 February."""
     client.create_account("shop")
     client.publish_prices("large", OLD, per=1_000_000)
     client.publish_prices("large", NEW, per=1_000_000, version="2", effective_at=CHANGE)
-    return Books()
+    return Books(tenant)
 
 
 def settling(api, action):
@@ -155,7 +58,8 @@ def test_two_months(api, client, books, tenant, tmp_path, monkeypatch, capsys):
         ]
         (tmp_path / name).write_text("\n".join(["id,time,input_tokens,output_tokens", *lines]))
         command("import", tmp_path / name, "--account", "shop", "--price-book", "large", "--run-per-row")
-        books.calls |= rows
+        for key, (at, usage) in rows.items():
+            books.bill(key, at, usage)
 
     def rows(first, step, count, scale=1):
         times = {f"r{first:%m%d}-{n}": (n, first + n * step) for n in range(count)}
@@ -166,41 +70,42 @@ def test_two_months(api, client, books, tenant, tmp_path, monkeypatch, capsys):
 
     paid_at = datetime(2025, 1, 2, tzinfo=UTC)
     client.top_up("shop", 50, reference="invoice-1", occurred_at=paid_at)
-    books.payments.append((paid_at, 50))
+    books.pay(paid_at, 50)
     export(
         "january.csv", rows(datetime(2025, 1, 31, 20, 30, tzinfo=UTC), timedelta(hours=1), 6)
     )  # three are February's
     mistaken = rows(datetime(2025, 1, 5, tzinfo=UTC), timedelta(days=1), 4, scale=1_000)
     export("mistaken.csv", mistaken)
-    books.check(api, client)
+    books.settle(api, client)
     assert books.close(client, "2025-01", "2024-12").runs == 7
 
     command("import", "--undo", client.imports()[0].id)
-    books.calls = {key: call for key, call in books.calls.items() if key not in mistaken}
-    books.check(api, client)
+    for key in mistaken:
+        books.undo(key)
+    books.settle(api, client)
     export("repaired.csv", rows(datetime(2025, 1, 5, tzinfo=UTC), timedelta(days=1), 4))
     export("february.csv", rows(CHANGE - timedelta(seconds=2), timedelta(seconds=1), 5, scale=3))
     cached = {"input_tokens": 101, "cached_input_tokens": 900, "output_tokens": 95}
     client.correct("r0131-0", cached)
-    books.calls["r0131-0"] = books.calls["r0131-0"][0], cached
+    books.bill("r0131-0", books.calls["r0131-0"][0], cached)
     refunded_at = datetime(2025, 2, 20, tzinfo=UTC)
     client.refund("shop", "12.34", reference="refund-1", top_up="invoice-1", occurred_at=refunded_at)
-    books.payments.append((refunded_at, Decimal("-12.34")))
-    books.check(api, client)
+    books.pay(refunded_at, Decimal("-12.34"))
+    books.settle(api, client)
     february = books.close(client, "2025-02", "2025-01")
     assert (february.refunds, february.runs, february.adjusted < -12) == (Decimal("12.34"), 8, True)
     assert {line.price_book_version for line in february.lines} == {"1", "2"}
-    books.check(api, client)
+    books.settle(api, client)
     assert api.prove().is_complete
 
 
 class Machine:
-    """Each method is one operation. A refusal must have a reason that the model knows."""
+    """Each method is one operation, and none waits for the pipeline. The model predicts each refusal for funds."""
 
     def __init__(self, api, client, books, site, rng):
         self.api, self.client, self.books, self.site, self.rng = api, client, books, site, rng
-        self.months, self.imports, self.records, self.is_purged = [f"2025-{n:02}" for n in range(1, 13)], [], {}, False
-        self.count, self.top_ups = 0, []
+        self.months, self.imports, self.records = [f"2025-{n:02}" for n in range(1, 13)], [], {}
+        self.count, self.top_ups, self.funds, self.last = 0, [], books.funds, None
 
     def _name(self):
         self.count += 1
@@ -213,63 +118,71 @@ class Machine:
         project = self.books.projects[name] = self.rng.choice(["search", "chat", None])
         return project and {"project": project}
 
+    def _is_covered(self, funds, amount, action):
+        if funds >= amount:
+            action()
+        else:
+            with pytest.raises(InsufficientFunds):
+                action()
+        return funds >= amount
+
     def top_up(self):
         """Pays debt too."""
         self.top_ups.append(self._name())
-        self.client.top_up("shop", "0.4", reference=self.top_ups[-1])
-        self.books.payments.append((datetime.now(UTC), Decimal("0.4")))
+        self.client.top_up("shop", TOP_UP, reference=self.top_ups[-1])
+        self.books.pay(datetime.now(UTC), TOP_UP)
 
     def void(self):
-        """Of the last top-up, exactly if its cash is still there."""
-        self.settle()
-        if self.books.refundable() >= Decimal("0.4"):
-            self.client.void("shop", self.top_ups.pop())
-            self.books.payments.append((datetime.now(UTC), Decimal("-0.4")))
-        elif self.top_ups:
-            with pytest.raises(InsufficientFunds):
-                self.client.void("shop", self.top_ups[-1])
+        """Of the last top-up, whose reference is then used up."""
+        if self.top_ups and self._is_covered(
+            self.funds.refundable, TOP_UP, lambda: self.client.void("shop", self.top_ups[-1])
+        ):
+            self.books.pay(datetime.now(UTC), -TOP_UP)
+            with pytest.raises(Conflict, match="voided"):
+                self.client.top_up("shop", TOP_UP, reference=self.top_ups.pop())
 
     def grant(self):
         """Credit, which may end before earlier credit."""
-        self.settle()
-        name, credit = self._name(), self.books.credit
-        credit.ends[name] = datetime.now(UTC) + timedelta(days=1_000, seconds=self.rng.randrange(10**6))
-        self.client.grant_credit("shop", "0.15", reference=name, expires_at=credit.ends[name])
-        credit.left[name] = Decimal("0.15")
-        self.books.granted += Decimal("0.15")
-        self.settle()
+        name, end = self._name(), datetime.now(UTC) + timedelta(days=1_000, seconds=self.rng.randrange(10**6))
+        self.client.grant_credit("shop", "0.15", reference=name, expires_at=end)
+        self.funds.grant(name, Decimal("0.15"), end)
 
     def end_credit(self):
         """By a void or by its date."""
-        if names := sorted(self.books.credit.ends.keys() - self.books.credit.ended):
-            self.settle()
+        if names := sorted(self.funds.ends.keys() - self.funds.ended):
             name = self.rng.choice(names)
             if self.rng.random() < 0.5:
                 self.client.void("shop", name)
             else:
-                ended = "update api.credit set ends_at = now() where ends_at = %s"
-                self.api.sql(ended, self.books.credit.ends[name])
-            self.books.credit.ended.add(name)
-            self.settle()
+                self.api.sql("update api.credit set ends_at = now() where ends_at = %s", self.funds.ends[name])
+                with self.api.pools[Database.BILLING].connection() as billing:
+                    call(billing, "credit_expire_v1", 100, False)  # noqa: FBT003
+            self.funds.end(name, datetime.now(UTC))
 
-    def refund(self):
-        """Never more than the balance."""
-        try:
-            self.client.refund("shop", "0.1", reference=self._name())
-        except InsufficientFunds:
-            return
-        self.books.payments.append((datetime.now(UTC), Decimal("-0.1")))
+    def refund(self, amount=0):
+        """Sometimes of all that is refundable."""
+        amount = amount or self.rng.choice([Decimal("0.1"), self.funds.refundable or 1_000])
+        if self._is_covered(
+            self.funds.refundable, amount, lambda: self.client.refund("shop", amount, reference=self._name())
+        ):
+            self.books.pay(datetime.now(UTC), -amount)
 
-    def meter(self):
+    def admit(self):
+        """The call stays open."""
+        name, own_run = self._name(), self.rng.random() < 0.3
+        admit = partial(self.client.admit, "shop", "large", run_id=name, own_run=own_run, tags=self._tags(name))
+        if self._is_covered(self.funds.free, HOLD, lambda: admit(reserve=HOLD)):
+            self.funds.holds[name] = HOLD
+
+    def finish(self):
         """The cost may exceed the reservation and the balance."""
-        name, usage = self._name(), self._usage()
-        try:
-            own_run = self.rng.random() < 0.3
-            self.client.admit("shop", "large", reserve="0.05", run_id=name, own_run=own_run, tags=self._tags(name))
-        except InsufficientFunds:
-            return
-        self.client.close_run(name, usage)
-        self.books.calls[name] = datetime.now(UTC), usage
+        if not self.funds.holds:
+            self.admit()
+        if self.funds.holds:
+            self.last, usage = self.rng.choice(sorted(self.funds.holds)), self._usage()
+            self.client.close_run(self.last, usage)
+            del self.funds.holds[self.last]
+            self.books.bill(self.last, datetime.now(UTC), usage)
 
     def record(self):
         """Past usage, perhaps of a closed month, as an import."""
@@ -279,8 +192,9 @@ class Machine:
         record = UsageRecord(id=name, account="shop", price_book="large", usage=usage, occurred_at=at, tags=tags)
         begun = self.client.begin_import(name, digest=name)
         [result] = self.client.record([record], import_id=begun.id, own_run=self.rng.random() < 0.3)
-        if result.status == "accepted":
-            self.books.calls[name], self.records[name] = (at, usage), record
+        if self.funds.free >= price(at, usage):
+            self.books.bill(name, at, usage)
+            self.records[name], self.last = record, name
             self.imports.append((begun.id, name))
         else:
             assert result.problem.status == 402
@@ -291,63 +205,76 @@ class Machine:
             assert {one.status for one in self.client.record(list(self.records.values()))} == {"duplicate"}
 
     def correct(self):
-        """Adds, removes, raises and lowers units."""
-        if self.books.calls:
-            name, usage = self.rng.choice(sorted(self.books.calls)), self._usage()
-            try:
-                self.client.correct(name, usage)
-            except Conflict:
-                assert self.is_purged
-                return
-            self.books.calls[name] = self.books.calls[name][0], usage
-
-    def lower(self):
-        """A cheaper correction never takes money or adds debt, not even on its way through the pipeline."""
-        self.settle()
+        """Changes the units, or scales them all; often of the call that was changed last."""
         if not self.books.calls:
             return
-        name, usage = self.rng.choice(sorted(self.books.calls)), self._usage()
-        at, old = self.books.calls[name]
-        if price(at, usage) > price(at, old):
-            usage = {unit: int(quantity * price(at, old) / price(at, usage)) for unit, quantity in usage.items()}
-        before = self.client.account("shop")
+        if self.last not in self.books.calls or self.rng.random() < 0.5:
+            self.last = self.rng.choice(sorted(self.books.calls))
+        (at, old), factor = self.books.calls[self.last], self.rng.choice([None, 0.3, 0.7, 1.5, 3])
+        usage = {unit: int(quantity * factor) + 1 for unit, quantity in old.items()} if factor else self._usage()
         try:
-            self.client.correct(name, usage)
+            answer = self.client.correct(self.last, usage)
         except Conflict:
-            assert self.is_purged
+            assert self.books.is_purged
             return
-        self.books.calls[name] = at, usage
-        for step in [lambda: None, *[lambda: self.api.forwarder.step(1000), self.api.pipeline.settle] * 3]:
+        assert answer.total == price(at, usage)
+        self.funds.correct(self.last, price(at, usage))
+        assert sum(line.debt for line in answer.lines) == self.funds.debts[self.last]
+        self.books.bill(self.last, at, usage)
+
+    def overspend(self):
+        """Takes out the cash, and corrects a call twice, so that debt is common and often follows a payment."""
+        for step in (partial(self.refund, self.funds.refundable), self.correct):
             step()
-            now = self.client.account("shop")
-            assert (now.balance >= before.balance, now.debt <= before.debt) == (True, True)
-            assert now.available >= min(before.available, 0)
+            self.books.check(self.api, self.client)
+        self.correct()
+
+    def recover(self):
+        """Funds arrive just after a correction, and another one follows."""
+        for step in (self.correct, self.rng.choice([self.top_up, self.grant])):
+            step()
+            self.books.check(self.api, self.client)
+        self.rng.choice([self.correct, self.settle])()
 
     def undo(self):
-        """Of the last import."""
+        """Of any import. It returns what has been charged for the call."""
         if self.imports:
-            import_id, name = self.imports.pop()
-            try:
-                settling(self.api, lambda: self.client.undo_import(import_id))
-            except Conflict:
-                assert self.is_purged
+            import_id, name = self.imports.pop(self.rng.randrange(len(self.imports)))
+            with self.api.pools[Database.BILLING].connection() as billing:
+                call(billing, "import_undo_v1", self.books.tenant, import_id, 10)
+                [found] = call(billing, "import_list_v2", self.books.tenant, import_id, 0, 1)
+            if found["refusal"]:
+                assert (self.books.is_purged, found["returned"]) == (True, {})
                 return
-            del self.books.calls[name], self.records[name]
+            assert Decimal(found["returned"]["USD"]) == price(*self.books.calls[name]) - self.funds.debts.get(name, 0)
+            self.books.undo(name)
+            del self.records[name]
+
+    def forward(self):
+        """Posts every window, and passes on the reports."""
+        self.api.forwarder.step(1000)
+
+    def post(self):
+        """The ledger gets what was forwarded, which later corrections may have superseded. It overdraws nothing."""
+        before = self.client.account("shop").available
+        self.api.pipeline.settle()
+        self.books.may_collect()
+        assert self.client.account("shop").available >= min(before, 0)
 
     def settle(self):
-        """Posts every window."""
-        self.books.check(self.api, self.client)
+        """Until nothing is pending."""
+        self.books.settle(self.api, self.client)
 
     def close(self):
         """The next month."""
-        self.settle()
-        self.books.close(self.client, self.months.pop(0), max(self.books.closed, default="2024-12"))
+        if self.months:
+            self.books.close(self.client, self.months.pop(0), max(self.books.closed, default="2024-12"))
 
     def purge(self):
         """Every settled window."""
         with self.api.pipeline.connect(Database.BILLING) as connection:
             while connection.execute(PURGE).fetchall():
-                self.is_purged = True
+                self.books.is_purged = True
 
     def purge_runs(self):
         """The facts of every settled run, by the retention policy."""
@@ -355,12 +282,13 @@ class Machine:
         self.site.advance(100)
         self.site.maintain()
         self.site.purge(batch=50)
-        self.is_purged = True
+        self.books.is_purged = True
         assert self.site.purged()
 
 
-WEIGHTS = {"top_up": 3, "refund": 1, "meter": 5, "record": 6, "repeat": 1, "correct": 8, "undo": 1}
-WEIGHTS |= {"settle": 2, "close": 1, "purge": 1, "void": 1, "grant": 2, "end_credit": 1, "lower": 2}
+WEIGHTS = {"top_up": 3, "refund": 1, "admit": 2, "finish": 5, "record": 5, "repeat": 1, "correct": 12, "undo": 2}
+WEIGHTS |= {"forward": 4, "post": 3, "settle": 1, "close": 1, "purge": 1, "void": 1, "grant": 3, "end_credit": 2}
+WEIGHTS |= {"overspend": 4, "recover": 3}
 
 
 @pytest.fixture(scope="module")
@@ -370,12 +298,17 @@ def site(api, tmp_path_factory):
         yield site
 
 
+@pytest.mark.parametrize("collect_debt", [False, True])
 @pytest.mark.parametrize("seed", range(int(os.environ.get("OCEANWAY_MODEL_SEEDS", "1"))))
-def test_random_operations(api, client, books, site, seed):
+def test_random_operations(api, client, books, site, seed, collect_debt, request):
     """Funds are scarce, so corrections often open debt. OCEANWAY_MODEL_SEEDS sets the number of sequences."""
+    request.addfinalizer(api.pipeline.start_works)
+    api.pipeline.start_works(collect_debt=collect_debt)
+    books.collect_debt = collect_debt
     rng = random.Random(seed)
     machine = Machine(api, client, books, site, rng)
-    steps = rng.choices(list(WEIGHTS), list(WEIGHTS.values()), k=45)
-    for step in ["top_up", "grant", *steps[:30], "purge", "purge_runs", *steps[30:], "settle"]:
+    steps = rng.choices(list(WEIGHTS), list(WEIGHTS.values()), k=80)
+    for step in ["top_up", "grant", *steps[:50], "purge", "purge_runs", *steps[50:], "settle"]:
         print(f"seed {seed}: {step}")  # noqa: T201
         getattr(machine, step)()
+        books.check(api, client)

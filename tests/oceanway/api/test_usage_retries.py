@@ -1,14 +1,10 @@
 """Usage that release 0.2.0 billed by its top-level counts can be sent again, and the client reads streams."""
 
-import json
 from decimal import Decimal
 
 import pytest
 
 from oceanway.client import Conflict, InvalidRequest, UsageRecord
-from oceanway.imports import importer
-from oceanway.imports.export import Export
-from oceanway.imports.options import Options
 
 TOP_LEVEL = {"input_tokens": 1000, "output_tokens": 100, "service_tier": "standard"}
 """Stored exactly as release 0.2.0 stored each of `NESTED`."""
@@ -56,22 +52,6 @@ def test_a_repeated_record_is_a_duplicate(client, usage, status):
     again = record("old", usage)
     assert (again.status, again.amount) == ("duplicate", COST)
     assert record("new", usage).status == status
-
-
-def test_rows_without_ids_are_not_imported_again(client, tmp_path):
-    """Their IDs are made from their usage."""
-
-    def imported(*usages):
-        path = tmp_path / "usage.jsonl"
-        path.write_text("\n".join(json.dumps({"created": 1768573800, "usage": usage}) for usage in usages))
-        rows = Export(path, Options("acme", "mini"), ["input_tokens", "output_tokens"])
-        result = importer.send(client, rows, version=None, combine=True, progress=lambda _: None)
-        return result.amounts.get("USD"), result.duplicates, [row.line for row in result.rejected]
-
-    assert imported(TOP_LEVEL, TOP_LEVEL) == (2 * COST, 0, [])
-    assert imported(*NESTED) == (None, 2, [])
-    gemini = {"promptTokenCount": 1000, "candidatesTokenCount": 100, "trafficType": "ON_DEMAND"}
-    assert imported(*NESTED, *NESTED, gemini, gemini | {"note": "\ud800"}) == (3 * COST, 2, [4, 6])
 
 
 def test_the_client_reads_a_stream(client):

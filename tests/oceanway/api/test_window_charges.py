@@ -31,3 +31,25 @@ def test_a_window_is_one_exact_charge_unless_its_digits_do_not_fit(api, client, 
             ("small", 1, Decimal("0.500000000000000000000000007")),
         ]
     assert api.prove().is_complete
+
+
+@pytest.mark.req("REF-59")
+def test_many_models_share_one_window_of_at_most_two_charges(api, client, tenant):
+    """The prices have 18 places, so the amount does not fit one charge. A decrease corrects both."""
+    client.top_up("acme", 99, reference="more")
+    prices = [Decimal("0.333333333333333333") + number for number in range(12)]
+    for number, price in enumerate(prices):
+        client.publish_prices(f"m{number}", {"images": price})
+        client.record([UsageRecord(id=f"c{number}", account="acme", price_book=f"m{number}", usage={"images": 1})])
+    query = """select charge_dimension_key, settled_amount from billing.dimension_state
+    where billing_reservation_id like %s order by 1"""
+    for count in (12, 11):
+        api.settle()
+        with api.pipeline.connect(Database.BILLING) as connection:
+            fraction = count * Decimal("33333e-18")
+            assert connection.execute(query, [f"ow.api/{tenant}|window/%"]).fetchall() == [
+                ("amount", sum(prices[:count]) - fraction),
+                ("fraction", fraction),
+            ]
+        assert api.prove().is_complete
+        client.correct("c11", {"images": 0})

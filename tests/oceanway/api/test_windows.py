@@ -124,7 +124,7 @@ def test_a_failed_call_with_usage_is_left_to_the_metering_policy(api, client):
 
 
 def test_a_window_closes_at_each_limit(api, client, tenant):
-    """Count, amount, month, price books and the digits of a quantity. A young window stays open."""
+    """Count, amount, month and the digits of a quantity, fewer with many price books. A young window stays open."""
     client.top_up("acme", 10**5, reference="more")
     patient = Forwarder(api.pools, lease=timedelta(0))
 
@@ -140,8 +140,10 @@ def test_a_window_closes_at_each_limit(api, client, tenant):
     assert windows(*(record(at, occurred_at=at) for at in ("2026-01-31T23:59:59Z", "2026-02-01T00:00:00Z"))) == 2
     assert windows(*(record(name, usage={"seconds": 6 * 10**17}) for name in "ef")) == 2
     for version in range(9):
-        client.publish_prices("many", {"images": 1}, version=str(version))
-    assert windows(*(record(f"v{one}", price_book="many", price_book_version=str(one)) for one in range(9))) == 2
+        client.publish_prices("many", {"images": "1e-15"}, version=str(version))
+    for images, count in ((1, 1), (2 * 10**12, 2)):
+        terms = {"price_book": "many", "usage": {"images": images}}
+        assert windows(*(record(f"v{images}-{one}", price_book_version=str(one), **terms) for one in range(9))) == count
     client.record([record("g")])
     filled = "update api.spending_window set calls = calls + %s where run_id = %s"
     first = client.run("g").window
@@ -262,7 +264,10 @@ def test_statements_and_ids_survive_the_purge(api, client, tenant, purge):
     client.record(records)
     client.close_run(client.admit("acme", "media", reserve="0.1", run_id="d").id, {"images": 1})
     api.settle()
+    client.correct("d", {"images": 500})  # its debt gives it a run
+    api.settle()
     client.correct("d", {"images": 5})
+    api.settle()
     client.correct("a", {"images": 1})
     api.forwarder.poster.step(1000)
     age_windows(api, tenant)

@@ -34,6 +34,7 @@ from tests.oceanway.kit.retention import PER_RUN, simulated
 NOT_OF_RUNS = {f"billing.{name}" for name in ("account", "deposit", "price", "grant_consumed", "reconciliation_gate")}
 NOT_OF_RUNS |= {"gateway.route_snapshot", "gateway.pre_binding_snapshot"}
 NOT_OF_RUNS |= {"billing.advance"}  # its rows are deleted when the ledger has caught up
+NOT_OF_RUNS |= {"billing.accepted_charge"}  # only runs of the API have rows, which stay because statements read them
 FOREIGN_KEYS = """
 select conrelid::regclass::text, confrelid::regclass::text from pg_constraint
 where contype = 'f' and not condeferred and connamespace = %s::regnamespace"""

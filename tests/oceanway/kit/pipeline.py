@@ -77,11 +77,11 @@ class Pipeline:
         pipeline.start_works()
         return pipeline
 
-    def start_works(self) -> None:
+    def start_works(self, *, collect_debt: bool = True) -> None:
         """Start the works, or start them again: what a worker reads once at its start is read now."""
         for loop, owner in WORKS.items():
             reader, pool = self.reader(f"work.{loop}"), self.pools[DATABASE_OF[owner]]
-            self._steps[loop] = steps_of(loop, pool, reader, lease=timedelta(seconds=30))
+            self._steps[loop] = steps_of(loop, pool, reader, lease=timedelta(seconds=30), collect_debt=collect_debt)
 
     def close(self) -> None:
         """End the sessions and drop the databases."""

@@ -11,6 +11,7 @@ from oceanway.contracts.errors import InvalidValue
 from oceanway.imports.prices import plan
 
 IN, OUT = "input_cost_per_token", "output_cost_per_token"
+SEARCH = "search_context_cost_per_query"
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
 
 
@@ -46,6 +47,11 @@ def planned(entry, published=(), **options):
             {IN: 1, "search_context_cost_per_query": {"low": 5, "high": 5}, "provider_specific_entry": {"fast": 6}},
             {"input_tokens": 1, "input_tokens__fast": 6, "web_search_requests": 5},
         ),
+        ({IN: 1, SEARCH: 5, "litellm_provider": "gemini"}, {"input_tokens": 1, "web_search_prompts": 5}),
+        (
+            {IN: 1, SEARCH: 5, "litellm_provider": "gemini", "web_search_billing_unit": "per_query"},
+            {"input_tokens": 1, "web_search_requests": 5},
+        ),
         ({IN: 0, "input_cost_per_query": 2}, {"search_units": 2}),
         ({"input_cost_per_second": 0, "output_cost_per_second": 2}, {"seconds": 2}),
     ],
@@ -72,6 +78,7 @@ def test_prices_are_exact_and_rounding_is_reported():
         {"output_cost_per_image": 1},
         {"off_peak_pricing": {IN: 1}},
         {"regional_uplift_multiplier": 1.1},
+        {"web_search_billing_unit": "per_day"},
         {"search_context_cost_per_query": {"low": 1, "high": 2}},
         {"tiered_pricing": [{"range": [5, 9], IN: 1}]},
         {f"{OUT}_flex": 1},
@@ -85,6 +92,16 @@ def test_a_field_without_a_unit_skips_its_model_unless_ignored(fields):
     assert (found.changes, [gap.field for gap in found.skipped]) == ([], [name])
     found = planned({IN: 1} | fields, ignore_fields=[name])
     assert (found.changes[0].new.prices, [gap.field for gap in found.ignored]) == ({"input_tokens": 1}, [name])
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [{"fedramp_uplift_multiplier": 1.1}, {"search_free_requests": {"count": 5}}, {"output_cost_per_character": 0}],
+)
+def test_a_field_that_no_ordinary_call_needs_is_only_named(fields):
+    """The model is imported without options."""
+    found = planned({IN: 1} | fields)
+    assert (found.changes[0].new.prices, [gap.field for gap in found.ignored]) == ({"input_tokens": 1}, list(fields))
 
 
 def test_a_model_that_cannot_be_imported_is_named():

@@ -8,8 +8,11 @@ from threading import Event, Thread
 
 import pytest
 
-from oceanway.works.loop import Pace, WorkLoop, run_loops
+from oceanway.works.activity import QUIET_SECONDS, Activity
+from oceanway.works.loop import REST_FACTOR, Pace, WorkLoop, run_loops
 from seapost.model.errors import InvalidSetting
+from tests.kit.eventually import eventually
+from tests.kit.monotonic import ManualClock
 
 LONG = Pace(batch=7, idle_seconds_min=60, idle_seconds_max=60, failure_seconds_min=60, failure_seconds_max=60)
 SHORT = Pace(
@@ -177,3 +180,70 @@ def test_system_exit_in_one_loop_ends_all_loops():
 
     with pytest.raises(SystemExit, match="3"):
         run_loops([WorkLoop("exits", exits), WorkLoop("idle", lambda _: 0, LONG)], stop)
+
+
+class _Resting(Activity):
+    """Quiet from the start, on a manual clock. Signals each rest."""
+
+    def __init__(self) -> None:
+        self.clock = ManualClock()
+        super().__init__(self.clock)
+        self.clock.advance(QUIET_SECONDS + 1)
+        self.is_resting = Event()
+
+    def rest(self, seconds: float) -> bool:
+        self.is_resting.set()
+        return super().rest(seconds)
+
+
+def test_activity_ends_a_rest_and_the_loop_then_polls_at_its_normal_pace() -> None:
+    """It rests again after another quiet period, and a stop ends that rest too."""
+    stop, activity, steps = Event(), _Resting(), list[int]()
+    loop = WorkLoop("rest", lambda limit: steps.append(limit) or 0, replace(SHORT, idle_seconds_max=3_600))
+    loop.follow(activity)
+    thread = Thread(target=loop.run, args=(stop,), daemon=True)
+    thread.start()
+    assert activity.is_resting.wait(30)
+    assert len(steps) == 1
+    assert loop.heartbeat.status().limit_seconds > REST_FACTOR * 3_600
+    activity.is_resting.clear()
+    activity.note()
+    eventually(lambda: len(steps) > 5, what="polls")
+    assert not activity.is_resting.is_set()
+    activity.clock.advance(QUIET_SECONDS + 1)
+    assert activity.is_resting.wait(30)
+    stop.set()
+    activity.note()
+    thread.join(30)
+    assert not thread.is_alive()
+
+
+def test_a_resting_loop_finds_work_from_another_process_and_wakes_the_others() -> None:
+    """Nothing notes that work item, so only the poll after a rest can find it."""
+    stop, activity, counts = Event(), _Resting(), [0, 0, 1]
+
+    def step(_limit: int) -> int:
+        if len(counts) == 1:
+            stop.set()
+        return counts.pop(0)
+
+    loop = WorkLoop("rest", step, SHORT)
+    loop.follow(activity)
+    loop.run(stop)
+    assert (loop.done, activity.is_resting.is_set(), activity.is_quiet) == (1, True, False)
+
+
+def test_a_loop_with_a_fixed_interval_never_rests() -> None:
+    """Credit expires with time, whether or not requests arrive."""
+    stop, activity, steps = Event(), _Resting(), list[int]()
+
+    def step(limit: int) -> int:
+        steps.append(limit)
+        if len(steps) == 3:
+            stop.set()
+        return 0
+
+    loop = WorkLoop("fixed", step, replace(SHORT, idle_seconds_max=SHORT.idle_seconds_min))
+    loop.follow(activity)
+    loop.run(stop)
+    assert not activity.is_resting.is_set()

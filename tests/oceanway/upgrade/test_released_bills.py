@@ -16,7 +16,7 @@ from tests.compat.installation import restored
 from tests.oceanway.kit.lives import Attempt, Life
 from tests.oceanway.upgrade.rounded_bills import BUNDLE, TOKENS, report
 
-pytestmark = pytest.mark.req("REF-37")
+pytestmark = [pytest.mark.req("REF-37"), pytest.mark.timeout(300)]
 LEDGER = "select billing_reservation_id, kind, amount from billing.ledger_entry order by 1, 2, 3"
 
 

@@ -27,6 +27,12 @@ def find_similar_usage(caller: Reader, body: UsageSample) -> list[SimilarRecords
     return caller.execute(lambda session: records.similar(session, body.records))
 
 
+@router.post("/usage/taken")
+def find_taken_ids(caller: Reader, body: models.Lookup) -> list[str]:
+    """Find those of the IDs that a usage record or run has, even if it is purged. Scope: `read`."""
+    return caller.execute(lambda session: records.taken(session, body.ids))
+
+
 @router.post("/imports", response_model=Import)
 def begin_import(caller: Meter, body: NewImport) -> Response:
     """Begin or resume an import. Send its ID with each batch of usage. Scope: `meter`."""

@@ -12,7 +12,7 @@ from oceanway.api.routes.base import Bound, Limit, new_router
 from oceanway.client import models
 from oceanway.client.models import Id
 from oceanway.client.models.fields import TagName, TagValue
-from oceanway.client.models.runs import RunPage, State, TagTotals
+from oceanway.client.models.runs import RunPage, RunReport, State, TagTotals
 
 router: Final = new_router()
 
@@ -62,9 +62,9 @@ def read_run(caller: Reader, run: Id) -> Response:
 
 
 @router.post("/runs/{run}/usage", response_model=models.Run)
-def report_usage(caller: Meter, run: Id, body: models.Report) -> Response:
+def report_usage(caller: Meter, run: Id, body: RunReport) -> Response:
     """Report a run's usage. Scope: `meter`."""
-    return caller.respond(lambda session: runs.report(session, run, body.usage))
+    return caller.respond(lambda session: runs.report(session, run, body.usage, is_interim=body.interim))
 
 
 @router.post("/runs/{run}/close", response_model=models.Run)

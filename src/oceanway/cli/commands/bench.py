@@ -34,18 +34,27 @@ def bench(
         ),
     ] = None,
     baseline: Annotated[
-        Path | None, typer.Option(metavar="DIR", help="With --trace, also measure the release in this `src` directory.")
+        Path | None,
+        typer.Option(metavar="DIR", help="With --trace or --idle, also measure the release in this `src` directory."),
     ] = None,
+    idle: Annotated[
+        bool, typer.Option("--idle", help="Measure the CPU time and connections of an idle `oceanway up` instead.")
+    ] = False,
 ) -> ExitCode:
     """Measure settlement throughput, latency and database cost per run.
 
     Latency is measured from the closing of a run to its settlement. Uses the demo's processes on temporary databases,
     without fault injection. With --trace, measures metered calls, imports and storage per call.
     """
-    if baseline is not None and not (trace and (baseline / "oceanway/api").is_dir()):
+    if idle and trace:
+        raise typer.BadParameter("cannot be combined with --trace", param_hint="--idle")
+    if baseline is not None and not ((trace or idle) and (baseline / "oceanway/api").is_dir()):
         raise typer.BadParameter(
-            "needs --trace, and must be the src directory of 0.2.0 or later", param_hint="--baseline"
+            "needs --trace or --idle, and must be the src directory of 0.2.0 or later", param_hint="--baseline"
         )
+    if idle:
+        _idle(baseline, seconds, Output(as_json=as_json))
+        return ExitCode.DONE
     if trace:
         _metered(trace, baseline, seconds, Output(as_json=as_json))
         return ExitCode.DONE
@@ -90,9 +99,34 @@ def _metered(files: list[Path], baseline: Path | None, seconds: int, output: Out
         "the same, with windows posted": [one.rows_per_second_posted for one in found.values()],
         "kB stored per call": [one.bytes_per_call / 1_000 for one in found.values()],
     }
+    _compare(output, {name: asdict(one) for name, one in found.items()}, measures)
+
+
+def _idle(baseline: Path | None, seconds: int, output: Output) -> None:
+    from oceanway.bench import idle  # noqa: PLC0415 - for this option alone
+    from seapost.runtime.signals import interruptible  # noqa: PLC0415 - as above
+
+    sources = {"current": None} | ({} if baseline is None else {"baseline": baseline})
+    with interruptible(), output.progress("measuring"):
+        found = idle.measure(seconds, list(sources.values()))
+    measures: dict[str, list[float]] = {}
+    for period, costs in (
+        ("10 s after the start", [one.early for one in found]),
+        ("a minute after the start", [one.later for one in found]),
+        ("10 s after a burst", [one.after_burst for one in found]),
+    ):
+        measures[f"% of a core, from {period}"] = [100 * (one.python + one.postgres) for one in costs]
+        measures[f"connections, {period} plus {seconds} s"] = [one.connections for one in costs]
+    measures["first call to the ledger, s"] = [one.first_bill_seconds for one in found]
+    measures["next calls to the ledger, s"] = [one.next_bill_seconds for one in found]
+    measures["calls per second in the burst"] = [one.calls_per_second for one in found]
+    _compare(output, {name: asdict(one) for name, one in zip(sources, found, strict=True)}, measures)
+
+
+def _compare(output: Output, found: dict[str, object], measures: dict[str, list[float]]) -> None:
     rows = [
         (name, *(f"{value:,.1f}" for value in values), *(f"{values[0] / other:.3g}" for other in values[1:]))
         for name, values in measures.items()
     ]
-    headings = ("measure", *found, *(() if baseline is None else ("ratio",)))
-    output.emit({name: asdict(one) for name, one in found.items()}, Table(headings, rows))
+    headings = ("measure", *found, *(("ratio",) if len(found) > 1 else ()))
+    output.emit(found, Table(headings, rows))

@@ -213,10 +213,11 @@ def _references(stated: list[str]) -> list[InvestigationEvidenceReference]:
 
 
 def _key(path: Path | None, config: Path | None) -> Any:  # noqa: ANN401 - a private key
-    from oceanway.installation.grant_keys import signing_key_file  # noqa: PLC0415 - for grants alone
+    from oceanway.installation.grant_keys import GRANTS  # noqa: PLC0415 - for grants alone
+    from oceanway.installation.keys import private_key  # noqa: PLC0415 - for grants alone
     from seapost.transport import load_private_key  # noqa: PLC0415 - for grants alone
 
-    return load_private_key((path or signing_key_file(load_settings(config).trust.folder)).read_bytes())
+    return load_private_key(path.read_bytes()) if path else private_key(load_settings(config).trust.source, GRANTS)
 
 
 def _write(path: Path, documents: dict[str, Any]) -> None:

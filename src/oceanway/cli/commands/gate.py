@@ -95,14 +95,14 @@ def apply(
     from oceanway.installation.keys import load_signer  # noqa: PLC0415 - as above
 
     documents, trust = _documents(file), load_settings(config).trust
-    keys = grant_keys.load_grant_keys(trust.folder)
+    keys = grant_keys.load_grant_keys(trust.source)
     if key is not None:
         chosen = grant_keys.read_public_key(key)
         if chosen not in keys:
             raise InvalidSetting("--public-key: must be registered for grants; see `oceanway init --grant-key`.")
         keys = [chosen]
-    token = caller_token(load_signer(trust.folder, workload, issuer=trust.issuer), documents["grant"])
-    caller = authenticate(grant_keys.load_presenters(trust.folder, issuer=trust.issuer), token, documents["grant"])
+    token = caller_token(load_signer(trust.source, workload, issuer=trust.issuer), documents["grant"])
+    caller = authenticate(grant_keys.load_presenters(trust.source, issuer=trust.issuer), token, documents["grant"])
     with _billing(config) as connection:
         fact = (
             _apply_late(connection, documents, caller, keys)

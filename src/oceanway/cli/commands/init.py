@@ -42,6 +42,9 @@ def init(
         list[Path] | None,
         typer.Option("--grant-key", metavar="FILE", help="Another public key (PEM) to trust for grants; repeatable."),
     ] = None,
+    post: Annotated[
+        bool, typer.Option("--post", help="Drop what only earlier releases need, even if clients are connected.")
+    ] = False,
 ) -> ExitCode:
     """Set up the five databases, login roles and signing keys.
 
@@ -54,10 +57,8 @@ def init(
     file = (config or Path(DEFAULT_FILE)).absolute()
     output = Output(as_json=as_json)
     with output.progress("preparing the databases"):
-        steps = [
-            Step(what, result)
-            for what, result in installing.prepare(file, server=server, prefix=prefix, grant_keys=grant_keys or ())
-        ]
+        results = installing.prepare(file, server=server, prefix=prefix, grant_keys=grant_keys or (), post=post)
+        steps = [Step(what, result) for what, result in results]
     document = {"config": str(file), "steps": [{"what": one.what, "result": one.result} for one in steps]}
     output.emit(document, Table(("object", "result"), [(one.what, one.result) for one in steps]))
     return ExitCode.DONE

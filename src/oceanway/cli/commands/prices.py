@@ -64,6 +64,9 @@ def import_prices(
         list[str] | None,
         typer.Option(metavar="PATTERN", help="Import models although this field cannot be represented. Repeatable."),
     ] = None,
+    rules: Annotated[
+        int | None, typer.Option(min=2, max=3, help="Reading rules of the new versions. Default: keep each book's.")
+    ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Show the changes and publish nothing.")] = False,
     as_json: JsonOption = False,
 ) -> ExitCode:
@@ -86,6 +89,7 @@ def import_prices(
             markup_percent=markup or Decimal(0),
             models=model or (),
             ignore_fields=ignore_field or (),
+            rules=rules,
         )
         if not dry_run:
             with output.progress("publishing", len(plan.changes)) as advance:
@@ -114,6 +118,7 @@ def _report(output: Output, plan: Plan, effective: datetime, *, dry_run: bool) -
         "skipped": [gap._asdict() for gap in plan.skipped],
         "ignored": [gap._asdict() for gap in plan.ignored],
         "rounded": plan.rounded,
+        "free": plan.free,
     }
     rows = [(*row[:3], _quoted(row[2], row[3]), _quoted(row[2], row[4]), _per(row[2])) for row in changes]
     tables = [
@@ -121,6 +126,7 @@ def _report(output: Output, plan: Plan, effective: datetime, *, dry_run: bool) -
         _gap_table("skipped model", plan.skipped),
         _gap_table("imported without the field", plan.ignored),
         Table((f"rounded to {money.PRICE_PLACES_MAX} decimal places",), [[name] for name in plan.rounded]),
+        Table(("free, as all prices in the file are 0",), [[name] for name in plan.free]),
     ]
     totals = {
         "to publish" if dry_run else "published": len(plan.changes),
@@ -168,10 +174,12 @@ def list_prices(
     for _, group in groupby(books, key=lambda book: book.name):
         versions = list(group)
         current = in_effect(versions, datetime.now(UTC))
-        rows += [(b.name, b.version, b.effective_at, b is current, b.currency, len(b.prices)) for b in versions]
+        rows += [
+            (b.name, b.version, b.effective_at, b is current, b.currency, len(b.prices), b.rules) for b in versions
+        ]
     Output(as_json=as_json).emit(
         {"price_books": [book.model_dump(mode="json") for book in books]},
-        Table(("price book", "version", "effective", "current", "currency", "units"), rows),
+        Table(("price book", "version", "effective", "current", "currency", "units", "rules"), rows),
     )
     return ExitCode.DONE
 
@@ -194,7 +202,10 @@ def show(
         book = client.price_book(name, version=version, at=at)
     Output(as_json=as_json).emit(
         book.model_dump(mode="json"),
-        Fields({"version": book.version, "effective": book.effective_at, "currency": book.currency}),
+        Fields(
+            {"version": book.version, "effective": book.effective_at, "currency": book.currency}
+            | {"rules": book.rules, "context tokens": book.context_tokens}
+        ),
         Table(("unit", "price", "per"), [(u, _quoted(u, p), _per(u)) for u, p in sorted(book.prices.items())]),
     )
     return ExitCode.DONE

@@ -69,7 +69,7 @@ def _receipts(settings: Settings) -> dict[str, ReceiptCheck]:
     checks: dict[str, ReceiptCheck] = {}
     for producer in PRODUCERS:
         workload = process_of(Kind.DISPATCH, producer.value).workload
-        signer = load_signer(settings.trust.folder, workload, issuer=settings.trust.issuer)
+        signer = load_signer(settings.trust.source, workload, issuer=settings.trust.issuer)
         with HttpReader(settings.owners, signer=signer) as reader:
             checks[producer.value] = check_receipts(settings, producer, reader)
     return checks

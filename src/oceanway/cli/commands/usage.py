@@ -156,7 +156,8 @@ def _undo(client: Client, output: Output, import_id: str, wait: float) -> ExitCo
     except Conflict as error:  # the other rows are undone, which exit code 1 would deny
         write_stderr(inert(str(error)))
         return ExitCode.CHECK_FAILED
-    shown = {"file": found.name, "state": found.state, "rows": found.undone, "amount": _money(found.amounts)}
+    returned = None if found.returned is None else _money(found.returned)
+    shown = {"file": found.name, "state": found.state, "rows": found.undone, "returned": returned}
     output.emit(found.model_dump(mode="json"), Fields(shown))
     return ExitCode.DONE
 
@@ -187,11 +188,14 @@ def _report(
     }
     if imported.metered:
         shown["metered calls"] = ", ".join(f"{count} {state}" for state, count in sorted(imported.metered.items()))
+    if imported.long_context:
+        shown["long-context rows"] = f"{imported.long_context}, each priced as one request"
     document = {
         "rejected": [{"line": row.line, "reason": row.reason} for row in imported.rejected],
         "amounts": {currency: money.text(amount) for currency, amount in imported.amounts.items()},
         "accounts": accounts,
         "metered": dict(imported.metered),
+        "longContextRows": imported.long_context,
         "pendingRuns": pending,
         "ignoredColumns": ignored,
         "importId": import_id,

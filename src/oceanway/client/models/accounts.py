@@ -9,6 +9,7 @@ from typing import Annotated, Final, Literal
 from pydantic import AfterValidator, Field
 
 from oceanway.client.models.fields import (
+    Amount,
     Currency,
     Id,
     Instant,
@@ -90,7 +91,7 @@ class Credit(RequestBody):
 class LowBalance(RequestBody):
     """When to send the low-balance webhook."""
 
-    threshold: PositiveAmount | None = Field(description="Alerts when the balance falls below it. Null turns it off.")
+    threshold: Amount | None = Field(description="Alerts when the balance falls below it. Null turns it off.")
 
 
 class Entry(ResponseBody):

@@ -66,6 +66,7 @@ Unit = Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]{0,62}$")]
 Currency = Annotated[str, _parsed(money.parse_currency), Field(examples=["USD"])]
 Instant = Annotated[AwareDatetime, AfterValidator(_instant)]
 Number = Annotated[Decimal, PlainSerializer(money.text, return_type=str, when_used="json")]
+Amount = Annotated[Number, _parsed(money.parse_amount)]
 PositiveAmount = Annotated[Number, _parsed(partial(money.parse_amount, positive=True))]
 Price = Annotated[Number, _parsed(money.parse_price)]
 Usage = Annotated[

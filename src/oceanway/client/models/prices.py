@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from typing import Final
+from typing import Annotated, Final
 
 from pydantic import Field
 
@@ -22,6 +22,8 @@ from oceanway.client.models.fields import (
 
 UNITS_MAX: Final = 64
 
+Rules = Annotated[int, Field(ge=1, le=3, strict=True)]
+
 
 class NewPriceBook(RequestBody):
     """An immutable version of a price book."""
@@ -35,6 +37,12 @@ class NewPriceBook(RequestBody):
         default=None,
         description="When the prices start to apply. Default: always, or from now if the book has a dated version.",
     )
+    rules: Rules | None = Field(
+        default=None, description="How usage objects are read. Default: as by the book's last version."
+    )
+    context_tokens: int | None = Field(
+        default=None, ge=1, le=10**12, strict=True, description="The longest prompt. A larger record is a sum."
+    )
 
 
 class PriceBook(ResponseBody):
@@ -45,6 +53,9 @@ class PriceBook(ResponseBody):
     currency: str
     prices: dict[str, Number]
     effective_at: datetime | None = None
+    rules: int = 2
+    is_rules_assumed: bool = Field(default=False, description="Whether nobody has chosen the rules.")
+    context_tokens: int | None = None
 
 
 def in_effect(versions: Sequence[PriceBook], at: datetime) -> PriceBook | None:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Literal
+from typing import Annotated, Literal
 
-from pydantic import Field
+from pydantic import BeforeValidator, Field
 
 from oceanway.client.models.fields import (
     BATCH_MAX,
@@ -20,15 +20,29 @@ from oceanway.client.models.fields import (
     Usage,
 )
 from oceanway.client.models.runs import Priced
+from oceanway.contracts.errors import InvalidValue
+from oceanway.contracts.providers.responses import recorded
 
 Metered = Literal["billed", "differs", "open", "failed", "expired"]
 
 
-class UsageRecord(Priced):
-    """Usage that has already happened."""
+def _usage(reported: object) -> object:
+    try:
+        return recorded(reported)
+    except InvalidValue as error:
+        raise ValueError(error.reason if error.field == "usage" else str(error)) from None
 
-    usage: Usage
+
+class UsageRecord(Priced):
+    """Usage that has already happened. `usage` can also be a whole response, or the events of one stream."""
+
+    usage: Annotated[Usage, BeforeValidator(_usage)]
     occurred_at: Instant | None = Field(default=None, description="Decides the statement period. Default: now.")
+    row_checksum: str | None = Field(
+        default=None,
+        pattern="^[0-9a-f]{16}$",
+        description="For finding copies of an imported row: 8 digits made from its numbers, and 8 from its text.",
+    )
 
 
 class UsageBatch(RequestBody):
@@ -55,6 +69,8 @@ class RecordResult(ResponseBody):
     )
     problem: Problem | None = None
     is_settled: bool = Field(default=False, description="Whether the run is known to be settled.")
+    uncovered: Number | None = Field(default=None, description="The cost of a record rejected for lack of funds.")
+    is_long_context: bool = Field(default=False, description="Whether its size gave the record a long-context price.")
     metered: Metered | None = Field(
         default=None,
         description="What became of the admitted call that has this ID. `differs`: it was billed with other content.",
@@ -73,10 +89,14 @@ class EarlierRecord(ResponseBody):
     id: str
     occurred_at: datetime | None
     import_id: str | None
+    shares: Literal["row", "quantities", "numbers", "time"] = Field(
+        default="quantities",
+        description="`row`: the whole `row_checksum`. `numbers`: its first half. `time`: the record has no checksum.",
+    )
 
 
 class SimilarRecords(ResponseBody):
-    """A record that is not billed yet, and the nearest imported ones with its account and quantities."""
+    """A record that is not billed yet, and the nearest imported ones with its account and quantities or row."""
 
     id: str
     earlier: list[EarlierRecord]
@@ -100,5 +120,6 @@ class Import(ResponseBody):
     created_at: datetime
     records: int = Field(description="How many records it has billed.")
     amounts: dict[str, Number] = Field(description="What they cost, by currency.")
+    returned: dict[str, Number] | None = Field(default=None, description="What the undo returned, after corrections.")
     undone: int = Field(description="How many of them are undone.")
     refusal: str | None = Field(description="Why the others cannot be undone.")

@@ -48,8 +48,14 @@ class Report(RequestBody):
     usage: Usage
 
 
+class RunReport(Report):
+    """The total usage of a run, or its usage so far."""
+
+    interim: bool = Field(default=False, description="Replace the earlier reports of an open run.")
+
+
 class Closure(RequestBody):
-    """The end of a run, optionally with its usage report."""
+    """The end of a run, optionally with a report that replaces the earlier ones."""
 
     outcome: Outcome = "succeeded"
     usage: Usage | None = None

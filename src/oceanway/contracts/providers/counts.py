@@ -21,6 +21,9 @@ CACHE_WRITE: Final = "cache_write_tokens"
 TOKEN_UNITS: Final = (INPUT, CACHED, CACHE_WRITE, OUTPUT)
 REASONING: Final = "reasoning_tokens"
 SEARCHES: Final = "web_search_requests"
+MAPS: Final = "google_maps_requests"
+PER_PROMPT: Final = {SEARCHES: "web_search_prompts", MAPS: "google_maps_prompts"}
+"""For each unit of queries, the unit that a request pays once, however many it makes."""
 UNITEMIZED: Final = "unitemized_tokens"
 """The tokens that appear only in the provider's total."""
 
@@ -119,7 +122,7 @@ class Counts:
         units = [unit for unit in (*names[-1:], "_".join(names)) if unit and unit not in TOKEN_UNITS]
         if not units:
             raise InvalidValue(count.field, "does not belong in this provider's usage object")
-        self.add_extra(count, *units)
+        self.add_extra(count, *units, *([MAPS] if "google_maps_grounding_requests" in units else []))  # LiteLLM's name
 
     def surplus(self, total: Count) -> Decimal:
         """By how much the provider's total exceeds the tokens. A total of 0 counts as absent."""
@@ -146,6 +149,8 @@ def in_units(counts: Counts, units: Collection[str], own: Mapping[str, Decimal])
                 raise InvalidValue(count.field, f"contradicts usage.{min(repeated)}")
         elif unit := _first_priced(names, units):
             _add(found, unit, count.value)
+        elif unit := _first_priced((PER_PROMPT.get(name, "") for name in names), units):
+            found[unit] = Decimal(1)
         elif _FREE.isdisjoint(names):
             raise _no_price(count.field, names[0])
     if counts.unitemized and not _is_billed_by_name(counts, own):

@@ -6,7 +6,8 @@ The prompt count includes cached tokens. Thoughts and the prompts of tools are a
 from __future__ import annotations
 
 import re
-from typing import Final
+from collections.abc import Mapping
+from typing import Any, Final
 
 from oceanway.contracts.errors import InvalidValue
 from oceanway.contracts.providers.counts import CACHED, INPUT, OUTPUT, REASONING, SEARCHES, Counts
@@ -47,6 +48,15 @@ def read(usage: Fields) -> Counts:
         kind = tool.text("type")
         counts.add_extra(tool.count("count"), SEARCHES if kind == "google_search" else f"{kind or 'tool'}_requests")
     return counts
+
+
+def without_short_total(usage: Mapping[str, Any]) -> dict[str, Any]:
+    """The Live API counts thoughts beside the response, and can leave them out of its total. Drop such a total."""
+    fields = Fields(usage, "usage")
+    response = fields.count(*_spellings("response_token_count"))
+    others = fields.count(*_PROMPT).value + fields.count(*_spellings("tool_use_prompt_token_count")).value
+    is_short = response.field and fields.count(*_TOTAL).value == response.value + others
+    return {name: value for name, value in usage.items() if not (is_short and name in _TOTAL)}
 
 
 def _read_media(counts: Counts, usage: Fields) -> None:

@@ -1,7 +1,7 @@
 """Reads quantities by unit, and only the top-level and cache counts of a provider's object.
 
-Release 0.2.0 billed this reading. Stored fingerprints and the IDs of imported rows are made from it, so its results
-must never change.
+These are the reading rules 1, of release 0.2.0. Stored fingerprints and the IDs of imported rows are made from
+them, so the results must never change.
 """
 
 from __future__ import annotations
@@ -27,6 +27,10 @@ _DETAIL_UNITS: Final = {
 PROVIDER_FIELDS: Final = frozenset(
     {*SYNONYMS, *DETAILS, "output_tokens_details", "total_tokens", "service_tier", "server_tool_use", "cache_creation"}
 )
+READ_PATHS: Final = frozenset(
+    {*SYNONYMS, *SYNONYMS.values(), "total_tokens", *(f"{name}.{key}" for name in DETAILS for key in _DETAIL_UNITS)}
+)
+"""The counts of a provider's object that `read` covers."""
 
 
 def read(usage: Mapping[str, Any], units: Collection[str]) -> Quantities:

@@ -1,4 +1,5 @@
--- Purpose: a page of the open cases of a tenant, whose names start with p_prefix.
+-- Purpose: a page of the open cases of a tenant, whose names start with p_prefix. An amount is without what has
+--   been paid ahead of the ledger.
 -- Locks: none.
 -- Errors: none.
 create or replace function api.account_cases_v1(p_prefix text, p_offset integer, p_limit integer)
@@ -11,7 +12,8 @@ as $$
     select c.id, c.kind, r.billing_account_id, coalesce(api.run_call_id(a.run_id), r.run_id), r.currency,
         coalesce(c.amount, r.reserved_amount)
     from (
-        select d.exposure_case_ref, 'uncovered_charge', d.billing_reservation_id, d.exposure_amount
+        select d.exposure_case_ref, 'uncovered_charge', d.billing_reservation_id,
+            greatest(d.exposure_amount - greatest(billing.advance_paid(d), 0), 0)
         from billing.dimension_state as d where d.exposure_state = 'open'
         union all
         select n.reconciliation_case_ref, 'conflict', f.billing_reservation_id, null

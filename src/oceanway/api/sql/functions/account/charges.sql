@@ -1,6 +1,6 @@
 -- Purpose: an account's charges for usage between each two neighbours of the sorted p_bounds; `part` counts from 1.
---   They are the shares of its calls, the totals of purged calls, and the ledger's amounts for all runs except those of
---   windows. Numbers in `lines` are decimal text. A part without usage has no row.
+--   They are the shares of its calls, the totals of purged calls, and for all runs except those of windows their
+--   accepted charges or else the ledger's. Numbers in `lines` are decimal text. A part without usage has no row.
 -- Locks: none.
 -- Errors: OW003 a bound divides a total of purged calls.
 create or replace function api.account_charges(p_account text, p_bounds timestamptz[])
@@ -26,6 +26,7 @@ begin
     with charge as (
         select width_bucket(coalesce(a.occurred_at, r.admitted_at), p_bounds) as part, r.run_id, c.*,
             exists (select from api.call as k where k.call_id = api.run_call_id(a.run_id)) as is_of_call,
+            exists (select from api.run_accepted(r.run_id)) as is_accepted,
             r.state = 'open' or (a.outcome = 'succeeded' and c.quantity <> c.reported) as is_pending
         from billing.reservation as r
         left join api.run as a using (run_id)
@@ -42,7 +43,11 @@ begin
         from api.usage_total as t where t.account = p_account and t.last_at >= v_start and t.last_at < v_end
     ), item as (
         select c.part, c.price_book, c.price_book_version, c.unit, c.unit_price, c.quantity, c.amount, c.debt, c.waived
-        from charge as c where c.unit is not null
+        from charge as c where c.unit is not null and not c.is_accepted
+        union all
+        select width_bucket(a.occurred_at, p_bounds), a.price_book, a.price_book_version, k.*
+        from api.account_accepted(p_account) as a cross join lateral api.run_accepted(a.run_id) as k
+        where a.occurred_at >= v_start and a.occurred_at < v_end
         union all
         select s.part, b.name, b.version, s.unit, (b.prices ->> s.unit)::numeric, s.quantity,
             s.quantity * (b.prices ->> s.unit)::numeric, 0, 0

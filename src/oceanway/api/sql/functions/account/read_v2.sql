@@ -16,6 +16,5 @@ as $$
         (select l.threshold from api.balance_alert as l where l.account = p_account)
     from api.account_read_v1(p_account) as b
     cross join lateral (
-        select coalesce(sum(api.credit_left(c, b.charged)), 0) as credit from api.credit as c
-        where c.account = p_account) as k
+        select coalesce(sum(c.unspent), 0) as credit from api.credit as c where c.account = p_account) as k
 $$;

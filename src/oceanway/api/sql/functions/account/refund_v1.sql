@@ -20,8 +20,8 @@ begin
     perform from billing.account as a where a.billing_account_id = p_account for no key update;
     select * into v_before from api.account_read_v2(p_account);
     v_left := api.account_top_up_left(p_account, p_top_up);
-    if not billing.account_post(p_reference, p_account, p_kind, -p_amount, p_top_up, p_occurred_at, null) then
-        return;
+    if v_before.currency is null or exists (select from billing.deposit as d where d.deposit_ref = p_reference) then
+        null;  -- account_post refuses it, or confirms a repeat
     elsif p_top_up is not null and v_left is null then
         raise exception using errcode = 'OW004', message = 'top_up: the account has no top-up with this reference';
     elsif p_amount > v_left then
@@ -31,4 +31,5 @@ begin
         raise exception using errcode = 'OW008',
             message = format('account: only %s %s is refundable', trim_scale(v_before.refundable), v_before.currency);
     end if;
+    perform billing.account_post(p_reference, p_account, p_kind, -p_amount, p_top_up, p_occurred_at, null);
 end $$;

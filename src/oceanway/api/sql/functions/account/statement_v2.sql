@@ -28,7 +28,12 @@ as $$
                 union all
                 select r.settled + r.exposure_open from billing.reservation as r left join api.run as u using (run_id)
                 where r.billing_account_id = p_account and u.charges is null
-                  and coalesce(u.occurred_at, r.admitted_at) < b.month_at) as k))
+                  and coalesce(u.occurred_at, r.admitted_at) < b.month_at
+                  and not exists (select from api.run_accepted(r.run_id))
+                union all
+                select t.amount + t.debt
+                from api.account_accepted(p_account) as u cross join lateral api.run_accepted(u.run_id) as t
+                where u.occurred_at < b.month_at) as k))
     from billing.account as a cross join bound as b left join charge as c on c.part = 2
     where a.billing_account_id = p_account
 $$;

@@ -14,7 +14,7 @@ begin
     update api.credit as c set ends_at = least(c.ends_at, clock_timestamp())
     where c.credit_ref = p_reference and c.account = p_account;
     if found then
-        perform api.credit_plan(p_account);
+        perform api.credit_apply(p_account);
         return;
     end if;
     v_left := api.account_top_up_left(p_account, p_reference);

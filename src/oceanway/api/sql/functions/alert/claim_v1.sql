@@ -20,8 +20,12 @@ as $$
         select l.account from api.balance_alert as l
         join billing.account as a on a.billing_account_id = l.account
         left join (
-            select r.billing_account_id, sum(r.exposure_open) as debt from billing.reservation as r
-            where r.exposure_open > 0 group by 1) as o using (billing_account_id)
+            select d.billing_account_id, sum(d.debt) as debt from (
+                select r.billing_account_id, r.exposure_open as debt from billing.reservation as r
+                where r.exposure_open > 0
+                union all
+                select v.billing_account_id, v.debt from billing.advance as v where v.debt <> 0) as d
+            group by 1) as o using (billing_account_id)
         where l.is_armed and a.available - coalesce(o.debt, 0) < l.threshold
     ), low as materialized (
         select l.account, b.currency, b.balance from candidate as c join api.balance_alert as l using (account)

@@ -21,4 +21,5 @@ begin
     set outcome = p_outcome, closed_at = now(), reports = p_call.reports, share = v_share, amount = v_cost.amount,
         window_id = v_window, run_due_at = case when v_needs_run then now() end
     where c.call_id = p_call.call_id;
+    perform api.credit_follow(p_call.account, p_call.call_id, 0, v_cost.amount, p_call.occurred_at);
 end $$;

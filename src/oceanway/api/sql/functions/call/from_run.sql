@@ -17,8 +17,8 @@ begin
     perform from billing.account as a where a.billing_account_id = p_run.account for no key update;
     insert into api.call (call_id, account, price_book, units, outcome, reserved, reports, occurred_at, expires_at,
         closed_at, tags, window_id)
-    select p_run.run_id, p_run.account, b.ordinal, p_run.units, p_run.outcome, r.reserved_amount, p_run.reports,
-        p_run.occurred_at, p_run.expires_at, p_run.closed_at, p_run.tags,
+    select p_run.run_id, p_run.account, b.ordinal, p_run.units, p_run.outcome, r.reserved_amount,
+        api.run_standing(p_run), p_run.occurred_at, p_run.expires_at, p_run.closed_at, p_run.tags,
         api.window_add(p_run.account, b.ordinal, p_run.occurred_at, 0, 0)
     from api.price_book as b cross join billing.reservation as r
     where b.name = p_run.price_book and b.version = p_run.price_book_version and r.run_id = p_run.run_id

@@ -12,5 +12,6 @@ as $$
         select from unnest(api.call_run_ids(p_call.call_id)) as i (run_id)
         cross join lateral api.run_read(i.run_id) as r
         where r.state <> 'settled'
-            or exists (select from billing.advance as v where v.billing_reservation_id = i.run_id and v.amount <> 0))
+            or (exists (select from billing.advance as v where v.billing_reservation_id = i.run_id and v.amount <> 0)
+                and not exists (select from billing.accepted_charge as c where c.billing_reservation_id = i.run_id)))
 $$;

@@ -1,4 +1,4 @@
--- Purpose: a call with its bill: the share of the window, plus what billing has posted for the call's own runs.
+-- Purpose: a call with its bill: the share of the window, plus the charges of the call's own runs.
 -- Locks: none.
 -- Errors: none; no row for an unknown call.
 create or replace function api.call_read(p_call text)
@@ -31,6 +31,12 @@ begin
             v_own_lines := v_own_lines || v_run.lines;
             error := coalesce(error, v_run.error);
         end loop;
+    end if;
+    if v_call.run_due_at is not null then  -- a run that is yet to be created
+        select total + coalesce(sum(c.amount + c.debt), 0), v_own_lines || coalesce(jsonb_agg(c), '[]')
+        into total, v_own_lines
+        from unnest(api.call_run_ids(p_call)) as i (run_id) cross join lateral api.run_accepted(i.run_id) as c
+        where not exists (select from api.run as a where a.run_id = i.run_id);
     end if;
     if v_call.outcome is null then
         state := 'open';

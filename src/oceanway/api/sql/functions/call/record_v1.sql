@@ -1,7 +1,7 @@
 -- Purpose: stores calls that have already succeeded, in order, each if the balance covers it. The caller has claimed
 --   the IDs of their records. An account or window is updated once if all of its calls fit.
 -- Locks: the accounts in order, then their windows.
--- Errors: OW001 a run that bypassed the API has one of the IDs; OW003 as call_cost.
+-- Errors: OW001 a run that bypassed the API has one of the IDs; OW003 as call_cost and guard_past.
 -- Returns: the IDs of the refused calls.
 create or replace function api.call_record_v1(p_calls jsonb)
 returns setof text
@@ -24,6 +24,7 @@ begin
     from jsonb_array_elements(p_calls) with ordinality as g (call, position)
     left join api.price_book as b on b.name = g.call ->> 'price_book' and b.version = g.call ->> 'version'
     cross join lateral api.call_cost(b.ordinal, g.call -> 'reports' -> 0) as k;
+    perform api.guard_past(max(c.occurred_at)) from unnest(v_given.calls) as c;
     if exists (select from billing.reservation as r where r.run_id = any (v_given.ids))
         or exists (select from billing.reservation as r where r.billing_reservation_id = any (v_given.ids))
     then
@@ -60,4 +61,8 @@ begin
     select c.call_id, c.account, c.price_book, c.units, 'succeeded', c.amount, c.amount, c.reports, c.reports -> 0,
         c.tags, c.occurred_at, now(), now(), v_windows[c.ordinality]
     from unnest(v_given.calls) with ordinality as c where c.ordinality <> all (v_refused);
+    perform api.credit_spend(c.account, array_agg(c.call_id order by c.ordinality), array_agg(0::numeric),
+        array_agg(c.amount order by c.ordinality), false)
+    from unnest(v_given.calls) with ordinality as c where c.ordinality <> all (v_refused)
+    group by c.account having exists (select from api.credit as k where k.account = c.account and k.unspent > 0);
 end $$;

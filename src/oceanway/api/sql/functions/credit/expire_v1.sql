@@ -1,5 +1,5 @@
--- Purpose: posts the expiry of credit that is past its end. With p_sweep it also visits the accounts whose charges a
---   correction has lowered into ranges that are already paid, which reads every account with credit.
+-- Purpose: posts the expiry of credit that is past its end. With p_sweep it also visits the accounts that
+--   have both credit and unpaid calls, which only release 0.3.0 leaves behind.
 -- Locks: the accounts, skipping locked ones after the first.
 -- Errors: none.
 -- Returns: how many accounts it visited.
@@ -16,12 +16,14 @@ begin
     for v_account in
         (select c.account from api.credit as c
          where not c.is_ended and c.ends_at <= now()
-           and exists (select from api.account_read_v1(c.account) as b
-               where b.available > 0 or api.credit_left(c, b.charged) = 0)
+           and (c.unspent = 0 or c.held is null or exists (
+               select from api.account_read_v1(c.account) as b
+               where b.available > 0 and api.credit_holds(c.account, c.ends_at) < (
+                   select sum(k.unspent) from api.credit as k where k.account = c.account and k.ends_at <= c.ends_at)))
          order by c.ends_at limit p_limit)
         union
-        (select c.account from (select account, max(planned_at_total) as total from api.credit group by account) as c
-         where p_sweep and c.total > (select b.charged from api.account_read_v1(c.account) as b) limit p_limit)
+        (select u.account from api.credit_use as u join api.credit as c using (account)
+         where p_sweep and u.credit_ref is null and c.unspent > 0 limit p_limit)
     loop
         -- Waiting is safe for the first account only, and a busy account would otherwise be skipped again and again.
         if v_count = 0 then
@@ -30,7 +32,7 @@ begin
             perform from billing.account as a where a.billing_account_id = v_account for no key update skip locked;
         end if;
         if found then
-            perform api.credit_plan(v_account);
+            perform api.credit_apply(v_account);
             v_count := v_count + 1;
         end if;
     end loop;

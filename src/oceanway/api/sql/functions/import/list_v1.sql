@@ -1,4 +1,4 @@
--- Purpose: one import of a tenant, or if p_import is null, a page of those that have billed something, newest first.
+-- Purpose: the columns of import_list_v2 that servers of release 0.3.0 read.
 -- Locks: none.
 -- Errors: none.
 create or replace function api.import_list_v1(p_tenant text, p_import text, p_offset integer, p_limit integer)
@@ -10,15 +10,6 @@ stable
 security definer
 set search_path = pg_catalog, pg_temp
 as $$
-    select i.import_id, i.name,
-        case when i.state <> 'undone' then i.state
-             when exists (select from api.run_read_v2(i.pending) as r where r.state = 'pending') then 'refunding'
-             when i.undone < i.records then 'partly_undone' else 'undone' end,
-        i.created_at, i.records, i.amounts, i.undone,
-        case when i.state = 'undone' and i.undone < i.records then coalesce(i.refusal, 'the runs are purged') end
-    from (
-        select * from api.import as i
-        where i.tenant = p_tenant and (i.import_id = p_import or (p_import is null and i.records > 0))
-        order by i.ordinal desc offset p_offset limit p_limit) as i
-    order by i.ordinal desc
+    select i.id, i.name, i.state, i.created_at, i.records, i.amounts, i.undone, i.refusal
+    from api.import_list_v2(p_tenant, p_import, p_offset, p_limit) as i
 $$;

@@ -1,6 +1,6 @@
 -- Purpose: undoes up to p_limit records of an import: corrects their runs to no usage, and frees their IDs. A run holds
 --   records of one import only. Records whose run accepts no correction stay billed. Repeat it until the state is
---   `undone`.
+--   `undone`. What had been charged for the runs is added to `returned`; cancelled debt is not.
 -- Locks: the import; then its records, their calls, runs and accounts, each in order; then their windows.
 -- Errors: none; an unknown import is ignored.
 create or replace function api.import_undo_v1(p_tenant text, p_import text, p_limit integer)
@@ -17,6 +17,7 @@ declare
     v_name text;
     v_undone text[] := '{}';
     v_freed text[];
+    v_cost record;
 begin
     select * into v_import from api.import as i where i.tenant = p_tenant and i.import_id = p_import for update;
     if not found then
@@ -32,11 +33,16 @@ begin
     perform from api.run as r where r.run_id = any (array(select unnest(api.call_run_ids(i)) from unnest(v_runs) as i))
     order by r.run_id for no key update;
     perform from billing.account as a
-    where a.billing_account_id in (select c.account from api.call as c where c.call_id = any (v_runs))
+    where a.billing_account_id in (select c.account from api.call as c where c.call_id = any (v_runs)
+        union select r.account from api.run as r where r.run_id = any (v_runs))
     order by a.billing_account_id for no key update;
     foreach v_run in array coalesce(v_runs, '{}') loop
         begin
+            select r.currency, r.total - api.call_debt(v_run) as paid into v_cost
+            from api.run_read_v2(array[v_run]) as r;
             perform api.run_report_v1(v_run, '{}', true);
+            v_import.returned := v_import.returned || jsonb_build_object(v_cost.currency,
+                (coalesce((v_import.returned ->> v_cost.currency)::numeric, 0) + v_cost.paid)::text);
             v_undone := v_undone || v_run;
         exception when sqlstate 'OW001' or sqlstate 'OW003' then
             v_import.refusal := sqlerrm;
@@ -62,7 +68,7 @@ begin
     perform api.record_release_v1(v_freed);
     update api.record as r set import = null where r.record_id = any (v_ids) and r.import is not null;
     update api.import as i
-    set undone = i.undone + cardinality(v_freed), refusal = v_import.refusal,
+    set undone = i.undone + cardinality(v_freed), refusal = v_import.refusal, returned = v_import.returned,
         state = case when exists (select from api.record as r where r.import = i.ordinal) then 'undoing'
                      else 'undone' end,
         pending = array(

@@ -1,4 +1,4 @@
--- Purpose: a page of a tenant's price book versions, in order of publication; those of one book if p_name is not null.
+-- Purpose: price_book_list_v3 without the rules and the context length.
 -- Locks: none.
 -- Errors: none.
 create or replace function api.price_book_list_v2(p_tenant text, p_name text, p_offset integer, p_limit integer)
@@ -9,11 +9,6 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
 begin
-    if p_name is null then
-        return query select b.name, b.version, b.currency, b.prices, b.effective_at from api.price_book as b
-        where b.tenant = p_tenant order by b.ordinal offset p_offset limit p_limit;
-    else  -- the stored name includes the tenant
-        return query select b.name, b.version, b.currency, b.prices, b.effective_at from api.price_book as b
-        where b.name = p_name order by b.ordinal offset p_offset limit p_limit;
-    end if;
+    return query select b.name, b.version, b.currency, b.prices, b.effective_at
+    from api.price_book_list_v3(p_tenant, p_name, p_offset, p_limit) as b;
 end $$;

@@ -10,6 +10,8 @@ as $$
     delete from api.record as r
     where r.record_id = any (p_ids) and not exists (select from api.call as c where c.call_id = r.record_id)
       and not exists (select from api.run as a where a.run_id = r.record_id);
-    update api.record as r set fingerprint = '', run_id = r.record_id, amount = 0, import = null, likeness = null
+    update api.record as r
+    set fingerprint = '', run_id = r.record_id, amount = 0, import = null, likeness = null, row_numbers = null,
+        row_text = null
     where r.record_id = any (p_ids)
 $$;

@@ -1,5 +1,5 @@
 -- Purpose: closes a call or run, or confirms its outcome.
--- Locks: the call or run; then as call_close.
+-- Locks: the call or run; then as call_close or run_charge.
 -- Errors: OW001 the run has another outcome, or is purged; OW003 a successful run without usage.
 create or replace function api.run_close_v1(p_run text, p_outcome text)
 returns void
@@ -11,6 +11,7 @@ declare
     v_call api.call;
     v_outcome text;
     v_reports jsonb;
+    v_account text;
 begin
     select * into v_call from api.call as c where c.call_id = p_run for no key update;
     if found then
@@ -32,6 +33,9 @@ begin
         perform api.call_close(v_call, p_outcome);
     else
         update api.run as r set outcome = p_outcome, closed_at = now(), revision = r.revision + 1, forward_at = now()
-        where r.run_id = p_run;
+        where r.run_id = p_run returning r.account into v_account;
+        if p_outcome = 'succeeded' then
+            perform api.run_charge(p_run, v_account);
+        end if;
     end if;
 end $$;

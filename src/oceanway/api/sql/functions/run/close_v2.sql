@@ -1,4 +1,5 @@
--- Purpose: stores the first usage report, if there is one, closes the call or run, and returns it.
+-- Purpose: stores the first usage report, if there is one, closes the call or run, and returns it. The report replaces
+--   a call's interim one.
 -- Locks: as run_report_v1 and run_close_v1.
 -- Errors: as run_report_v1 and run_close_v1.
 create or replace function api.run_close_v2(p_run text, p_outcome text, p_usage jsonb)
@@ -21,7 +22,9 @@ begin
         return query select * from api.call_read(p_run);
         return;
     end if;
-    if p_usage is not null then
+    if p_usage is not null and v_call.is_interim then
+        perform api.run_replace_v1(p_run, p_usage, true);
+    elsif p_usage is not null then
         perform api.run_report_v1(p_run, p_usage, false);
     end if;
     perform api.run_close_v1(p_run, p_outcome);

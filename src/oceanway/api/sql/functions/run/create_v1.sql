@@ -1,12 +1,13 @@
 -- Purpose: stores new runs. An open run is forwarded after a delay, so that a short one takes a single pass.
 -- Locks: none; the caller has claimed the IDs.
--- Errors: none.
+-- Errors: OW003 as guard_past.
 create or replace function api.run_create_v1(p_tenant text, p_runs jsonb)
 returns void
 language sql
 security definer
 set search_path = pg_catalog, pg_temp
 as $$
+    select api.guard_past(max(r.occurred_at)) from jsonb_to_recordset(p_runs) as r (occurred_at timestamptz);
     insert into api.run (run_id, tenant, account, price_book, price_book_version, units, reports, outcome, occurred_at,
         expires_at, closed_at, forward_at, tags)
     select r.id, p_tenant, r.account, r.price_book, r.version, r.units, r.reports, r.outcome, r.occurred_at,

@@ -1,4 +1,4 @@
--- Purpose: the prices of a call or run, and the units that it can be charged for; null means all.
+-- Purpose: run_prices_v2 without the rules.
 -- Locks: none.
 -- Errors: none; no row for an unknown run.
 create or replace function api.run_prices_v1(p_run text)
@@ -9,13 +9,5 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
 begin
-    return query
-    select b.prices, c.units from api.call as c join api.price_book as b on b.ordinal = c.price_book
-    where c.call_id = p_run;
-    if not found then
-        return query
-        select b.prices, a.units from api.run as a
-        join api.price_book as b on b.name = a.price_book and b.version = a.price_book_version
-        where a.run_id = p_run;
-    end if;
+    return query select p.prices, p.units from api.run_prices_v2(p_run) as p;
 end $$;

@@ -1,5 +1,6 @@
 -- Purpose: stores the first usage report or a correction of a call or run. Repeating the first report never undoes a
---   correction. A whole run becomes a call if it gains a unit, or if one unit rises while another falls.
+--   correction. A whole run becomes a call if it gains a unit, if a unit rises while another falls or before the ledger
+--   has an earlier decrease, if a unit falls while another may have debt, or if run_correct declines.
 -- Locks: the call or run; then as call_correct.
 -- Errors: OW001 the report contradicts the state of the run; OW003 too many corrections, or a unit that an open run
 --   was not admitted with.
@@ -16,7 +17,8 @@ declare
     v_reports jsonb;
     v_count integer;
     v_new_unit text;
-    v_is_mixed boolean;
+    v_rises boolean;
+    v_falls boolean;
 begin
     select * into v_call from api.call as c where c.call_id = p_run for no key update;
     if not found then
@@ -25,8 +27,8 @@ begin
         select * into v_call from api.call as c where c.call_id = p_run for no key update;
     end if;
     v_outcome := coalesce(v_call.outcome, v_run.outcome);
-    v_reports := coalesce(v_call.reports, v_run.reports);
-    v_count := jsonb_array_length(v_reports);
+    v_reports := coalesce(v_call.reports, api.run_standing(v_run));
+    v_count := jsonb_array_length(coalesce(v_call.reports, v_run.reports));
     if v_reports is null then
         raise exception using errcode = 'OW001', message = 'usage: the run is purged and can no longer be corrected';
     elsif p_usage = v_reports -> (case when p_is_correction then -1 else 0 end) then
@@ -46,16 +48,27 @@ begin
         raise exception using errcode = 'OW003', message = 'usage: a run can have at most 100 corrections';
     end if;
     if v_call.call_id is null then
-        select min(u.unit) filter (where u.unit <> all (v_run.units)), bool_or(q.change > 0) and bool_or(q.change < 0)
-        into v_new_unit, v_is_mixed
+        select min(u.unit) filter (where u.unit <> all (v_run.units)), bool_or(q.change > 0), bool_or(q.change < 0)
+        into v_new_unit, v_rises, v_falls
         from jsonb_object_keys(p_usage || coalesce(v_reports -> -1, '{}')) as u (unit)
         cross join lateral (values (coalesce((p_usage ->> u.unit)::numeric, 0)
             - coalesce((v_reports -> -1 ->> u.unit)::numeric, 0))) as q (change);
-        if v_outcome is not null and (v_new_unit is not null or v_is_mixed) then
+        perform from billing.account as a
+        where a.billing_account_id = v_run.account and v_outcome is not null for no key update;
+        if v_outcome is not null and (v_new_unit is not null or (v_rises and (v_falls or exists (
+            select from api.run_charges(p_run, v_reports) as c where c.quantity > c.reported)))
+            or (v_falls and p_usage <> '{}' and api.call_debt(p_run) > 0
+                and (select count(*) from jsonb_object_keys(v_reports -> -1)) > 1))
+        then
             v_call := api.call_from_run(v_run);
         elsif v_new_unit is not null then
             raise exception using errcode = 'OW003',
                 message = format('usage.%s: was not admitted; close the run, then correct it', v_new_unit);
+        elsif v_outcome is not null then
+            if api.run_correct(v_run, p_usage) then
+                return;
+            end if;
+            v_call := api.call_from_run(v_run);
         else
             perform api.run_append(p_run, p_usage);
             return;

@@ -1,6 +1,7 @@
 -- Purpose: counts calls into the open window of their account and UTC month. A window is closed, and another opened,
---   when a call would take it above 10,000 calls, an amount of 10,000, 8 price book versions or a quantity's
---   18 digits. It is due ten minutes after the end of its month, or after its opening if the month is over.
+--   when a call would take it above 10,000 calls, an amount of 10,000 or a quantity's 18 digits. With more than 8
+--   price book versions the limit is 13 digits, so that window_combine always succeeds; `price_books` lists up to 9.
+--   A window is due ten minutes after the end of its month, or after its opening if the month is over.
 -- Locks: the window; the caller holds the account.
 -- Errors: none.
 -- Returns: the window's ID; null, with nothing changed, if several calls do not fit and must be added one by one.
@@ -18,10 +19,10 @@ declare
 begin
     update api.spending_window as w
     set calls = w.calls + p_calls, amount = w.amount + p_amount, volume = w.volume + p_volume,
-        price_books = array_remove(w.price_books, p_price_book) || p_price_book
+        price_books = (array_remove(w.price_books, p_price_book) || p_price_book)[:9]
     where w.account = p_account and w.month = v_month and w.state = 'open'
       and w.calls + p_calls <= 10000 and w.amount + p_amount <= 10000 and w.volume + p_volume < 1e18
-      and cardinality(array_remove(w.price_books, p_price_book)) < 8
+      and (w.volume + p_volume < 1e13 or cardinality(array_remove(w.price_books, p_price_book)) < 8)
     returning w.window_id into v_window;
     if found then
         return v_window;

@@ -10,9 +10,11 @@ as $$
 begin
     -- Locked first, so that the next statement sees the debt of a transaction that held the account.
     perform from billing.account as a where a.billing_account_id = p_account for no key update;
+    if p_needs_cover then
+        perform billing.account_end_credit(p_account);
+    end if;
     update billing.account as a set available = a.available - p_amount, held = a.held + p_amount
-    where a.billing_account_id = p_account and (not p_needs_cover or a.available >= p_amount + (
-        select coalesce(sum(r.exposure_open), 0) from billing.reservation as r
-        where r.billing_account_id = p_account and r.exposure_open > 0));
+    where a.billing_account_id = p_account
+      and (not p_needs_cover or a.available >= p_amount + billing.account_debt(p_account));
     return found;
 end $$;

@@ -43,10 +43,10 @@ begin
     loop
         -- Locked first, so that the next statement sees the debt of a transaction that held the account.
         perform from billing.account as a where a.billing_account_id = v_item.billing_account_id for no key update;
+        perform billing.account_end_credit(v_item.billing_account_id);
         update billing.account as a set available = a.available - v_item.amount
-        where a.billing_account_id = v_item.billing_account_id and a.available >= v_item.amount + (
-            select coalesce(sum(r.exposure_open), 0) from billing.reservation as r
-            where r.billing_account_id = v_item.billing_account_id and r.exposure_open > 0);
+        where a.billing_account_id = v_item.billing_account_id
+          and a.available >= v_item.amount + billing.account_debt(v_item.billing_account_id);
         if not found then
             raise exception using errcode = 'OW008', message = 'the account balance does not cover the reservation';
         end if;

@@ -1,6 +1,5 @@
--- Purpose: lets an account pay exactly p_paid for a run from now on, ahead of the ledger (REF-59). The caller has
---   reported usage that brings the ledger to this amount, and reports no increase until the advance is repaid.
---   A run with debt gets an advance even of 0, which keeps the debt from being collected until advance_end.
+-- Purpose: lets an account pay exactly p_paid for a window's run from now on, ahead of the ledger (REF-59). The
+--   caller has reported usage that brings the ledger to this amount, and never reports an increase.
 -- Locks: none; the caller holds the account, so the ledger's amounts do not change.
 -- Errors: none; a run without a reservation is ignored.
 create or replace function billing.advance_set(p_run text, p_paid numeric)

@@ -1,5 +1,5 @@
 -- Purpose: leases the latest work items of due catch-up fences, oldest first, and writes a start record for each
---   (AMB-45). Returns each with the dimension's state, its unit price and the account's available balance. An expired
+--   (AMB-45). Returns each with the dimension's state, its unit price and the funds that cover a charge. An expired
 --   lease is claimed again with the next attempt number.
 -- Locks: the catch-up fences claimed; locked ones are skipped.
 -- Errors: OW003 a limit or a lease that is not positive.
@@ -36,7 +36,7 @@ begin
         select l.active_work_ref, l.attempt_number, l.fencing_token, l.lease_owner from leased as l)
     select w.document, l.fence_revision, l.attempt_number, l.fencing_token,
         billing.dimension_document(s), i.settlement_economic_identity, trim_scale(p.unit_price)::text,
-        trim_scale(a.available)::text
+        trim_scale(coalesce(billing.advance_paid(s), a.available))::text
     from leased as l
     join billing.catch_up_work as w on w.billing_settlement_catch_up_work_ref = l.active_work_ref
     join billing.settlement_inbox as i on i.settlement_dimension_id = l.settlement_dimension_id

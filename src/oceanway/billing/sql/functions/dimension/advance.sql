@@ -2,8 +2,9 @@
 --   chain has no gap and the ledger balances (CASE-31, AMB-29). Debits `p_booked` from the account and sets the
 --   exposure to `p_exposure`. A decrease of an open exposure is added to the released amount.
 -- Locks: the state, the reservation, the account.
--- Errors: OW002 the revision, cause or previous amounts are stale; OW008 the account's coverage changed since the
---   decision: with `p_covers` true the balance must cover `p_claim`, with false it must not, and null skips the check.
+-- Errors: OW002 the revision, cause or previous amounts are stale, or a correction has cancelled the charge; OW008 the
+--   account's coverage changed since the decision: with `p_covers` true the balance must cover `p_claim`, with false it
+--   must not, and null skips the check.
 create or replace function billing.dimension_advance(
     p_dimension text, p_from_revision bigint, p_cause uuid, p_event uuid, p_kind text, p_fact_ref text,
     p_booked numeric, p_waived numeric, p_exposure numeric, p_case_ref text, p_covers boolean, p_claim numeric
@@ -17,6 +18,7 @@ declare
     v_account text;
     v_available numeric;
     v_opened numeric;
+    v_cost numeric;
 begin
     select * into v_state from billing.dimension_state as d
     where d.settlement_dimension_id = p_dimension for no key update;
@@ -24,21 +26,27 @@ begin
         raise exception using errcode = 'OW002', message = 'the dimension revision is stale';
     end if;
     v_opened := p_exposure - v_state.exposure_amount;
-    update billing.reservation as r
-    set settled = r.settled + p_booked, exposure_open = r.exposure_open + v_opened,
-        released = r.released - p_booked - v_opened
-    where r.billing_reservation_id = v_state.billing_reservation_id
-    returning r.billing_account_id into v_account;
+    select r.billing_account_id into v_account from billing.reservation as r
+    where r.billing_reservation_id = v_state.billing_reservation_id for no key update;
     select a.available into v_available from billing.account as a
     where a.billing_account_id = v_account for no key update;
+    if (p_booked > 0 or v_opened > 0)
+        and billing.advance_cancels(v_state, v_state.settled_amount + p_booked + p_exposure + p_waived)
+    then
+        raise exception using errcode = 'OW002', message = 'a correction of the run has yet to reach the ledger';
+    end if;
+    -- The cover of an accepted charge was decided when it was accepted. Only a late command charges its debt.
+    v_available := coalesce(billing.advance_paid(v_state), v_available);
     if p_covers is not null and p_covers is distinct from v_available >= p_claim then
         raise exception using errcode = 'OW008', message = 'the account coverage has changed; evaluate again';
     end if;
+    v_cost := billing.advance_cost(v_state.billing_reservation_id);
+    update billing.reservation as r
+    set settled = r.settled + p_booked, exposure_open = r.exposure_open + v_opened,
+        released = r.released - p_booked - v_opened
+    where r.billing_reservation_id = v_state.billing_reservation_id;
     update billing.account as a set available = a.available - p_booked
     where a.billing_account_id = v_account and p_booked <> 0;
-    if p_booked < 0 then
-        perform billing.advance_repay(v_state.billing_reservation_id, -p_booked);
-    end if;
     insert into billing.ledger_entry (billing_reservation_id, billing_account_id, settlement_dimension_id, kind, amount,
         source_ref)
     select v_state.billing_reservation_id, v_account, p_dimension, e.kind, e.amount, p_fact_ref
@@ -54,4 +62,5 @@ begin
             when d.exposure_state = 'open' then 'resolved' else d.exposure_state end,
         last_event_id = p_event
     where d.settlement_dimension_id = p_dimension;
+    perform billing.advance_follow(v_state.billing_reservation_id, v_state.charge_dimension_key, -p_booked, v_cost);
 end $$;

@@ -1,7 +1,6 @@
 -- Purpose: applies billing's own command to charge an exposure. Unlike an operator's, it never overdraws the account.
 -- Locks: as late_command_commit_v1.
--- Errors: as late_command_commit_v1; OW002 a correction is on its way to the ledger; OW003 the command is a waiver;
---   OW008 the balance does not cover the charge.
+-- Errors: as late_command_commit_v1; OW003 the command is a waiver; OW008 the balance does not cover the charge.
 create or replace function billing.late_command_collect_v1(p_result bytea, p_exposure bytea, p_envelopes bytea[])
 returns void
 language plpgsql
@@ -15,10 +14,6 @@ begin
         raise exception using errcode = 'OW003', message = 'action: must be charge';
     end if;
     perform billing.late_command_commit_v1(p_result, p_exposure, p_envelopes);
-    -- Checked under the account's lock, which a correction holds too.
-    if exists (select from billing.advance as v where v.billing_reservation_id = v_fact ->> 'billingReservationId') then
-        raise exception using errcode = 'OW002', message = 'a correction of the run has yet to reach the ledger';
-    end if;
     if (select a.available < 0 from billing.account as a where a.billing_account_id = v_fact ->> 'billingAccountId')
     then
         raise exception using errcode = 'OW008', message = 'the account balance does not cover the exposure';

@@ -14,7 +14,11 @@ declare
     v_total constant numeric := coalesce((
         select sum((d.item ->> 'amount')::numeric) from jsonb_array_elements(p_fact -> 'dimensions') as d (item)), 0);
     v_row billing.reservation;
+    v_cost numeric;
 begin
+    select * into v_row from billing.reservation as r where r.billing_reservation_id = v_reservation for no key update;
+    perform from billing.account as a where a.billing_account_id = v_row.billing_account_id for no key update;
+    v_cost := billing.advance_cost(v_reservation);
     update billing.reservation as r
     set state = 'finalized', settled = v_total, released = r.reserved_amount - v_total
     where r.billing_reservation_id = v_reservation and r.state = 'open'
@@ -38,5 +42,5 @@ begin
     values (v_reservation, v_row.billing_account_id, 'release', v_row.released, v_source);
     update billing.account as a set available = a.available + v_row.released
     where a.billing_account_id = v_row.billing_account_id;
-    perform billing.advance_repay(v_reservation, v_row.released);
+    perform billing.advance_follow(v_reservation, null, v_row.released, v_cost);
 end $$;

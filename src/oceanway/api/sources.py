@@ -1,0 +1,95 @@
+"""Keeps a count from being billed both from a provider's object and from the seller's own report of it.
+
+Programs written for older reading rules send both. A new installation cannot know such a program, so while a version's
+rules are only assumed, each account is billed a unit from one of the two sources.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from contextlib import suppress
+from typing import Any, Final, NamedTuple
+
+from psycopg.types.json import Json
+
+from oceanway.api.store import Row, Session
+from oceanway.contracts import tiers, usage
+from oceanway.contracts.errors import InvalidValue
+from oceanway.contracts.providers.counts import TOKEN_UNITS
+
+CLAIM: Final = "price_book_claim_v1"
+TOKENS: Final = frozenset(TOKEN_UNITS)
+
+
+class Source(NamedTuple):
+    """Where a report has a unit from. The account and the price book have their stored names."""
+
+    account: str
+    price_book: str
+    unit: str
+    is_separate: bool
+
+
+def read(reported: Mapping[str, Any], units: Collection[str], rules: int, *, is_assumed: bool) -> usage.Quantities:
+    """As `usage.read`. If only the assumed rules ask for a price, the error names those that do not."""
+    try:
+        return usage.read(reported, units, rules)
+    except InvalidValue as error:
+        is_avoidable = is_assumed and "no price" in error.reason and not tiers.tiered_units(units)
+        if not is_avoidable or usage.billed_by_0_2(reported, units) is None:
+            raise
+        advice = "if your own units or price books bill it already, publish a version with rules=1 instead"
+        raise InvalidValue(error.field, f"{error.reason}; {advice}") from None
+
+
+def nested(reported: Mapping[str, Any], billed: Iterable[str], units: Collection[str], rules: int) -> dict[str, int]:
+    """The billed units that older rules leave to the seller, each with the newest such rules."""
+    found: dict[str, int] = {}
+    if inner := {unit for unit in billed if unit not in reported and unit not in TOKENS}:
+        tiered = tiers.tiered_units(units)  # which a program of rules 1 cannot have
+        for older in range(usage.ALL_COUNTS if tiered else usage.TOP_LEVEL, rules):
+            with suppress(InvalidValue):
+                found |= dict.fromkeys(inner - tiered.keys() - usage.read(reported, units, older).keys(), older)
+    return found
+
+
+def separate(reported: Mapping[str, Any], billed: Collection[str], units: Collection[str]) -> list[str]:
+    """The units of a report that has no model call of its own."""
+    if TOKENS.isdisjoint(units) or any(tiers.Tiered.of(unit).unit in TOKENS for unit in billed):
+        return []
+    return [unit for unit in billed if unit in reported]
+
+
+def of_run(terms: Row, reported: Mapping[str, Any], billed: Collection[str]) -> list[Source]:
+    """The sources to claim for a report, given its row of `run_prices_v2`."""
+    if not terms["is_rules_assumed"] or TOKENS.issuperset(billed):
+        return []
+    names, units = (terms["account"], terms["price_book"]), terms["prices"]
+    inner = [Source(*names, unit, is_separate=False) for unit in nested(reported, billed, units, terms["rules"])]
+    return inner + [Source(*names, unit, is_separate=True) for unit in separate(reported, billed, units)]
+
+
+def argument(wanted: Iterable[Source]) -> Json:
+    """What `CLAIM` takes."""
+    return Json([one._asdict() for one in wanted])
+
+
+def refused(session: Session, wanted: Collection[Source]) -> set[Source]:
+    """Claim the sources, and return those whose unit is billed from the other one."""
+    return {Source(**row) for row in session.call(CLAIM, argument(wanted))} if wanted else set()
+
+
+def require(session: Session, wanted: Collection[Source]) -> None:
+    """Claim the sources, or raise."""
+    if taken := refused(session, wanted):
+        raise refusal(min(taken))
+
+
+def refusal(source: Source) -> InvalidValue:
+    """The error for a source that is refused."""
+    other = "providers' usage objects" if source.is_separate else "reports of its own"
+    return InvalidValue(
+        f"usage.{source.unit}",
+        f"may be billed twice, because this account is also billed it from {other}; publish a version with rules=3 "
+        "if these are different uses, or else with rules=1 (rules=2 if it is outside the usage object)",
+    )

@@ -1,0 +1,1 @@
+"""Checks OceanWay against the providers' real SDKs and LiteLLM's calculator: `make verify WHAT=providers`."""

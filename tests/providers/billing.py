@@ -1,0 +1,17 @@
+"""The way of a report from the client to its amount, without a database."""
+
+import json
+from decimal import Decimal
+
+from oceanway.client import InvalidRequest, operations
+from oceanway.contracts import usage
+from oceanway.contracts.errors import InvalidValue
+
+
+def amount(reported, prices):
+    """What a call costs under the newest reading rules, or None if it is refused."""
+    try:
+        body = json.loads(operations.close_run("call", reported, "succeeded").content, parse_float=Decimal)
+        return usage.cost(usage.read(body["usage"], prices, usage.WHOLE_RESPONSE), prices)
+    except (InvalidRequest, InvalidValue):
+        return None
